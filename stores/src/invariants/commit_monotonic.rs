@@ -1,6 +1,6 @@
-//! Commit indices only grow within an incarnation: what is committed stays so.
+//! Commit monotonicity: a node's commit index never decreases between restarts.
 //!
-//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.1: `commitIndex`, "increases
+//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.1: `commitIndex` "increases
 //! monotonically".
 
 use std::ops::RangeInclusive;
@@ -10,18 +10,19 @@ use crate::replica::{NodeId, NodeMap};
 
 use crate::witness::Breach;
 
-/// How far each node's commit index has come in its current incarnation.
+/// Each node's highest commit index since it last started.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommitMonotonic(NodeMap<Index>);
 
 impl CommitMonotonic {
-    /// Whether a node was at this index when it was looked at last.
+    /// Returns `true` if `commit` equals the last commit index recorded for `node`.
     #[inline]
     pub(super) fn is_at(&self, node: NodeId, commit: Index) -> bool {
         self.0.get(node) == Some(&commit)
     }
 
-    /// The indices that a node has committed since it was looked at last.
+    /// Records a node's commit index and returns the newly committed indices. Fails if the index
+    /// has decreased.
     pub(super) fn advanced(
         &mut self,
         node: NodeId,
@@ -30,13 +31,13 @@ impl CommitMonotonic {
         let known = self.0.entry(node).get_or_insert_default();
         let before = std::mem::replace(known, commit);
         if commit < before {
-            let what = format!("{node} takes its commit back from entry {before} to {commit}");
+            let what = format!("{node} lowers its commit index from {before} to {commit}");
             return Err(Breach::new("commit monotonic", what));
         }
         Ok(before + 1..=commit)
     }
 
-    /// A node that starts again learns anew what is committed.
+    /// Resets a crashed node's commit index, which is volatile and is relearned after a restart.
     pub(super) fn forget(&mut self, node: NodeId) {
         *self.0.entry(node) = None;
     }
@@ -47,11 +48,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn going_back_is_seen_but_not_after_a_crash() {
+    fn detects_a_decreasing_commit_index_except_after_a_crash() {
         let mut commits = CommitMonotonic::default();
         let node = NodeId(1);
         assert_eq!(commits.advanced(node, 3), Ok(1..=3));
-        assert!(commits.advanced(node, 3).expect("it stays").is_empty());
+        assert!(commits.advanced(node, 3).expect("an unchanged index is valid").is_empty());
         assert_eq!(commits.advanced(node, 5), Ok(4..=5));
         assert!(commits.advanced(node, 4).is_err());
         commits.forget(node);

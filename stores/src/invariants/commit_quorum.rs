@@ -1,7 +1,8 @@
-//! Commit quorum: what a leader commits, a majority of the voters has confirmed to it in its term.
+//! Commit quorum: a leader commits only entries that a majority of voters has acknowledged in its
+//! term.
 //!
-//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §3.5 and §3.6.2. What a leader believes of
-//! its followers does not count here, only what they have said.
+//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §3.5 and §3.6.2. The check relies on
+//! the acknowledgements that followers actually sent, not on the leader's record of them.
 
 use std::sync::Arc;
 
@@ -14,43 +15,43 @@ use crate::raft::message::{Body, Message, Outcome};
 use crate::replica::{NodeId, NodeMap, NodeSet};
 use crate::witness::{Breach, Promise};
 
-/// What every node has confirmed, and who had a vote.
+/// The acknowledgements that nodes have sent, and each leader's voters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommitQuorum {
-    /// The last entry that a node has confirmed in a term.
-    confirmed: FxHashMap<(NodeId, Term), Index>,
-    /// The voters by each leader's configuration after its latest step. A step that commits may adopt
-    /// the next configuration right after it.
+    /// Highest log index that each node has acknowledged in each term.
+    acknowledged: FxHashMap<(NodeId, Term), Index>,
+    /// Each leader's configuration after its previous step. It is kept because a step may commit an
+    /// entry and then switch to the next configuration.
     voters: NodeMap<Arc<Membership>>,
 }
 
 impl CommitQuorum {
-    /// A message has left its sender.
-    pub(super) fn said(&mut self, promise: &Promise<Message>) {
+    /// Records the acknowledgement in a sent message, if any.
+    pub(super) fn record_sent(&mut self, promise: &Promise<Message>) {
         let Promise { from, message: Message { term, body }, .. } = promise;
         if let Body::Appended { outcome: Outcome::Match { index }, .. } = body {
-            let known = self.confirmed.entry((*from, *term)).or_default();
+            let known = self.acknowledged.entry((*from, *term)).or_default();
             *known = (*known).max(*index);
         }
     }
 
-    /// A leader has taken a step, and has committed entries up to `last` in it, if any.
+    /// Checks a leader's step. `last` is the highest index that the step committed, if any.
     #[inline]
-    pub(super) fn led(
+    pub(super) fn check_leader_step(
         &mut self,
         leader: NodeId,
         core: &Raft,
         last: Option<Index>,
     ) -> Result<(), Breach> {
-        let now = core.configuration();
-        let seen = last.map_or(Ok(()), |last| {
-            let before = self.voters.get(leader).unwrap_or(now);
-            self.check(leader, core, last, [&now.voters, &before.voters])
+        let current = core.configuration();
+        let result = last.map_or(Ok(()), |last| {
+            let before = self.voters.get(leader).unwrap_or(current);
+            self.check(leader, core, last, [&current.voters, &before.voters])
         });
-        if self.voters.get(leader).is_none_or(|known| !Arc::ptr_eq(known, now)) {
-            *self.voters.entry(leader) = Some(now.clone());
+        if self.voters.get(leader).is_none_or(|known| !Arc::ptr_eq(known, current)) {
+            *self.voters.entry(leader) = Some(current.clone());
         }
-        seen
+        result
     }
 
     fn check(
@@ -61,17 +62,17 @@ impl CommitQuorum {
         configurations: [&NodeSet; 2],
     ) -> Result<(), Breach> {
         let term = core.hard_state().term;
-        let has = |voter: &&NodeId| match **voter == leader {
+        let has_entry = |voter: &&NodeId| match **voter == leader {
             true => core.durable_index() >= last,
-            false => self.confirmed.get(&(**voter, term)).is_some_and(|index| *index >= last),
+            false => self.acknowledged.get(&(**voter, term)).is_some_and(|index| *index >= last),
         };
-        let count = |voters: &NodeSet| voters.iter().filter(has).count();
+        let count = |voters: &NodeSet| voters.iter().filter(has_entry).count();
         if configurations.iter().any(|voters| count(voters) > voters.len() / 2) {
             return Ok(());
         }
         let [voters, _] = configurations;
         let what = format!(
-            "{leader} commits entry {last} in term {term}, which {} of {} voters have confirmed",
+            "{leader} commits entry {last} in term {term}, which {} of {} voters have acknowledged",
             count(voters),
             voters.len()
         );
@@ -81,37 +82,42 @@ impl CommitQuorum {
 
 #[cfg(test)]
 mod tests {
-    use super::super::support::node_among;
+    use super::super::support::node_in_cluster;
     use super::*;
 
     const LEADER: NodeId = NodeId(1);
 
-    fn confirms(from: u16, term: Term, index: Index) -> Promise<Message> {
+    fn ack(from: u16, term: Term, index: Index) -> Promise<Message> {
         let body = Body::Appended { round: 1, outcome: Outcome::Match { index } };
         Promise { from: NodeId(from), to: LEADER, message: Message { term, body } }
     }
 
     #[test]
-    fn only_confirmations_of_a_majority_in_the_same_term_count() {
-        let core = node_among(5, &[1, 2, 2]);
+    fn commit_needs_acks_from_a_majority_in_the_same_term() {
+        let core = node_in_cluster(5, &[1, 2, 2]);
         let mut quorum = CommitQuorum::default();
-        quorum.said(&confirms(2, 2, 3));
-        quorum.said(&confirms(3, 1, 3));
-        quorum.said(&confirms(4, 2, 2));
-        quorum.said(&confirms(9, 2, 3));
-        let seen = quorum.led(LEADER, &core, Some(3)).expect_err("two of five are too few");
-        assert!(seen.what.ends_with("which 2 of 5 voters have confirmed"), "{seen}");
-        assert_eq!(quorum.led(LEADER, &core, Some(2)), Ok(()));
-        quorum.said(&confirms(5, 2, 3));
-        quorum.said(&confirms(5, 2, 1));
-        assert_eq!(quorum.led(LEADER, &core, Some(3)), Ok(()), "an old answer takes nothing back");
-        assert_eq!(quorum.led(LEADER, &core, None), Ok(()));
+        quorum.record_sent(&ack(2, 2, 3));
+        quorum.record_sent(&ack(3, 1, 3));
+        quorum.record_sent(&ack(4, 2, 2));
+        quorum.record_sent(&ack(9, 2, 3));
+        let violation =
+            quorum.check_leader_step(LEADER, &core, Some(3)).expect_err("two of five are too few");
+        assert!(violation.what.ends_with("which 2 of 5 voters have acknowledged"), "{violation}");
+        assert_eq!(quorum.check_leader_step(LEADER, &core, Some(2)), Ok(()));
+        quorum.record_sent(&ack(5, 2, 3));
+        quorum.record_sent(&ack(5, 2, 1));
+        assert_eq!(
+            quorum.check_leader_step(LEADER, &core, Some(3)),
+            Ok(()),
+            "a stale acknowledgement does not lower the index"
+        );
+        assert_eq!(quorum.check_leader_step(LEADER, &core, None), Ok(()));
     }
 
     #[test]
     fn a_leader_counts_itself_when_its_disk_has_the_entry() {
         let mut quorum = CommitQuorum::default();
-        assert_eq!(quorum.led(LEADER, &node_among(1, &[1]), Some(1)), Ok(()));
-        assert!(quorum.led(LEADER, &node_among(1, &[1]), Some(2)).is_err());
+        assert_eq!(quorum.check_leader_step(LEADER, &node_in_cluster(1, &[1]), Some(1)), Ok(()));
+        assert!(quorum.check_leader_step(LEADER, &node_in_cluster(1, &[1]), Some(2)).is_err());
     }
 }

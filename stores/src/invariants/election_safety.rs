@@ -9,17 +9,18 @@ use crate::replica::NodeId;
 
 use crate::witness::Breach;
 
-/// Who was elected in which term.
+/// The leader elected in each term.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ElectionSafety(BTreeMap<Term, NodeId>);
 
 impl ElectionSafety {
-    /// A node became leader.
+    /// Records that `node` became leader of `term`. Fails if the term had a different leader.
     pub(super) fn elected(&mut self, node: NodeId, term: Term) -> Result<(), Breach> {
         match self.0.insert(term, node) {
-            Some(other) if other != node => {
-                Err(Breach::new("election safety", format!("{other} and {node} lead term {term}")))
-            }
+            Some(other) if other != node => Err(Breach::new(
+                "election safety",
+                format!("{other} and {node} both lead term {term}"),
+            )),
             _ => Ok(()),
         }
     }
@@ -30,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_leaders_of_a_term_are_seen() {
+    fn detects_two_leaders_in_a_term() {
         let mut elections = ElectionSafety::default();
         assert_eq!(elections.elected(NodeId(1), 1), Ok(()));
         assert_eq!(elections.elected(NodeId(2), 2), Ok(()));

@@ -1,10 +1,11 @@
-//! What must hold of an eventual store in every state it can reach, whatever its clients see.
+//! Invariants of the eventual store, which must hold in every reachable state, whether or not
+//! clients notice.
 //!
-//! - *Dots name changes* (Almeida et al. 2014): what is told of a change is the same everywhere and
-//!   for ever, and a state has seen all that it consists of.
-//! - *Told from the disk*: what a node has confirmed to another is on its disk (Dynamo, §4.5: a
-//!   write counts the nodes that have it).
-//! - *Only tombstones go*: a key that is collected has no value at that moment.
+//! - *Dots name changes* (Almeida et al. 2014): a dot always identifies the same key, timestamp and
+//!   value on every replica, and a state's version vector covers all of its versions.
+//! - *Told from the disk*: a state that a node acknowledges to a peer is durable (Dynamo, §4.5: the
+//!   write quorum counts the replicas that have stored the write).
+//! - *Only tombstones go*: a key has no value when it is garbage-collected.
 
 use std::collections::BTreeMap;
 
@@ -17,63 +18,71 @@ use crate::replica::NodeId;
 
 use crate::witness::{Breach, Promise, Records, Witness};
 
-/// The witness of an eventual store.
+/// The invariant checker for the eventual store.
 #[derive(Clone, Debug)]
 pub struct EventualWitness {
     settings: Settings,
-    /// What other nodes than its own had of each change first.
+    /// The key, timestamp and value of each dot, as first seen on a replica other than its origin.
     changes: BTreeMap<Dot, (Key, Stamp, Value)>,
-    /// What each node has seen of deleted keys that it has collected.
+    /// The updates included in the tombstones that each node has garbage-collected, by key.
     collected: BTreeMap<(NodeId, Key), Dotted>,
-    sightings: Sightings,
+    coverage: Coverage,
 }
 
-/// What a run should reach sometimes.
+/// Coverage counters for situations that runs should sometimes reach.
 #[derive(Clone, Debug, Default)]
-struct Sightings {
+struct Coverage {
     siblings: u64,
     too_old: u64,
-    given_up: u64,
+    timed_out: u64,
     repaired: u64,
     handed_off: u64,
     differences: u64,
     collected: u64,
-    confirmed: u64,
+    acknowledged: u64,
 }
 
 impl EventualWitness {
-    /// Watches a store with these settings.
+    /// Creates a checker for a store with these settings.
     pub fn new(settings: Settings) -> Self {
         EventualWitness {
             settings,
             changes: BTreeMap::new(),
             collected: BTreeMap::new(),
-            sightings: Sightings::default(),
+            coverage: Coverage::default(),
         }
     }
 
-    fn look_at(&mut self, node: NodeId, core: &Eventual) -> Result<(), Breach> {
-        let breach = |what: String| Err(Breach::new("dots name changes", what));
+    fn check_node(&mut self, node: NodeId, core: &Eventual) -> Result<(), Breach> {
+        let violation = |what: String| Err(Breach::new("dots name changes", what));
         for (key, object) in core.objects() {
             let versions = &object.versions;
             if self.settings.conflicts == Conflicts::LastWriter && versions.len() > 1 {
-                return breach(format!("{node} keeps {versions:?} for {key}"));
+                return violation(format!(
+                    "{node} keeps several versions of {key} under last-writer-wins: {versions:?}"
+                ));
             }
             for version in versions {
                 let dot = version.dot;
                 if !object.seen.contains(dot) {
-                    return breach(format!("{node} has not seen {dot:?} and has it for {key}"));
+                    return violation(format!(
+                        "{node} has version {dot:?} of {key}, which its version vector does not \
+                         cover"
+                    ));
                 }
-                // What its own node has may be lost in a crash, and be made again as another.
+                // On its origin, an update may be lost in a crash and its dot reused.
                 if dot.node == node {
                     continue;
                 }
-                let told = (key, &version.at, &version.value);
+                let found = (key, &version.at, &version.value);
                 match self.changes.get(&dot) {
-                    Some((key, at, value)) if told == (key, at, value) => {}
+                    Some((key, at, value)) if found == (key, at, value) => {}
                     Some(first) => {
-                        let what = format!("{node} has {told:?} for {dot:?}, which is {first:?}");
-                        return breach(what);
+                        let what = format!(
+                            "{node} has {found:?} for {dot:?}, but that dot already identifies \
+                             {first:?}"
+                        );
+                        return violation(what);
                     }
                     None => {
                         let (key, version) = (key.clone(), version.clone());
@@ -88,26 +97,29 @@ impl EventualWitness {
 
 impl Witness<Eventual> for EventualWitness {
     fn noted(&mut self, node: NodeId, note: &Note, _: &Eventual) -> Result<(), Breach> {
-        let seen = &mut self.sightings;
+        let counters = &mut self.coverage;
         match note {
-            Note::Siblings { .. } => seen.siblings += 1,
-            Note::TooOld { .. } => seen.too_old += 1,
-            Note::GivenUp { .. } => seen.given_up += 1,
-            Note::Repaired { .. } => seen.repaired += 1,
-            Note::HandedOff { keys, .. } => seen.handed_off += *keys as u64,
-            Note::Differs { keys, .. } => seen.differences += *keys as u64,
+            Note::Siblings { .. } => counters.siblings += 1,
+            Note::TooOld { .. } => counters.too_old += 1,
+            Note::GivenUp { .. } => counters.timed_out += 1,
+            Note::Repaired { .. } => counters.repaired += 1,
+            Note::HandedOff { keys, .. } => counters.handed_off += *keys as u64,
+            Note::Differs { keys, .. } => counters.differences += *keys as u64,
             Note::Collected { key, had_value: true, .. } => {
                 return Err(Breach::new(
                     "only tombstones go",
-                    format!("{node} collects {key}, which has a value"),
+                    format!("{node} garbage-collects {key}, which has a value"),
                 ));
             }
             Note::Collected { key, seen: changes, .. } => {
-                seen.collected += 1;
+                counters.collected += 1;
                 self.collected.entry((node, key.clone())).or_default().merge(changes);
             }
             Note::Nonsense { from, why } => {
-                return Err(Breach::new("sense", format!("{node} from {from}: {why}")));
+                return Err(Breach::new(
+                    "sense",
+                    format!("{node} received an invalid message from {from}: {why}"),
+                ));
             }
         }
         Ok(())
@@ -128,14 +140,14 @@ impl Witness<Eventual> for EventualWitness {
         disk: &Records<Eventual>,
     ) -> Result<(), Breach> {
         let Body::Stored { key, seen } = &promise.message.body else { return Ok(()) };
-        self.sightings.confirmed += 1;
+        self.coverage.acknowledged += 1;
         let from = promise.from;
         let on_disk = match disk.get(&slot(key)) {
             Some(Record::Object(object)) => object.seen.covers(seen),
             _ => seen.is_empty(),
         };
-        // While a confirmation waits for the disk, its key may be collected, and even come back
-        // with a late message that has less of it.
+        // While an acknowledgement waits for the disk, its key may be garbage-collected, and even
+        // be recreated with fewer updates by a delayed message.
         let is_collected = || {
             let collected = self.collected.get(&(from, key.clone()));
             collected.is_some_and(|collected| collected.covers(seen))
@@ -143,27 +155,27 @@ impl Witness<Eventual> for EventualWitness {
         if on_disk || is_collected() {
             return Ok(());
         }
-        let what = format!("{from} has confirmed {seen} of {key}, and it is not on its disk");
+        let what = format!("{from} acknowledges updates {seen} of {key} before they are durable");
         Err(Breach::new("told from the disk", what))
     }
 
     fn crashed(&mut self, _: NodeId) {}
 
     fn glanced(&mut self, cores: &[(NodeId, &Eventual)], _: bool) -> Result<(), Breach> {
-        cores.iter().try_for_each(|(node, core)| self.look_at(*node, core))
+        cores.iter().try_for_each(|(node, core)| self.check_node(*node, core))
     }
 
     fn sightings(&self) -> Vec<(&'static str, u64)> {
-        let seen = &self.sightings;
+        let counters = &self.coverage;
         vec![
-            ("concurrent values kept", seen.siblings),
-            ("messages too old to be taken", seen.too_old),
-            ("requests given up", seen.given_up),
-            ("reads that repaired", seen.repaired),
-            ("keys handed off", seen.handed_off),
-            ("differences found", seen.differences),
-            ("deleted keys collected", seen.collected),
-            ("states confirmed", seen.confirmed),
+            ("concurrent values kept", counters.siblings),
+            ("messages too old to be taken", counters.too_old),
+            ("requests given up", counters.timed_out),
+            ("reads that repaired", counters.repaired),
+            ("keys handed off", counters.handed_off),
+            ("differences found", counters.differences),
+            ("deleted keys collected", counters.collected),
+            ("states confirmed", counters.acknowledged),
         ]
     }
 }
@@ -181,8 +193,8 @@ mod tests {
 
     const KEY: &str = "x";
 
-    /// What a node's disk holds of the key after the first change of the third node, which wrote
-    /// this.
+    /// Returns a disk that holds n3's first update, a write of `value`. `seen` sets whether the
+    /// version vector covers it.
     fn disk(value: i64, seen: bool) -> Records<Eventual> {
         let dot = Dot { node: NodeId(3), count: 1 };
         let version = Version { dot, at: Stamp::default(), value: value.into() };
@@ -197,35 +209,35 @@ mod tests {
         let setup = Setup { id: NodeId(id), members: (1..4).map(NodeId).collect(), seed: 1 };
         let (disk, mut out) = (disk.into_iter().collect(), Effects::default());
         Eventual::recover(setup, Options::default(), disk, Duration::ZERO, &mut out)
-            .expect("a sound disk")
+            .expect("recovery succeeds")
     }
 
-    fn glanced(witness: &mut EventualWitness, id: u16, value: i64, seen: bool) -> bool {
+    fn allows_state(witness: &mut EventualWitness, id: u16, value: i64, seen: bool) -> bool {
         let core = core(id, disk(value, seen));
         witness.glanced(&[(NodeId(id), &core)], false).is_ok()
     }
 
     #[test]
-    fn a_change_that_is_not_the_same_everywhere_or_was_not_seen_is_noticed() {
+    fn detects_a_reused_dot_or_one_missing_from_the_version_vector() {
         let mut witness = EventualWitness::new(Settings::DEFAULT);
-        assert!(glanced(&mut witness, 3, 7, true), "it may yet be lost at its own node");
-        assert!(glanced(&mut witness, 1, 5, true));
-        assert!(glanced(&mut witness, 2, 5, true));
-        assert!(glanced(&mut witness, 1, 5, true));
-        assert!(!glanced(&mut witness, 2, 6, true), "the other has 5");
-        assert!(!glanced(&mut witness, 2, 5, false));
+        assert!(allows_state(&mut witness, 3, 7, true), "the origin may still lose the update");
+        assert!(allows_state(&mut witness, 1, 5, true));
+        assert!(allows_state(&mut witness, 2, 5, true));
+        assert!(allows_state(&mut witness, 1, 5, true));
+        assert!(!allows_state(&mut witness, 2, 6, true), "the dot already identifies the value 5");
+        assert!(!allows_state(&mut witness, 2, 5, false));
     }
 
-    /// What a node has seen after so many changes of the third one.
+    /// Returns the set of n3's first `changes` updates.
     fn seen(changes: u64) -> Dotted {
         let mut seen = Dotted::default();
         (1..=changes).for_each(|count| seen.add(Dot { node: NodeId(3), count }));
         seen
     }
 
-    /// The first node confirms that it has seen so many changes of the key, and its disk holds
-    /// this.
-    fn confirms(witness: &mut EventualWitness, changes: u64, disk: &Records<Eventual>) -> bool {
+    /// Returns `true` if the checker allows n1 to acknowledge n3's first `changes` updates, given
+    /// the contents of `disk`.
+    fn allows_ack(witness: &mut EventualWitness, changes: u64, disk: &Records<Eventual>) -> bool {
         let body = Body::Stored { key: KEY.into(), seen: seen(changes) };
         let message = Message { at: Stamp::default(), body };
         let promise = Promise { from: NodeId(1), to: NodeId(2), message };
@@ -233,30 +245,33 @@ mod tests {
     }
 
     #[test]
-    fn what_is_confirmed_and_not_on_the_disk_is_noticed() {
+    fn detects_an_acknowledgement_of_a_state_that_is_not_durable() {
         let mut witness = EventualWitness::new(Settings::DEFAULT);
-        assert!(confirms(&mut witness, 1, &disk(5, true)));
-        assert!(!confirms(&mut witness, 1, &disk(5, false)), "its state is older than that");
+        assert!(allows_ack(&mut witness, 1, &disk(5, true)));
+        assert!(!allows_ack(&mut witness, 1, &disk(5, false)), "the stored state is older");
         assert!(
-            !confirms(&mut witness, 1, &Records::<Eventual>::default()),
-            "it is in memory only"
+            !allows_ack(&mut witness, 1, &Records::<Eventual>::default()),
+            "the state is only in memory"
         );
-        assert!(!confirms(&mut witness, 2, &disk(5, true)));
+        assert!(!allows_ack(&mut witness, 2, &disk(5, true)));
     }
 
-    /// Found by a seed: a deleted key is confirmed, collected, and told once more by a node that
-    /// has not collected it yet, before the confirmation leaves.
+    /// Regression test from simulation: while an acknowledgement of a tombstone waits to be sent,
+    /// the key is garbage-collected and then received again from a node that still has it.
     #[test]
-    fn what_was_collected_since_it_was_confirmed_need_not_be_on_the_disk() {
+    fn acknowledged_state_need_not_be_on_disk_after_garbage_collection() {
         let mut witness = EventualWitness::new(Settings::DEFAULT);
         let collected = Note::Collected { key: KEY.into(), seen: seen(2), had_value: false };
         let core = core(1, disk(5, true));
         assert_eq!(witness.noted(NodeId(1), &collected, &core), Ok(()));
         for disk in [Records::<Eventual>::default(), disk(5, false)] {
-            assert!(confirms(&mut witness, 2, &disk));
-            assert!(!confirms(&mut witness, 3, &disk), "it was written again since");
+            assert!(allows_ack(&mut witness, 2, &disk));
+            assert!(
+                !allows_ack(&mut witness, 3, &disk),
+                "the key was rewritten after its collection"
+            );
         }
         assert_eq!(witness.noted(NodeId(2), &collected, &core), Ok(()));
-        assert!(!confirms(&mut witness, 3, &disk(5, true)), "another node has collected it");
+        assert!(!allows_ack(&mut witness, 3, &disk(5, true)), "another node has collected it");
     }
 }

@@ -1,10 +1,10 @@
-//! Leader Completeness: what was committed in a term is in the log of the leader of every later one.
+//! Leader Completeness: an entry committed in a term is in the log of every later term's leader.
 //!
-//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.2 and §3.6.3. The term that
-//! counts is that of the leader who committed, not that of the entry: a node that was held up may
-//! learn late that it was elected in a term that is long over, and need not have what a later
-//! leader has committed since, though the entry may be older than both. An entry is known by its
-//! index and term, which is enough as long as logs match.
+//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.2 and §3.6.3. The relevant
+//! term is that of the committing leader, not that of the entry. A delayed node may learn late that
+//! it won a long-past term, and need not have entries that a later leader has since committed, even
+//! if they are older than both terms. Entries are identified by index and term, which suffices
+//! given Log Matching.
 
 use crate::raft::log::{Entry, Log, Term};
 use crate::replica::NodeId;
@@ -18,23 +18,23 @@ struct Committed {
     by: Term,
 }
 
-/// All committed entries, from index 1 on.
+/// All committed entries, starting at index 1.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderCompleteness(Vec<Committed>);
 
 impl LeaderCompleteness {
-    /// A node that is in this term knows an entry to be committed. The first is the leader who
-    /// committed it.
+    /// Records that a node in term `by` has committed `entry`. Only the first report counts; it
+    /// comes from the committing leader.
     pub(super) fn committed(&mut self, entry: &Entry, by: Term) {
         if entry.index == self.0.len() as u64 + 1 {
             self.0.push(Committed { entry: entry.term, by });
         }
     }
 
-    /// A node became leader with this log.
+    /// Checks that a new leader's log contains all entries committed in earlier terms.
     pub(super) fn elected(&self, node: NodeId, term: Term, log: &Log) -> Result<(), Breach> {
         let missing = (1..).zip(&self.0).find(|(index, committed)| {
-            // A snapshot covers what was committed.
+            // Compacted entries are covered by the snapshot.
             let covered = *index < log.base().index;
             committed.by < term && !covered && log.term_at(*index) != Some(committed.entry)
         });
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_without_what_is_committed_is_seen() {
+    fn detects_a_leader_that_lacks_a_committed_entry() {
         let mut complete = LeaderCompleteness::default();
         assert_eq!(complete.elected(NodeId(1), 1, &Log::default()), Ok(()));
         complete.committed(&entry(1, 1), 1);
@@ -68,11 +68,15 @@ mod tests {
     }
 
     #[test]
-    fn who_learns_late_of_an_election_need_not_have_what_was_committed_since() {
+    fn stale_leader_need_not_have_entries_committed_in_later_terms() {
         let mut complete = LeaderCompleteness::default();
         complete.committed(&entry(1, 1), 4);
         assert_eq!(complete.elected(NodeId(2), 3, &Log::default()), Ok(()));
-        assert_eq!(complete.elected(NodeId(2), 4, &Log::default()), Ok(()), "its own doing");
+        assert_eq!(
+            complete.elected(NodeId(2), 4, &Log::default()),
+            Ok(()),
+            "committed in the leader's own term"
+        );
         assert!(complete.elected(NodeId(2), 5, &Log::default()).is_err());
     }
 }

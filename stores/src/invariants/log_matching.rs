@@ -1,5 +1,5 @@
-//! Log Matching: if two logs have an entry of the same term at an index, they are the same up to
-//! there.
+//! Log Matching: if two logs have an entry with the same index and term, they are identical up to
+//! that index.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.2 and §3.5.
 
@@ -8,20 +8,23 @@ use crate::replica::NodeId;
 
 use crate::witness::Breach;
 
-/// Compares two logs from behind the first `known` entries on.
+/// Checks Log Matching for two logs, skipping the first `known` entries.
 pub(super) fn check(
     (a, left): (NodeId, &Log),
     (b, right): (NodeId, &Log),
     known: Index,
 ) -> Result<(), Breach> {
-    // What a snapshot covers is compared by the state that it brings.
+    // Compacted entries are checked by `snapshot_safety` instead.
     let known = known.max(left.base().index).max(right.base().index);
     let shorter = left.last_index().min(right.last_index());
     let same_term = |index: &Index| left.term_at(*index) == right.term_at(*index);
     let Some(common) = (known + 1..=shorter).rev().find(same_term) else { return Ok(()) };
     match (known + 1..=common).find(|index| left.get(*index) != right.get(*index)) {
         Some(index) => {
-            let what = format!("{a} and {b} agree at entry {common} but differ at {index}");
+            let what = format!(
+                "the logs of {a} and {b} have the same term at entry {common} but differ at \
+                 entry {index}"
+            );
             Err(Breach::new("log matching", what))
         }
         None => Ok(()),
@@ -39,10 +42,10 @@ mod tests {
     }
 
     #[test]
-    fn logs_may_part_but_not_meet_again() {
+    fn logs_may_diverge_but_not_match_again_later() {
         assert_eq!(compare(&[1, 1, 2], &[1, 1, 3, 3], 0), Ok(()));
         assert_eq!(compare(&[], &[1], 0), Ok(()));
         assert!(compare(&[1, 1, 3], &[1, 2, 3], 0).is_err());
-        assert_eq!(compare(&[1, 1, 3], &[1, 2, 3], 2), Ok(()), "what is known is not compared");
+        assert_eq!(compare(&[1, 1, 3], &[1, 2, 3], 2), Ok(()), "the known prefix is skipped");
     }
 }

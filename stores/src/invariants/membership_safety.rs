@@ -1,10 +1,9 @@
-//! Membership safety: of two configurations that follow each other, every majority of one meets every
-//! majority of the other.
+//! Membership safety: any two majorities of consecutive configurations intersect.
 //!
-//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §4.1, figure 4.3: it is so when they
-//! differ by one voter at most, which is what is looked for among committed entries. A leader must
-//! also begin no change while another is not committed (the same section, and the correction of
-//! 2015): what it adopts is the only configuration that it does not know to be committed.
+//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §4.1, figure 4.3: this holds if the
+//! configurations differ by at most one voter, which is checked for committed entries. A leader
+//! must also not start a change while another is uncommitted (the same section, and the correction
+//! of 2015), so its log may hold at most one uncommitted configuration.
 
 use crate::raft::Raft;
 use crate::raft::log::{Entry, Index, Payload};
@@ -18,28 +17,29 @@ const NAME: &str = "membership safety";
 /// The latest committed configuration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MembershipSafety {
-    /// None before anything was seen.
+    /// `None` until the initial configuration is recorded.
     latest: Option<Membership>,
-    /// The last entry that was looked at.
+    /// Index of the last entry checked.
     index: Index,
-    /// Learners that became voters.
+    /// Number of learners promoted to voters.
     pub(super) promoted: u64,
 }
 
 impl MembershipSafety {
-    /// The cluster begins with these members, unless it has begun.
-    pub(super) fn begun(&mut self, members: &Membership) {
+    /// Records the initial configuration. Later calls have no effect.
+    pub(super) fn initialise(&mut self, members: &Membership) {
         if self.latest.is_none() {
             self.latest = Some(members.clone());
         }
     }
 
-    /// Whether a node is a voter as far as it is certain.
+    /// Returns `true` if `node` is a voter in the latest committed configuration, or if none is
+    /// known.
     pub(super) fn is_voter(&self, node: NodeId) -> bool {
         self.latest.as_ref().is_none_or(|members| members.is_voter(node))
     }
 
-    /// A node knows an entry to be committed; the first that does counts.
+    /// Checks a committed entry the first time that any node commits it.
     pub(super) fn committed(&mut self, node: NodeId, entry: &Entry) -> Result<(), Breach> {
         if entry.index <= self.index {
             return Ok(());
@@ -61,7 +61,7 @@ impl MembershipSafety {
         Err(Breach::new(NAME, what))
     }
 
-    /// A leader has a new configuration.
+    /// Checks that a leader with a new configuration has at most one uncommitted change.
     pub(super) fn adopted(&self, leader: NodeId, core: &Raft) -> Result<(), Breach> {
         let uncommitted = core.log().entries().iter().filter(|entry| {
             entry.index > core.commit_index() && matches!(entry.payload, Payload::Members(_))
@@ -70,7 +70,8 @@ impl MembershipSafety {
         if changes.len() <= 1 {
             return Ok(());
         }
-        let what = format!("{leader} changes the members again, in entries {changes:?}");
+        let what =
+            format!("{leader} has several uncommitted membership changes, in entries {changes:?}");
         Err(Breach::new(NAME, what))
     }
 }
@@ -91,9 +92,9 @@ mod tests {
     }
 
     #[test]
-    fn one_voter_comes_or_goes_at_a_time() {
+    fn at_most_one_voter_may_change_at_a_time() {
         let mut safety = MembershipSafety::default();
-        safety.begun(&members(&[1, 2, 3], &[]));
+        safety.initialise(&members(&[1, 2, 3], &[]));
         for entry in [
             change(2, &[1, 2, 3], &[4]),
             change(3, &[1, 2, 3, 4], &[]),
@@ -104,6 +105,9 @@ mod tests {
         }
         assert_eq!(safety.promoted, 1);
         assert!(!safety.is_voter(NodeId(1)) && safety.is_voter(NodeId(4)));
-        assert!(safety.committed(NodeId(2), &change(6, &[2, 3, 5], &[])).is_err(), "4 for 5");
+        assert!(
+            safety.committed(NodeId(2), &change(6, &[2, 3, 5], &[])).is_err(),
+            "replacing n4 with n5 changes two voters"
+        );
     }
 }

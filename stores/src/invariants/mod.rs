@@ -1,8 +1,10 @@
-//! What must hold of a store in every state it can reach, one file a property, each with its source:
-//! here of Raft, in `paxos` of CASPaxos, in `eventual` of the eventual store.
+//! Invariants that must hold in every reachable state of a store. Raft's are in this module, one
+//! per file with its source; those of CASPaxos are in `paxos`, and those of the eventual store in
+//! `eventual`.
 //!
-//! They are checked from outside while a run goes on, beside the verdict on what clients saw: a
-//! broken invariant shows long before its consequences do, and may have none in this run.
+//! Invariants are checked from outside the cores during a run, in addition to the check of the
+//! client history. A violation shows up long before its client-visible consequences, and may have
+//! none in a given run.
 
 mod commit_monotonic;
 mod commit_quorum;
@@ -36,7 +38,7 @@ use read_safety::ReadSafety;
 use snapshot_safety::SnapshotSafety;
 use state_machine_safety::StateMachineSafety;
 
-/// The witness of Raft.
+/// The invariant checker for Raft.
 #[derive(Clone, Debug, Default)]
 pub struct RaftWitness {
     election_safety: ElectionSafety,
@@ -48,25 +50,25 @@ pub struct RaftWitness {
     membership_safety: MembershipSafety,
     commit_quorum: CommitQuorum,
     read_safety: ReadSafety,
-    /// How nodes answer reads: some ways promise nothing.
+    /// The nodes' read mode. Local reads have no freshness guarantee and are not checked.
     reads: ReadMode,
-    sightings: Sightings,
+    coverage: Coverage,
 }
 
 impl RaftWitness {
-    /// A witness of nodes that answer reads like this.
+    /// Creates a checker for nodes that use the read mode `reads`.
     pub fn new(reads: ReadMode) -> Self {
         RaftWitness { reads, ..RaftWitness::default() }
     }
 
-    /// Looks at a node whose commit index has moved.
+    /// Checks a node whose commit index has changed.
     fn committed(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
-        self.membership_safety.begun(core.members());
+        self.membership_safety.initialise(core.members());
         let advanced = self.commit_monotonic.advanced(node, core.commit_index())?;
         self.read_safety.committed(core.commit_index());
         if core.role() == Role::Leader {
             let last = (!advanced.is_empty()).then_some(*advanced.end());
-            self.commit_quorum.led(node, core, last)?;
+            self.commit_quorum.check_leader_step(node, core, last)?;
         }
         let base = core.log().base();
         if let Some(snapshot) = core.snapshot().filter(|_| advanced.contains(&base.index)) {
@@ -84,9 +86,9 @@ impl RaftWitness {
     }
 }
 
-/// What a run should reach sometimes.
+/// Coverage counters for situations that runs should sometimes reach.
 #[derive(Clone, Debug, Default)]
-struct Sightings {
+struct Coverage {
     pre_elections: u64,
     elections_started: u64,
     elections_won: u64,
@@ -100,44 +102,47 @@ struct Sightings {
     promises_kept: u64,
     votes_kept: u64,
     members_changed: u64,
-    removed_would_stand: u64,
+    pre_votes_by_removed_nodes: u64,
 }
 
 impl Witness<Raft> for RaftWitness {
     fn noted(&mut self, node: NodeId, note: &Note, core: &Raft) -> Result<(), Breach> {
-        let seen = &mut self.sightings;
+        let counters = &mut self.coverage;
         match note {
             Note::PreElectionStarted { .. } => {
-                seen.pre_elections += 1;
+                counters.pre_elections += 1;
                 let removed = !self.membership_safety.is_voter(node);
-                seen.removed_would_stand += u64::from(removed);
+                counters.pre_votes_by_removed_nodes += u64::from(removed);
             }
-            Note::ElectionStarted { .. } => seen.elections_started += 1,
+            Note::ElectionStarted { .. } => counters.elections_started += 1,
             Note::BecameLeader { term, .. } => {
-                seen.elections_won += 1;
+                counters.elections_won += 1;
                 self.election_safety.elected(node, *term)?;
                 self.leader_completeness.elected(node, *term, core.log())?;
             }
             Note::SteppedDown { writes, reads, .. } => {
-                seen.leaders_deposed += 1;
-                seen.deposed_with_writes += u64::from(*writes > 0);
-                seen.deposed_with_reads += u64::from(*reads > 0);
+                counters.leaders_deposed += 1;
+                counters.deposed_with_writes += u64::from(*writes > 0);
+                counters.deposed_with_reads += u64::from(*reads > 0);
             }
             Note::Truncated { from, .. } => {
-                seen.entries_truncated += 1;
+                counters.entries_truncated += 1;
                 self.durable_promises.truncated(node, *from, core.log());
             }
-            Note::Compacted { .. } => seen.logs_compacted += 1,
-            Note::SnapshotSent { .. } => seen.snapshots_sent += 1,
+            Note::Compacted { .. } => counters.logs_compacted += 1,
+            Note::SnapshotSent { .. } => counters.snapshots_sent += 1,
             Note::SnapshotInstalled { .. } => {
-                seen.snapshots_installed += 1;
+                counters.snapshots_installed += 1;
                 self.durable_promises.installed(node, core.log());
             }
             Note::Nonsense { from, why } => {
-                return Err(Breach::new("sense", format!("{node} from {from}: {why}")));
+                return Err(Breach::new(
+                    "sense",
+                    format!("{node} received an invalid message from {from}: {why}"),
+                ));
             }
             Note::MembersChanged { .. } if core.role() == Role::Leader => {
-                seen.members_changed += 1;
+                counters.members_changed += 1;
                 self.membership_safety.adopted(node, core)?;
             }
             Note::VoteGranted { .. }
@@ -153,7 +158,11 @@ impl Witness<Raft> for RaftWitness {
         if !self.commit_monotonic.is_at(node, core.commit_index()) {
             return self.committed(node, core);
         }
-        if core.role() == Role::Leader { self.commit_quorum.led(node, core, None) } else { Ok(()) }
+        if core.role() == Role::Leader {
+            self.commit_quorum.check_leader_step(node, core, None)
+        } else {
+            Ok(())
+        }
     }
 
     #[inline]
@@ -163,7 +172,7 @@ impl Witness<Raft> for RaftWitness {
 
     #[inline]
     fn said(&mut self, promise: &Promise<Message>) {
-        self.commit_quorum.said(promise);
+        self.commit_quorum.record_sent(promise);
     }
 
     #[inline]
@@ -173,7 +182,7 @@ impl Witness<Raft> for RaftWitness {
         core: &Raft,
         disk: &Records<Raft>,
     ) -> Result<(), Breach> {
-        self.durable_promises.made(promise, core, disk)
+        self.durable_promises.check_sent(promise, core, disk)
     }
 
     fn watches_reads(&self) -> bool {
@@ -181,18 +190,19 @@ impl Witness<Raft> for RaftWitness {
     }
 
     fn asked(&mut self, _: NodeId, read: RequestId, _: &Key) {
-        self.read_safety.asked(read);
+        self.read_safety.read_arrived(read);
     }
 
     fn answered(&mut self, node: NodeId, read: RequestId, core: &Raft) -> Result<(), Breach> {
-        // Entries are applied in the step in which they are committed.
-        self.read_safety.answered(node, read, core.commit_index())
+        // The commit index is also the applied index: entries are applied in the step that commits
+        // them.
+        self.read_safety.check_read(node, read, core.commit_index())
     }
 
     fn recovered(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
         let (any, vote) = self.durable_promises.recovered(node, core)?;
-        self.sightings.promises_kept += u64::from(any);
-        self.sightings.votes_kept += u64::from(vote);
+        self.coverage.promises_kept += u64::from(any);
+        self.coverage.votes_kept += u64::from(vote);
         Ok(())
     }
 
@@ -203,7 +213,7 @@ impl Witness<Raft> for RaftWitness {
     fn glanced(&mut self, cores: &[(NodeId, &Raft)], whole: bool) -> Result<(), Breach> {
         for (position, (a, left)) in cores.iter().enumerate() {
             for (b, right) in &cores[position + 1..] {
-                // What both have committed is compared when it is committed.
+                // Entries that both nodes have committed were already compared at commit time.
                 let common = left.commit_index().min(right.commit_index());
                 let known = if whole { 0 } else { common };
                 log_matching::check((*a, left.log()), (*b, right.log()), known)?;
@@ -213,25 +223,28 @@ impl Witness<Raft> for RaftWitness {
     }
 
     fn sightings(&self) -> Vec<(&'static str, u64)> {
-        let seen = &self.sightings;
+        let counters = &self.coverage;
         let mut all = vec![
-            ("elections thought of", seen.pre_elections),
-            ("elections started", seen.elections_started),
-            ("elections won", seen.elections_won),
-            ("leaders deposed", seen.leaders_deposed),
-            ("leaders deposed with writes pending", seen.deposed_with_writes),
-            ("leaders deposed with reads pending", seen.deposed_with_reads),
-            ("logs truncated", seen.entries_truncated),
-            ("logs compacted", seen.logs_compacted),
-            ("snapshots sent", seen.snapshots_sent),
-            ("snapshots installed", seen.snapshots_installed),
-            ("promises kept over a crash", seen.promises_kept),
-            ("votes kept over a crash in their term", seen.votes_kept),
+            ("elections thought of", counters.pre_elections),
+            ("elections started", counters.elections_started),
+            ("elections won", counters.elections_won),
+            ("leaders deposed", counters.leaders_deposed),
+            ("leaders deposed with writes pending", counters.deposed_with_writes),
+            ("leaders deposed with reads pending", counters.deposed_with_reads),
+            ("logs truncated", counters.entries_truncated),
+            ("logs compacted", counters.logs_compacted),
+            ("snapshots sent", counters.snapshots_sent),
+            ("snapshots installed", counters.snapshots_installed),
+            ("promises kept over a crash", counters.promises_kept),
+            ("votes kept over a crash in their term", counters.votes_kept),
         ];
-        // Only where members come and go.
-        if seen.members_changed > 0 {
+        // Report these only for runs with membership changes.
+        if counters.members_changed > 0 {
             all.push(("learners made voters", self.membership_safety.promoted));
-            all.push(("removed servers that would stand for election", seen.removed_would_stand));
+            all.push((
+                "removed servers that would stand for election",
+                counters.pre_votes_by_removed_nodes,
+            ));
         }
         all
     }
@@ -245,18 +258,18 @@ mod support {
     use crate::raft::{Options, Raft};
     use crate::replica::{Effects, NodeId, Replica, Setup, Slot};
 
-    /// An entry without a command.
+    /// Returns a no-op entry.
     pub(super) fn entry(index: Index, term: Term) -> Entry {
         Entry { index, term, payload: Payload::Noop }
     }
 
-    /// A node whose log has entries of these terms.
+    /// Returns the node of a single-node cluster whose log entries have the terms `terms`.
     pub(super) fn node(terms: &[Term]) -> Raft {
-        node_among(1, terms)
+        node_in_cluster(1, terms)
     }
 
-    /// The same in a cluster of so many nodes.
-    pub(super) fn node_among(nodes: u16, terms: &[Term]) -> Raft {
+    /// Like [`node`], in a cluster of `nodes` nodes.
+    pub(super) fn node_in_cluster(nodes: u16, terms: &[Term]) -> Raft {
         let term = terms.last().copied().unwrap_or_default();
         let hard = Record::Hard(HardState { term, vote: None });
         let entries = (1..)
@@ -266,6 +279,6 @@ mod support {
         let setup = Setup { id: NodeId(1), members: (1..=nodes).map(NodeId).collect(), seed: 1 };
         let mut out = Effects::default();
         Raft::recover(setup, Options::default(), disk, Duration::ZERO, &mut out)
-            .expect("a sound disk")
+            .expect("recovery succeeds")
     }
 }

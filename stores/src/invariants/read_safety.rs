@@ -1,9 +1,9 @@
-//! Read safety: a read is answered from a state at least as new as what any node knew to be committed
+//! Read safety: a read is served from a state that includes every entry that any node had committed
 //! when the read arrived.
 //!
-//! This is what a linearizable read owes to every write before it (Ongaro, *Consensus: Bridging
-//! Theory and Practice*, 2014, §6.4), seen from outside: no client has to read the right key at the
-//! right moment.
+//! Linearizable reads require this (Ongaro, *Consensus: Bridging Theory and Practice*, 2014, §6.4).
+//! Checking it directly detects a stale read even if no client reads the affected key at the right
+//! moment.
 
 use rustc_hash::FxHashMap;
 
@@ -11,38 +11,39 @@ use crate::raft::log::Index;
 use crate::replica::{NodeId, RequestId};
 use crate::witness::Breach;
 
-/// What is known to be committed, and what reads must know.
+/// The cluster-wide commit index, and the minimum index for each pending read.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReadSafety {
-    /// The last entry that any node has known to be committed.
+    /// The highest commit index that any node has reached.
     committed: Index,
-    /// The same when each read arrived that has no answer yet.
+    /// For each pending read, the value of `committed` when it arrived.
     reads: FxHashMap<RequestId, Index>,
 }
 
 impl ReadSafety {
-    /// A node knows that entries up to this one are committed.
+    /// Records a node's commit index.
     pub(super) fn committed(&mut self, index: Index) {
         self.committed = self.committed.max(index);
     }
 
-    /// A read has arrived.
-    pub(super) fn asked(&mut self, read: RequestId) {
+    /// Records the minimum state that a newly arrived read must observe.
+    pub(super) fn read_arrived(&mut self, read: RequestId) {
         self.reads.insert(read, self.committed);
     }
 
-    /// A node has answered a read from its state after this entry.
-    pub(super) fn answered(
+    /// Checks that a read served at index `applied` is not stale.
+    pub(super) fn check_read(
         &mut self,
         node: NodeId,
         read: RequestId,
         applied: Index,
     ) -> Result<(), Breach> {
-        let Some(least) = self.reads.remove(&read).filter(|least| applied < *least) else {
+        let Some(required) = self.reads.remove(&read).filter(|required| applied < *required) else {
             return Ok(());
         };
         let what = format!(
-            "{node} answers a read from its state after entry {applied}, but entry {least} was committed when the read arrived"
+            "{node} answers a read from its state after entry {applied}, but entry {required} was \
+             committed when the read arrived"
         );
         Err(Breach::new("read safety", what))
     }
@@ -53,16 +54,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_has_to_know_what_was_committed_before_it_and_not_what_came_later() {
+    fn read_must_reflect_only_entries_committed_before_it_arrived() {
         let (node, first, second) = (NodeId(1), RequestId(1), RequestId(2));
         let mut reads = ReadSafety::default();
         reads.committed(5);
-        reads.asked(first);
+        reads.read_arrived(first);
         reads.committed(7);
         reads.committed(6);
-        reads.asked(second);
-        assert_eq!(reads.answered(node, first, 5), Ok(()));
-        assert!(reads.answered(node, second, 6).is_err(), "another node knew of entry 7");
-        assert_eq!(reads.answered(node, RequestId(3), 0), Ok(()), "nothing is known of it");
+        reads.read_arrived(second);
+        assert_eq!(reads.check_read(node, first, 5), Ok(()));
+        assert!(reads.check_read(node, second, 6).is_err(), "another node knew of entry 7");
+        assert_eq!(
+            reads.check_read(node, RequestId(3), 0),
+            Ok(()),
+            "an unrecorded read is not checked"
+        );
     }
 }

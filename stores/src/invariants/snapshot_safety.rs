@@ -1,8 +1,10 @@
-//! Snapshot safety: a snapshot is the state after the entries that it covers, and they are committed.
+//! Snapshot safety: a snapshot covers only committed entries, and equals the state that results
+//! from applying them.
 //!
-//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §5.1 and §5.3. State Machine Safety for
-//! entries that a node never sees one by one, because a leader's snapshot or its own disk brought
-//! what came of them; the configuration is part of it (§4.1). The committed entries are applied here once more to compare.
+//! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §5.1 and §5.3. This extends State
+//! Machine Safety to entries that a node never applies individually, because it loads a snapshot
+//! from the leader or from disk. The snapshot includes the configuration (§4.1). The checker
+//! replays the committed entries to compute the expected state.
 
 use std::sync::Arc;
 
@@ -16,17 +18,18 @@ use crate::witness::Breach;
 
 const NAME: &str = "snapshot safety";
 
-/// The state after the first committed entries, as far as snapshots have been seen.
+/// The expected state after the first `applied` committed entries, advanced as snapshots are
+/// checked.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SnapshotSafety {
     applied: usize,
     state: Store,
-    /// The members after them; none if they are still the first ones.
+    /// The configuration after those entries; `None` if it is still the initial one.
     members: Option<Arc<Membership>>,
 }
 
 impl SnapshotSafety {
-    /// A node goes on from a snapshot; these entries are committed.
+    /// Checks a snapshot that `node` has loaded against the `committed` entries.
     pub(super) fn restored(
         &mut self,
         node: NodeId,
@@ -41,7 +44,7 @@ impl SnapshotSafety {
             return Err(Breach::new(NAME, what));
         };
         if covered.len() < self.applied {
-            // An older one than the last that was seen.
+            // The snapshot is older than the last one checked, so replay from the start.
             *self = SnapshotSafety::default();
         }
         if self.applied == 0 {
@@ -58,8 +61,9 @@ impl SnapshotSafety {
         if snapshot.state == self.state && same_members {
             return Ok(());
         }
-        let of = if same_members { "another state" } else { "other members" };
-        Err(Breach::new(NAME, format!("{node} has a snapshot up to {last:?} of {of}")))
+        let part = if same_members { "state" } else { "configuration" };
+        let what = format!("{node} has a snapshot up to {last:?} with the wrong {part}");
+        Err(Breach::new(NAME, what))
     }
 }
 
@@ -87,12 +91,12 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_another_state_or_of_what_is_not_committed_is_seen() {
+    fn detects_a_snapshot_with_wrong_state_or_uncommitted_entries() {
         let mut safety = SnapshotSafety::default();
         let entries: Vec<Entry> = (1..=4).map(append).collect();
         for count in [3, 2, 4] {
-            let sound = snapshot(count as u64, 1, &entries[..count]);
-            assert_eq!(safety.restored(NodeId(1), &sound, &entries), Ok(()));
+            let valid = snapshot(count as u64, 1, &entries[..count]);
+            assert_eq!(safety.restored(NodeId(1), &valid, &entries), Ok(()));
         }
         let short = snapshot(3, 1, &entries[..2]);
         assert!(safety.restored(NodeId(1), &short, &entries).is_err());

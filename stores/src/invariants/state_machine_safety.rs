@@ -1,7 +1,7 @@
-//! State Machine Safety: no two nodes ever apply different entries at an index.
+//! State Machine Safety: no two nodes ever apply different entries at the same index.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.2 and §3.6.3. Nodes apply an
-//! entry in the step in which they learn that it is committed, so it is looked at then.
+//! entry in the step in which they learn that it is committed, so the check runs at that point.
 
 use crate::raft::log::{Entry, Index};
 use crate::replica::NodeId;
@@ -10,17 +10,18 @@ use crate::witness::Breach;
 
 const NAME: &str = "state machine safety";
 
-/// The committed entries, from index 1 on, as whoever committed them first has them.
+/// The committed entries, starting at index 1, each as held by the first node to commit it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StateMachineSafety(Vec<Entry>);
 
 impl StateMachineSafety {
-    /// The committed entries, from index 1 on.
+    /// Returns the committed entries, starting at index 1.
     pub(super) fn entries(&self) -> &[Entry] {
         &self.0
     }
 
-    /// A node knows the entry at an index to be committed, and should have it.
+    /// Checks that `node` has the entry that it commits at `index`, and that other nodes committed
+    /// the same one.
     pub(super) fn committed(
         &mut self,
         node: NodeId,
@@ -28,11 +29,15 @@ impl StateMachineSafety {
         entry: Option<&Entry>,
     ) -> Result<(), Breach> {
         let Some(entry) = entry else {
-            return Err(Breach::new(NAME, format!("{node} commits entry {index} and lacks it")));
+            return Err(Breach::new(
+                NAME,
+                format!("{node} commits entry {index}, which is not in its log"),
+            ));
         };
         match self.0.get(index as usize - 1) {
             Some(known) if known != entry => {
-                let what = format!("{node} commits {entry:?} where another has {known:?}");
+                let what =
+                    format!("{node} commits {entry:?}, but {known:?} was committed at that index");
                 Err(Breach::new(NAME, what))
             }
             Some(_) => Ok(()),
@@ -50,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn different_entries_at_an_index_are_seen() {
+    fn detects_different_entries_at_one_index() {
         let mut applied = StateMachineSafety::default();
         assert_eq!(applied.committed(NodeId(1), 1, Some(&entry(1, 1))), Ok(()));
         assert_eq!(applied.committed(NodeId(2), 1, Some(&entry(1, 1))), Ok(()));

@@ -1,8 +1,8 @@
-//! Chosen quorum: the acceptors that a proposer counts when it takes a state for chosen have said that
-//! they accepted it.
+//! Chosen quorum: every acceptor that a proposer counts towards a chosen state has actually sent an
+//! acceptance.
 //!
-//! Lamport, *The Part-Time Parliament* (1998), condition B2. Whether they are enough is the matter of
-//! `quorums`; what a proposer believes of acceptors does not count here, only what they have said.
+//! Lamport, *The Part-Time Parliament* (1998), condition B2. `quorums` checks that there are enough
+//! of them. This check relies on the messages that acceptors sent, not on the proposer's record.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::paxos::message::{Ballot, Body, Message};
 use crate::replica::NodeId;
 use crate::witness::{Breach, Promise};
 
-/// The highest ballot at which each acceptor has said that it accepted a state, by key.
+/// The highest ballot for which each acceptor has sent `Accepted`, by key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ChosenQuorum(FxHashMap<Key, BTreeMap<NodeId, Ballot>>);
 
 impl ChosenQuorum {
-    /// A message has left its sender.
-    pub(super) fn said(&mut self, promise: &Promise<Message>) {
+    /// Records a sent message if it is an `Accepted` response.
+    pub(super) fn record_sent(&mut self, promise: &Promise<Message>) {
         let Promise { from, message: Message { key, body }, .. } = promise;
         let Body::Accepted { ballot } = body else { return };
         if !self.0.contains_key(key) {
@@ -31,8 +31,8 @@ impl ChosenQuorum {
         }
     }
 
-    /// A proposer takes its state for chosen because of these acceptors. It knows itself what its own
-    /// acceptor has done.
+    /// Checks that each node in `accepted` has accepted `ballot` or a later one. The proposer's own
+    /// acceptor is exempt, because its responses bypass the network.
     pub(super) fn chosen(
         &self,
         proposer: NodeId,
@@ -40,18 +40,21 @@ impl ChosenQuorum {
         ballot: Ballot,
         accepted: &[NodeId],
     ) -> Result<(), Breach> {
-        let said = |node: NodeId| self.0.get(key).and_then(|nodes| nodes.get(&node)).copied();
+        let last_accepted =
+            |node: NodeId| self.0.get(key).and_then(|nodes| nodes.get(&node)).copied();
         let others = accepted.iter().copied().filter(|node| *node != proposer);
-        let Some(node) = others.into_iter().find(|node| said(*node).is_none_or(|it| it < ballot))
+        let Some(node) =
+            others.into_iter().find(|node| last_accepted(*node).is_none_or(|it| it < ballot))
         else {
             return Ok(());
         };
-        let last = match said(node) {
-            Some(last) => format!("accepted nothing after {last}"),
+        let last = match last_accepted(node) {
+            Some(last) => format!("accepted nothing after ballot {last}"),
             None => "accepted nothing".to_owned(),
         };
         let what = format!(
-            "{proposer} takes {key} at {ballot} for chosen and counts {node}, which has {last}"
+            "{proposer} considers {key} chosen at ballot {ballot}, counting {node}, which has \
+             {last}"
         );
         Err(Breach::new("chosen quorum", what))
     }
@@ -62,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_has_said_so_has_accepted() {
+    fn only_acceptors_that_sent_accepted_may_be_counted() {
         let (key, proposer, other): (Key, _, _) = ("x".into(), NodeId(1), NodeId(2));
         let ballot = |counter| Ballot { epoch: 0, counter, node: proposer };
         let mut quorum = ChosenQuorum::default();
@@ -73,11 +76,11 @@ mod tests {
         };
         assert_eq!(quorum.chosen(proposer, &key, ballot(3), &[proposer]), Ok(()));
         assert!(quorum.chosen(proposer, &key, ballot(3), &[proposer, other]).is_err());
-        quorum.said(&accepts(3));
+        quorum.record_sent(&accepts(3));
         assert_eq!(quorum.chosen(proposer, &key, ballot(3), &[proposer, other]), Ok(()));
         assert!(quorum.chosen(proposer, &key, ballot(4), &[proposer, other]).is_err());
-        quorum.said(&accepts(4));
-        quorum.said(&accepts(3));
+        quorum.record_sent(&accepts(4));
+        quorum.record_sent(&accepts(3));
         assert_eq!(quorum.chosen(proposer, &key, ballot(4), &[other]), Ok(()));
     }
 }

@@ -1,9 +1,9 @@
-//! Chosen stays chosen: whatever is proposed at a higher ballot than a chosen state descends from it.
+//! A chosen state stays chosen: every proposal at a higher ballot descends from it.
 //!
-//! Lamport, *The Part-Time Parliament* (1998), condition B3 and theorem 1; for states that change,
-//! Rystsov, *CASPaxos* (2018), appendix A: each proposal begins with the state of a ballot at least
-//! as high as any that was chosen before. A key without a state stands for the tombstone that was
-//! collected.
+//! Lamport, *The Part-Time Parliament* (1998), condition B3 and theorem 1. For rewritable
+//! registers, see Rystsov, *CASPaxos* (2018), appendix A: each proposal builds on the state of a
+//! ballot at least as high as any chosen before it. An absent key is treated as its last
+//! garbage-collected tombstone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -13,23 +13,24 @@ use crate::paxos::message::Ballot;
 
 use crate::witness::Breach;
 
-/// What is known of every key.
+/// The proposal history of every key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ChosenStays(BTreeMap<Key, History>);
 
 /// The proposals for a key.
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// The ballot of the state that each proposal began with.
+    /// For each proposal's ballot, the ballot of the state that it builds on.
     parents: BTreeMap<Ballot, Ballot>,
-    /// Those that their proposers took for chosen.
+    /// The ballots that their proposers consider chosen.
     chosen: BTreeSet<Ballot>,
-    /// The last tombstone that acceptors began to erase.
+    /// Ballot of the last tombstone that acceptors started to erase.
     collected: Ballot,
 }
 
 impl ChosenStays {
-    /// A node proposes a state that comes after another.
+    /// Records a proposal that builds on `parent`, and checks it against the last state chosen at a
+    /// lower ballot.
     pub(super) fn proposed(
         &mut self,
         key: &Key,
@@ -40,37 +41,38 @@ impl ChosenStays {
         let parent = if parent == Ballot::NONE { known.collected } else { parent };
         known.parents.insert(ballot, parent);
         let before = known.chosen.range(..ballot).next_back();
-        before.map_or(Ok(()), |chosen| descends(key, ballot, parent, *chosen))
+        before.map_or(Ok(()), |chosen| check_descends(key, ballot, parent, *chosen))
     }
 
-    /// A proposal is chosen.
+    /// Records a chosen ballot, and checks that all higher proposals descend from it.
     pub(super) fn chosen(&mut self, key: &Key, ballot: Ballot) -> Result<(), Breach> {
         let known = self.0.entry(key.clone()).or_default();
         known.chosen.insert(ballot);
         let mut later = known.parents.range((Bound::Excluded(ballot), Bound::Unbounded));
-        later.try_for_each(|(later, parent)| descends(key, *later, *parent, ballot))
+        later.try_for_each(|(later, parent)| check_descends(key, *later, *parent, ballot))
     }
 
-    /// The highest ballot at which a state of each key was chosen, but of those that are gone.
+    /// Iterates over the highest chosen ballot of each key, except for garbage-collected keys.
     pub(super) fn last(&self) -> impl Iterator<Item = (&Key, Ballot)> {
         let last =
             |known: &History| known.chosen.last().copied().filter(|it| *it > known.collected);
         self.0.iter().filter_map(move |(key, known)| Some((key, last(known)?)))
     }
 
-    /// Acceptors begin to erase a tombstone.
+    /// Records that acceptors have started to erase a tombstone.
     pub(super) fn collecting(&mut self, key: &Key, tombstone: Ballot) {
         let known = self.0.entry(key.clone()).or_default();
         known.collected = known.collected.max(tombstone);
     }
 }
 
-fn descends(key: &Key, ballot: Ballot, parent: Ballot, chosen: Ballot) -> Result<(), Breach> {
+fn check_descends(key: &Key, ballot: Ballot, parent: Ballot, chosen: Ballot) -> Result<(), Breach> {
     if parent >= chosen {
         return Ok(());
     }
     let what = format!(
-        "{key} is proposed at {ballot} after {parent}, though its state at {chosen} was chosen"
+        "{key} is proposed at ballot {ballot} based on ballot {parent}, ignoring the state \
+         chosen at ballot {chosen}"
     );
     Err(Breach::new("chosen stays", what))
 }
@@ -86,22 +88,26 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_that_leaves_out_what_was_chosen_is_seen_before_and_after() {
+    fn detects_a_proposal_that_ignores_a_chosen_state_in_either_order() {
         let key: Key = "x".into();
         let mut history = ChosenStays::default();
         assert_eq!(history.proposed(&key, ballot(2), Ballot::NONE), Ok(()));
         assert_eq!(history.proposed(&key, ballot(5), Ballot::NONE), Ok(()));
-        assert!(history.chosen(&key, ballot(2)).is_err(), "the later one does not know of it");
+        assert!(history.chosen(&key, ballot(2)).is_err(), "ballot 5 does not build on ballot 2");
         let mut history = ChosenStays::default();
         assert_eq!(history.proposed(&key, ballot(2), Ballot::NONE), Ok(()));
         assert_eq!(history.chosen(&key, ballot(2)), Ok(()));
-        assert_eq!(history.proposed(&key, ballot(1), Ballot::NONE), Ok(()), "it comes too late");
+        assert_eq!(
+            history.proposed(&key, ballot(1), Ballot::NONE),
+            Ok(()),
+            "a lower ballot is unconstrained"
+        );
         assert_eq!(history.proposed(&key, ballot(3), ballot(2)), Ok(()));
         assert!(history.proposed(&key, ballot(4), Ballot::NONE).is_err());
     }
 
     #[test]
-    fn a_key_that_was_collected_begins_anew() {
+    fn collected_key_may_start_from_the_empty_state() {
         let key: Key = "x".into();
         let mut history = ChosenStays::default();
         assert_eq!(history.proposed(&key, ballot(2), Ballot::NONE), Ok(()));

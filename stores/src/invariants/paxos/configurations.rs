@@ -1,9 +1,9 @@
-//! Configurations: each has one number and one successor, and nothing that was chosen is left
-//! behind: as many as promise in one meet all who have accepted the last chosen state of any key,
-//! in whatever configuration that was chosen.
+//! Configuration safety: each epoch has exactly one configuration, and no chosen state is lost in a
+//! membership change. Every prepare quorum of a new configuration must intersect every accept
+//! quorum of the configuration in which a key's last state was chosen.
 //!
-//! Rystsov, *CASPaxos* (2018), §2.3. It is what the change of members in between is for, and seen
-//! here whether or not a quorum that misses a state is ever asked.
+//! Rystsov, *CASPaxos* (2018), §2.3. The joint configuration exists to ensure this. The check
+//! detects a violation even if no proposer ever uses a quorum that misses the state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use crate::replica::NodeId;
 
 use crate::witness::Breach;
 
-/// The configurations that nodes have had.
+/// The configurations that nodes have adopted, by epoch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Configurations(BTreeMap<Epoch, Arc<Configuration>>);
 
 impl Configurations {
-    /// The configuration of this number, if a node has had it.
+    /// Returns the configuration of `epoch`, if any node has adopted it.
     pub(super) fn get(&self, epoch: Epoch) -> Option<&Configuration> {
         self.0.get(&epoch).map(|configuration| &**configuration)
     }
 
-    /// A node has a configuration; `chosen` are the last chosen ballots of all keys that are not
-    /// gone.
+    /// Checks and records a configuration that `node` has adopted. `chosen` yields the last chosen
+    /// ballot of each key that has not been garbage-collected.
     pub(super) fn adopted<'a>(
         &mut self,
         node: NodeId,
@@ -38,15 +38,17 @@ impl Configurations {
             if known == configuration {
                 return Ok(());
             }
-            let what = format!("{node} adopts {configuration:?}, but {epoch} is {known:?}");
+            let what =
+                format!("{node} adopts {configuration:?}, but epoch {epoch} already has {known:?}");
             return Err(Breach::new("one configuration", what));
         }
         self.0.insert(epoch, configuration.clone());
         for (key, ballot) in chosen {
             let Some(before) = self.0.get(&ballot.epoch) else { continue };
-            if !meet(&configuration.members, before) {
+            if !quorums_intersect(&configuration.members, before) {
                 let what = format!(
-                    "in configuration {epoch} a quorum may miss the state of {key}, which was chosen at {ballot}"
+                    "in configuration {epoch} a quorum may miss the state of {key}, which was \
+                     chosen at ballot {ballot}"
                 );
                 return Err(Breach::new("nothing left behind", what));
             }
@@ -55,24 +57,27 @@ impl Configurations {
     }
 }
 
-/// Whether every quorum of these that promises meets every one that accepts in a configuration:
-/// whether the most nodes that can promise, and leave enough others to accept, are too few.
-fn meet(promising: &Members, accepting: &Configuration) -> bool {
+/// Returns `true` if every prepare quorum of `promising` intersects every accept quorum of
+/// `accepting`. This holds if the largest set of `promising` nodes that an accept quorum can avoid
+/// is smaller than a prepare quorum.
+fn quorums_intersect(promising: &Members, accepting: &Configuration) -> bool {
     let Configuration { members, next, .. } = accepting;
     let next = next.as_ref().unwrap_or(members);
-    // How many of each may be missing when a state is accepted.
+    // Number of old and of new members that an accept quorum can leave out.
     let spare = |members: &Members| members.nodes.len().saturating_sub(members.accept);
     let (spare, spare_next) = (spare(members), spare(next));
     let count = |is_in: bool, is_in_next: bool| {
-        let is = |node: &&NodeId| {
+        let matches_membership = |node: &&NodeId| {
             (members.nodes.contains_key(node), next.nodes.contains_key(node)) == (is_in, is_in_next)
         };
-        promising.nodes.keys().filter(is).count()
+        promising.nodes.keys().filter(matches_membership).count()
     };
     let (both, old, new) = (count(true, true), count(true, false), count(false, true));
-    let most = |of_both: usize| of_both + old.min(spare - of_both) + new.min(spare_next - of_both);
-    let most = (0..=both.min(spare).min(spare_next)).map(most).max().unwrap_or_default();
-    most + count(false, false) < promising.prepare
+    let max_avoided =
+        |of_both: usize| of_both + old.min(spare - of_both) + new.min(spare_next - of_both);
+    let max_avoided =
+        (0..=both.min(spare).min(spare_next)).map(max_avoided).max().unwrap_or_default();
+    max_avoided + count(false, false) < promising.prepare
 }
 
 #[cfg(test)]
@@ -93,28 +98,29 @@ mod tests {
         Arc::new(Configuration { epoch, members, next, addresses: BTreeMap::new() })
     }
 
-    /// The same by trying every quorum.
-    fn meet_each(promising: &Members, accepting: &Configuration) -> bool {
+    /// Brute-force reference for `quorums_intersect` that tries every prepare quorum.
+    fn quorums_intersect_brute_force(promising: &Members, accepting: &Configuration) -> bool {
         let nodes: Vec<NodeId> = promising.nodes.keys().copied().collect();
         let all = accepting.acceptors();
         let quorums =
             (0_u32..1 << nodes.len()).filter(|it| it.count_ones() as usize == promising.prepare);
         quorums.into_iter().all(|quorum| {
-            let places = (0..nodes.len()).filter(|place| quorum & 1 << place != 0);
-            let quorum: BTreeSet<NodeId> = places.map(|place| nodes[place]).collect();
+            let indices = (0..nodes.len()).filter(|index| quorum & 1 << index != 0);
+            let quorum: BTreeSet<NodeId> = indices.map(|index| nodes[index]).collect();
             !accepting
                 .accepted(&all.iter().filter(|node| !quorum.contains(node)).copied().collect())
         })
     }
 
     #[test]
-    fn quorums_meet_when_each_pair_of_them_does() {
+    fn intersection_formula_matches_brute_force() {
         let group = |bits: u16, prepare: usize, accept: usize| {
             let nodes = (0..4).filter(|bit| bits >> bit & 1 != 0).map(|bit| (NodeId(bit), 0));
             Members { nodes: nodes.collect(), prepare, accept }
         };
-        let (mut meeting, mut apart) = (0, 0);
-        // Every promising set, every accepting one, and every next one or none.
+        let (mut intersecting, mut disjoint) = (0, 0);
+        // Enumerate all subsets of four nodes as the promising, accepting and (optional) next
+        // members.
         for sets in 0..1 << 12 {
             let [promising, members, next] = [sets & 15, sets >> 4 & 15, sets >> 8];
             for (prepare, accept) in [(1, 1), (1, 2), (2, 1), (2, 2), (3, 1), (3, 2)] {
@@ -129,23 +135,26 @@ mod tests {
                 let all = iter::once(&accepting.members).chain(&accepting.next);
                 let fits = all.clone().all(|members| members.nodes.len() >= accept);
                 if fits && promising.nodes.len() >= prepare {
-                    let expected = meet_each(&promising, &accepting);
+                    let expected = quorums_intersect_brute_force(&promising, &accepting);
                     assert_eq!(
-                        meet(&promising, &accepting),
+                        quorums_intersect(&promising, &accepting),
                         expected,
                         "{promising:?} {accepting:?}"
                     );
-                    *if expected { &mut meeting } else { &mut apart } += 1;
+                    *if expected { &mut intersecting } else { &mut disjoint } += 1;
                 }
             }
         }
-        assert!(meeting > 1000 && apart > 1000, "{meeting} {apart}");
+        assert!(intersecting > 1000 && disjoint > 1000, "{intersecting} {disjoint}");
         let many: Vec<u16> = (1..=200).collect();
-        assert!(meet(&members(&many), &configuration(0, &many, None)), "no number is too large");
+        assert!(
+            quorums_intersect(&members(&many), &configuration(0, &many, None)),
+            "large clusters are supported"
+        );
     }
 
     #[test]
-    fn a_state_that_a_quorum_may_miss_is_seen() {
+    fn detects_a_chosen_state_that_a_quorum_may_miss() {
         let (three, key): (&[u16], Key) = (&[1, 2, 3], "x".into());
         let at = |epoch| Ballot { epoch, counter: 1, node: NodeId(1) };
         let adopt = |known: &mut Configurations, it: &Arc<Configuration>, chosen: Epoch| {
@@ -156,16 +165,16 @@ mod tests {
         assert!(adopt(&mut known, &configuration(1, three, Some(&[1, 2, 3, 4])), 0));
         assert!(
             adopt(&mut known, &configuration(2, &[1, 2, 3, 4], None), 0),
-            "majorities meet yet"
+            "majorities of four and of three still intersect"
         );
         let five = configuration(3, &[1, 2, 3, 4, 5], None);
-        assert!(!adopt(&mut known, &five, 0), "but not these");
+        assert!(!adopt(&mut known, &five, 0), "majorities of five and of three may not intersect");
         known.0.remove(&3);
-        assert!(adopt(&mut known, &five, 1), "it was accepted by three of four");
+        assert!(adopt(&mut known, &five, 1), "three of four nodes accepted the state");
     }
 
     #[test]
-    fn two_configurations_of_one_number_are_seen() {
+    fn detects_two_configurations_in_one_epoch() {
         let mut known = Configurations::default();
         let first = configuration(1, &[1, 2, 3], None);
         let none = || std::iter::empty::<(&Key, Ballot)>();

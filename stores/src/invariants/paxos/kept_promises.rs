@@ -1,10 +1,10 @@
-//! Kept promises: the ballots that an acceptor has promised never go back, and what it has promised
-//! or accepted is on its disk when anybody hears of it, and found again after every crash. Likewise a
-//! proposer's disk says that a ballot is used when anybody hears of it.
+//! Kept promises: an acceptor's promised ballot never decreases, and its promises and accepted
+//! states are durable before they are sent and survive every crash. Likewise, a proposer's ballot
+//! is durably reserved before it is sent.
 //!
-//! Lamport, *The Part-Time Parliament* (1998), §2.3: notes are kept in indelible ink in the back of
-//! the ledger; Rystsov, *CASPaxos* (2018), §2.2: an acceptor "persists the ballot number as a
-//! promise" and "the received tuple" before it confirms.
+//! Lamport, *The Part-Time Parliament* (1998), §2.3, requires stable storage (notes "in the back of
+//! the ledger"). Rystsov, *CASPaxos* (2018), §2.2: an acceptor "persists the ballot number as a
+//! promise" and "the received tuple" before it responds.
 
 use std::collections::BTreeMap;
 
@@ -20,26 +20,27 @@ use crate::witness::{Breach, Occasion, Records};
 
 const NAME: &str = "kept promises";
 
-/// What a node has promised of a key.
+/// The highest ballots that a node has reported as promised and accepted for a key.
 #[derive(Clone, Copy, Debug, Default)]
-struct Known {
+struct Ballots {
     promised: Ballot,
     accepted: Ballot,
 }
 
-/// What every node has promised.
+/// The promises that each node has made.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeptPromises {
-    nodes: BTreeMap<NodeId, FxHashMap<Key, Known>>,
-    /// In which configuration a node was last to forget all that it had promised.
-    forgotten: BTreeMap<NodeId, Epoch>,
-    /// The latest configuration in which each node has promised anything.
+    nodes: BTreeMap<NodeId, FxHashMap<Key, Ballots>>,
+    /// The epoch in which each node last joined and discarded its promises.
+    joined_in: BTreeMap<NodeId, Epoch>,
+    /// The latest epoch in which each node has made a promise.
     epochs: BTreeMap<NodeId, Epoch>,
-    /// The last tombstone of each key that acceptors began to erase, and their promises with it.
+    /// Ballot of each key's last tombstone that acceptors started to erase, along with their
+    /// promises.
     collected: FxHashMap<Key, Ballot>,
 }
 
-/// Whether a message promises what must survive.
+/// Returns `true` if `message` asserts state that must survive a crash of its sender.
 pub(super) fn is_promise(message: &Message) -> bool {
     matches!(
         message.body,
@@ -48,38 +49,38 @@ pub(super) fn is_promise(message: &Message) -> bool {
 }
 
 impl KeptPromises {
-    /// Acceptors begin to erase a tombstone.
+    /// Records that acceptors have started to erase a tombstone.
     pub(super) fn collecting(&mut self, key: &Key, tombstone: Ballot) {
         let known = self.collected.entry(key.clone()).or_default();
         *known = (*known).max(tombstone);
     }
 
-    /// A node joins in a configuration, and forgets what it has promised in earlier ones.
-    pub(super) fn forgotten(&mut self, node: NodeId, epoch: Epoch) {
+    /// Records that `node` joined in `epoch` and discarded its earlier promises.
+    pub(super) fn joined(&mut self, node: NodeId, epoch: Epoch) {
         self.nodes.remove(&node);
-        self.forgotten.insert(node, epoch);
+        self.joined_in.insert(node, epoch);
     }
 
-    /// A message with a promise has left a node, whose disk holds these records for sure.
-    pub(super) fn made(
+    /// Checks a sent promise against `disk`, the sender's durable records, and records it.
+    pub(super) fn check_sent(
         &mut self,
         node: NodeId,
         message: &Message,
         disk: &Records<Paxos>,
     ) -> Result<(), Breach> {
         let key = &message.key;
-        let gone = self.collected.get(key).copied().unwrap_or_default();
-        // A promise tells what was accepted before it, which may have been told to nobody yet.
+        let collected = self.collected.get(key).copied().unwrap_or_default();
+        // A promise also reports the last accepted ballot, possibly for the first time.
         let (ballot, accepted) = match message.body {
             Body::Promise { ballot, accepted, .. } => (ballot, accepted),
             Body::Accepted { ballot } => (ballot, ballot),
-            Body::Prepare { ballot, .. } => return is_used(node, ballot, disk),
+            Body::Prepare { ballot, .. } => return check_reserved(node, ballot, disk),
             Body::Accept { ballot, next, .. } => {
-                return is_used(node, next.unwrap_or(ballot), disk);
+                return check_reserved(node, next.unwrap_or(ballot), disk);
             }
             _ => return Ok(()),
         };
-        if self.forgotten.get(&node).is_some_and(|epoch| ballot.epoch < *epoch) {
+        if self.joined_in.get(&node).is_some_and(|epoch| ballot.epoch < *epoch) {
             return Ok(());
         }
         let adopted = match disk.get(&CONFIGURATION) {
@@ -89,48 +90,62 @@ impl KeptPromises {
         let epoch = self.epochs.entry(node).or_default();
         *epoch = (*epoch).max(ballot.epoch);
         let known = self.nodes.entry(node).or_default().entry(key.clone()).or_default();
-        let breach = |what: String| Err(Breach::new(NAME, format!("{node} of {key}: {what}")));
+        let violation = |what: String| Err(Breach::new(NAME, format!("{node}, key {key}: {what}")));
         if adopted < ballot.epoch {
-            return breach(format!(
-                "{ballot} is promised, but the disk has configuration {adopted}"
+            return violation(format!(
+                "ballot {ballot} is promised, but the disk only has configuration {adopted}"
             ));
         }
-        // The same is told again to whoever asks again, whatever was promised since.
-        let tells_again = matches!(message.body, Body::Accepted { .. });
-        let is_repeated = tells_again && ballot == known.accepted;
+        // A duplicate accept is acknowledged again, even if a higher ballot has been promised
+        // since.
+        let is_acceptance = matches!(message.body, Body::Accepted { .. });
+        let is_repeated = is_acceptance && ballot == known.accepted;
         if ballot < known.promised && !is_repeated {
-            return breach(format!("{ballot} comes after a promise of {}", known.promised));
+            return violation(format!(
+                "ballot {ballot} is acknowledged after the higher ballot {} was promised",
+                known.promised
+            ));
         }
         known.promised = known.promised.max(ballot);
         known.accepted = known.accepted.max(accepted);
         match disk.get(&promise_slot(key)) {
-            _ if ballot <= gone => {}
+            _ if ballot <= collected => {}
             Some(Record::Promised(stored)) if *stored >= ballot => {}
-            found => return breach(format!("{ballot} is promised, but the disk has {found:?}")),
+            found => {
+                return violation(format!(
+                    "ballot {ballot} is promised, but the disk has {found:?}"
+                ));
+            }
         }
         match disk.get(&state_slot(key)) {
-            _ if accepted <= gone => Ok(()),
+            _ if accepted <= collected => Ok(()),
             Some(Record::Accepted(stored, _)) if *stored >= accepted => Ok(()),
-            _ => breach(format!("{accepted} is told to be accepted, but is not on the disk")),
+            _ => {
+                violation(format!("ballot {accepted} is reported as accepted before it is durable"))
+            }
         }
     }
 
-    /// A node has recovered; says of how many keys it had promised something.
+    /// Checks a restarted node against its promises. Returns the number of keys checked.
     pub(super) fn recovered(&self, node: NodeId, core: &Paxos) -> Result<u64, Breach> {
         let mut kept = 0;
         let (acceptor, epoch) = (core.acceptor(), core.configuration().epoch);
         if let Some(known) = self.epochs.get(&node).filter(|known| epoch < **known) {
-            let what = format!("{node} had promised in configuration {known}, not {epoch}");
+            let what = format!(
+                "{node} made promises in configuration {known}, but restarts in configuration \
+                 {epoch}"
+            );
             return Err(Breach::new(NAME, what));
         }
-        let in_order: BTreeMap<_, _> = self.nodes.get(&node).into_iter().flatten().collect();
-        for (key, known) in in_order {
-            let gone = self.collected.get(key).copied().unwrap_or_default();
+        let sorted: BTreeMap<_, _> = self.nodes.get(&node).into_iter().flatten().collect();
+        for (key, known) in sorted {
+            let collected = self.collected.get(key).copied().unwrap_or_default();
             let cell = acceptor.cell(key).cloned().unwrap_or_default();
-            let lost = |before: Ballot, now: Ballot| now < before && before > gone;
+            let lost = |before: Ballot, now: Ballot| now < before && before > collected;
             if lost(known.promised, cell.promised) || lost(known.accepted, cell.accepted) {
                 let what = format!(
-                    "{node} had promised {} and accepted {} of {key}, and comes back with {} and {}",
+                    "{node} had promised ballot {} and accepted ballot {} for {key}, but restarts \
+                     with {} and {}",
                     known.promised, known.accepted, cell.promised, cell.accepted
                 );
                 return Err(Breach::new(NAME, what).at(Occasion::Restart));
@@ -141,12 +156,14 @@ impl KeptPromises {
     }
 }
 
-/// Whether a disk says that a ballot is used, so that it is never used again.
-fn is_used(node: NodeId, ballot: Ballot, disk: &Records<Paxos>) -> Result<(), Breach> {
+/// Checks that `ballot` is reserved on disk, so that it cannot be reused after a crash.
+fn check_reserved(node: NodeId, ballot: Ballot, disk: &Records<Paxos>) -> Result<(), Breach> {
     match disk.get(&RESERVED) {
         Some(Record::Reserved(counter)) if *counter > ballot.counter => Ok(()),
         found => {
-            let what = format!("{node} proposes at {ballot}, but its disk has {found:?}");
+            let what = format!(
+                "{node} uses ballot {ballot} before it is durably reserved; the disk has {found:?}"
+            );
             Err(Breach::new(NAME, what))
         }
     }
@@ -178,7 +195,7 @@ mod tests {
         Message { key: "x".into(), body: Body::Accepted { ballot: ballot(counter) } }
     }
 
-    /// A disk with these on it; nothing stands for none.
+    /// Returns a disk with the given ballot counters for key `x`; 0 omits the record.
     fn disk(promised: u64, accepted: u64) -> Records<Paxos> {
         let key: Key = "x".into();
         let mut disk = Records::<Paxos>::default();
@@ -196,47 +213,51 @@ mod tests {
         let mut out = Effects::default();
         let disk = BTreeMap::from_iter(disk).into_iter().collect();
         Paxos::recover(setup, Options::default(), disk, Duration::ZERO, &mut out)
-            .expect("a sound disk")
+            .expect("recovery succeeds")
     }
 
     #[test]
-    fn what_is_not_on_the_disk_is_seen_when_it_is_promised() {
+    fn detects_a_promise_or_acceptance_that_is_not_durable() {
         let mut known = KeptPromises::default();
-        assert!(known.made(NODE, &promise(3, 0), &disk(2, 0)).is_err());
+        assert!(known.check_sent(NODE, &promise(3, 0), &disk(2, 0)).is_err());
         let mut known = KeptPromises::default();
-        assert_eq!(known.made(NODE, &promise(3, 0), &disk(3, 0)), Ok(()));
-        assert!(known.made(NODE, &accepted(3), &disk(3, 0)).is_err());
+        assert_eq!(known.check_sent(NODE, &promise(3, 0), &disk(3, 0)), Ok(()));
+        assert!(known.check_sent(NODE, &accepted(3), &disk(3, 0)).is_err());
         let mut known = KeptPromises::default();
-        assert!(known.made(NODE, &promise(3, 2), &disk(3, 0)).is_err());
+        assert!(known.check_sent(NODE, &promise(3, 2), &disk(3, 0)).is_err());
     }
 
     #[test]
-    fn a_ballot_that_could_be_used_again_is_seen() {
+    fn detects_an_unreserved_ballot() {
         let prepare = |counter| Message {
             key: "x".into(),
             body: Body::Prepare { ballot: ballot(counter), age: 0 },
         };
         let mut known = KeptPromises::default();
         let mut disk = disk(0, 0);
-        assert!(known.made(NODE, &prepare(1), &disk).is_err());
+        assert!(known.check_sent(NODE, &prepare(1), &disk).is_err());
         disk.insert(RESERVED, Record::Reserved(3));
-        assert_eq!(known.made(NODE, &prepare(2), &disk), Ok(()));
-        assert!(known.made(NODE, &prepare(3), &disk).is_err());
+        assert_eq!(known.check_sent(NODE, &prepare(2), &disk), Ok(()));
+        assert!(known.check_sent(NODE, &prepare(3), &disk).is_err());
     }
 
     #[test]
-    fn a_promise_that_goes_back_is_seen_but_not_a_repetition() {
+    fn detects_a_decreasing_promise_but_allows_duplicates() {
         let mut known = KeptPromises::default();
-        assert_eq!(known.made(NODE, &accepted(2), &disk(3, 2)), Ok(()));
-        assert_eq!(known.made(NODE, &promise(3, 2), &disk(3, 2)), Ok(()));
-        assert_eq!(known.made(NODE, &accepted(2), &disk(3, 2)), Ok(()), "said before");
-        assert!(known.made(NODE, &promise(2, 2), &disk(3, 2)).is_err());
+        assert_eq!(known.check_sent(NODE, &accepted(2), &disk(3, 2)), Ok(()));
+        assert_eq!(known.check_sent(NODE, &promise(3, 2), &disk(3, 2)), Ok(()));
+        assert_eq!(
+            known.check_sent(NODE, &accepted(2), &disk(3, 2)),
+            Ok(()),
+            "a duplicate acknowledgement"
+        );
+        assert!(known.check_sent(NODE, &promise(2, 2), &disk(3, 2)).is_err());
     }
 
     #[test]
-    fn what_is_not_found_again_is_seen_but_not_what_was_collected() {
+    fn detects_state_lost_in_a_restart_unless_it_was_collected() {
         let mut known = KeptPromises::default();
-        assert_eq!(known.made(NODE, &accepted(3), &disk(3, 3)), Ok(()));
+        assert_eq!(known.check_sent(NODE, &accepted(3), &disk(3, 3)), Ok(()));
         assert_eq!(known.recovered(NODE, &core(disk(3, 3))), Ok(1));
         assert!(known.recovered(NODE, &core(disk(3, 2))).is_err());
         assert!(known.recovered(NODE, &core(disk(0, 0))).is_err());

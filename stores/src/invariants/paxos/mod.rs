@@ -1,5 +1,4 @@
-//! What must hold of CASPaxos in every state it can reach, one file a property, each with its
-//! source.
+//! Invariants that must hold in every reachable state of CASPaxos, one per file with its source.
 
 mod chosen_quorum;
 mod chosen_stays;
@@ -22,7 +21,7 @@ use kept_promises::KeptPromises;
 use one_proposal::OneProposal;
 use read_safety::ReadSafety;
 
-/// The witness of CASPaxos.
+/// The invariant checker for CASPaxos.
 #[derive(Clone, Debug, Default)]
 pub struct PaxosWitness {
     one_proposal: OneProposal,
@@ -31,23 +30,23 @@ pub struct PaxosWitness {
     kept_promises: KeptPromises,
     chosen_quorum: ChosenQuorum,
     read_safety: ReadSafety,
-    sightings: Sightings,
+    coverage: Coverage,
 }
 
-/// What a run should reach sometimes.
+/// Coverage counters for situations that runs should sometimes reach.
 #[derive(Clone, Debug, Default)]
-struct Sightings {
+struct Coverage {
     prepared: u64,
-    at_once: u64,
+    skipped_prepare: u64,
     batches: u64,
     chosen: u64,
-    entrusted: u64,
-    overtaken: u64,
-    again_and_again: u64,
-    given_up: u64,
+    forwarded: u64,
+    preempted: u64,
+    repeatedly_preempted: u64,
+    timed_out: u64,
     collected: u64,
     not_collected: u64,
-    too_young: u64,
+    stale_age: u64,
     configurations: u64,
     joined: u64,
     rescanned: u64,
@@ -56,12 +55,12 @@ struct Sightings {
 
 impl Witness<Paxos> for PaxosWitness {
     fn noted(&mut self, node: NodeId, note: &Note, _: &Paxos) -> Result<(), Breach> {
-        let seen = &mut self.sightings;
+        let counters = &mut self.coverage;
         match note {
-            Note::Prepared { .. } => seen.prepared += 1,
+            Note::Prepared { .. } => counters.prepared += 1,
             Note::Proposed { key, ballot, parent, promised, requests, at_once } => {
-                seen.at_once += u64::from(*at_once);
-                seen.batches += u64::from(*requests > 1);
+                counters.skipped_prepare += u64::from(*at_once);
+                counters.batches += u64::from(*requests > 1);
                 if !at_once {
                     quorums::promised(&self.configurations, (node, key, *ballot), promised)?;
                 }
@@ -69,38 +68,41 @@ impl Witness<Paxos> for PaxosWitness {
                 self.chosen_stays.proposed(key, *ballot, *parent)?;
             }
             Note::Chosen { key, ballot, accepted } => {
-                seen.chosen += 1;
+                counters.chosen += 1;
                 self.read_safety.chosen(node, key, *ballot);
                 quorums::accepted(&self.configurations, (node, key, *ballot), accepted)?;
                 self.chosen_quorum.chosen(node, key, *ballot, accepted)?;
                 self.chosen_stays.chosen(key, *ballot)?;
             }
-            Note::Entrusted { requests, .. } => seen.entrusted += *requests as u64,
-            Note::Answered { key, by } => self.read_safety.heard(node, key, *by),
+            Note::Entrusted { requests, .. } => counters.forwarded += *requests as u64,
+            Note::Answered { key, by } => self.read_safety.forward_completed(node, key, *by),
             Note::Overtaken { times, .. } => {
-                seen.overtaken += 1;
-                seen.again_and_again += u64::from(*times > 3);
+                counters.preempted += 1;
+                counters.repeatedly_preempted += u64::from(*times > 3);
             }
-            Note::GaveUp { requests, .. } => seen.given_up += *requests as u64,
+            Note::GaveUp { requests, .. } => counters.timed_out += *requests as u64,
             Note::Collecting { key, tombstone, retired } => {
                 quorums::retired(&self.configurations, (node, key, *tombstone), retired)?;
                 self.chosen_stays.collecting(key, *tombstone);
                 self.kept_promises.collecting(key, *tombstone);
             }
-            Note::Collected { .. } => seen.collected += 1,
-            Note::NotCollected { .. } => seen.not_collected += 1,
-            Note::TooYoung { .. } => seen.too_young += 1,
+            Note::Collected { .. } => counters.collected += 1,
+            Note::NotCollected { .. } => counters.not_collected += 1,
+            Note::TooYoung { .. } => counters.stale_age += 1,
             Note::Configured { configuration, anew } => {
-                seen.configurations = seen.configurations.max(configuration.epoch);
+                counters.configurations = counters.configurations.max(configuration.epoch);
                 if *anew {
-                    seen.joined += 1;
-                    self.kept_promises.forgotten(node, configuration.epoch);
+                    counters.joined += 1;
+                    self.kept_promises.joined(node, configuration.epoch);
                 }
                 self.configurations.adopted(node, configuration, self.chosen_stays.last())?;
             }
-            Note::Rescans { keys } => seen.rescanned += *keys as u64,
+            Note::Rescans { keys } => counters.rescanned += *keys as u64,
             Note::Nonsense { from, why } => {
-                return Err(Breach::new("sense", format!("{node} from {from}: {why}")));
+                return Err(Breach::new(
+                    "sense",
+                    format!("{node} received an invalid message from {from}: {why}"),
+                ));
             }
         }
         Ok(())
@@ -115,7 +117,7 @@ impl Witness<Paxos> for PaxosWitness {
     }
 
     fn said(&mut self, promise: &Promise<Message>) {
-        self.chosen_quorum.said(promise);
+        self.chosen_quorum.record_sent(promise);
     }
 
     fn watches_reads(&self) -> bool {
@@ -123,11 +125,11 @@ impl Witness<Paxos> for PaxosWitness {
     }
 
     fn asked(&mut self, _: NodeId, read: RequestId, key: &Key) {
-        self.read_safety.asked(read, key);
+        self.read_safety.read_arrived(read, key);
     }
 
     fn answered(&mut self, node: NodeId, read: RequestId, _: &Paxos) -> Result<(), Breach> {
-        self.read_safety.answered(node, read)
+        self.read_safety.check_read(node, read)
     }
 
     fn promised(
@@ -136,12 +138,13 @@ impl Witness<Paxos> for PaxosWitness {
         _: &Paxos,
         disk: &Records<Paxos>,
     ) -> Result<(), Breach> {
-        self.kept_promises.made(promise.from, &promise.message, disk)
+        self.kept_promises.check_sent(promise.from, &promise.message, disk)
     }
 
     fn recovered(&mut self, node: NodeId, core: &Paxos) -> Result<(), Breach> {
-        self.sightings.promises_kept += self.kept_promises.recovered(node, core)?;
-        // The first one is adopted by nobody, and chosen before anything was.
+        self.coverage.promises_kept += self.kept_promises.recovered(node, core)?;
+        // The initial configuration is never announced by an event, and no state is chosen before
+        // it.
         self.configurations.adopted(node, core.configuration(), std::iter::empty())
     }
 
@@ -152,26 +155,26 @@ impl Witness<Paxos> for PaxosWitness {
     }
 
     fn sightings(&self) -> Vec<(&'static str, u64)> {
-        let seen = &self.sightings;
+        let counters = &self.coverage;
         let mut all = vec![
-            ("proposals prepared", seen.prepared),
-            ("proposals at once", seen.at_once),
-            ("proposals for several requests", seen.batches),
-            ("proposals chosen", seen.chosen),
-            ("requests that another node proposed", seen.entrusted),
-            ("proposals overtaken", seen.overtaken),
-            ("proposals overtaken again and again", seen.again_and_again),
-            ("requests given up", seen.given_up),
-            ("tombstones collected", seen.collected),
-            ("tombstones not collected", seen.not_collected),
-            ("proposals from before a collection", seen.too_young),
-            ("promises kept over a crash", seen.promises_kept),
+            ("proposals prepared", counters.prepared),
+            ("proposals at once", counters.skipped_prepare),
+            ("proposals for several requests", counters.batches),
+            ("proposals chosen", counters.chosen),
+            ("requests that another node proposed", counters.forwarded),
+            ("proposals overtaken", counters.preempted),
+            ("proposals overtaken again and again", counters.repeatedly_preempted),
+            ("requests given up", counters.timed_out),
+            ("tombstones collected", counters.collected),
+            ("tombstones not collected", counters.not_collected),
+            ("proposals from before a collection", counters.stale_age),
+            ("promises kept over a crash", counters.promises_kept),
         ];
-        // Only where members come and go.
-        if seen.configurations > 0 {
-            all.push(("configurations", seen.configurations));
-            all.push(("nodes that joined", seen.joined));
-            all.push(("keys proposed again for new members", seen.rescanned));
+        // Report these only for runs with membership changes.
+        if counters.configurations > 0 {
+            all.push(("configurations", counters.configurations));
+            all.push(("nodes that joined", counters.joined));
+            all.push(("keys proposed again for new members", counters.rescanned));
         }
         all
     }

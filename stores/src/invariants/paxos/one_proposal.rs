@@ -1,4 +1,4 @@
-//! One proposal: at a ballot, at most one state of a key is ever proposed.
+//! One proposal per ballot: at most one state of a key is ever proposed at each ballot.
 //!
 //! Lamport, *The Part-Time Parliament* (1998), condition B1: each ballot has a unique number.
 
@@ -10,12 +10,12 @@ use crate::replica::NodeId;
 
 use crate::witness::Breach;
 
-/// Who has proposed at which ballot.
+/// The proposer of each key and ballot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OneProposal(FxHashMap<(Key, Ballot), NodeId>);
 
 impl OneProposal {
-    /// A node proposes a state.
+    /// Records a proposal. Fails if the ballot was already used for `key`.
     pub(super) fn proposed(
         &mut self,
         node: NodeId,
@@ -26,7 +26,9 @@ impl OneProposal {
             None => Ok(()),
             Some(before) => Err(Breach::new(
                 "one proposal",
-                format!("{before} and then {node} propose a state of {key} at {ballot}"),
+                format!(
+                    "{before} and then {node} propose a state of {key} at the same ballot {ballot}"
+                ),
             )),
         }
     }
@@ -37,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_proposals_at_a_ballot_are_seen() {
+    fn detects_two_proposals_at_one_ballot() {
         let mut proposals = OneProposal::default();
         let ballot = |counter, node| Ballot { epoch: 0, counter, node: NodeId(node) };
         assert_eq!(proposals.proposed(NodeId(1), &"x".into(), ballot(1, 1)), Ok(()));

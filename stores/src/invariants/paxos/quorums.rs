@@ -1,9 +1,9 @@
-//! Quorums: a proposal is made and chosen, and a tombstone erased, by enough acceptors of the
-//! configuration that its ballot names; answers of other nodes do not count.
+//! Quorums: proposing a state, choosing it and erasing a tombstone each require enough responses
+//! from the acceptors of the ballot's configuration. Responses from other nodes must not count.
 //!
-//! Lamport, *The Part-Time Parliament* (1998), condition B2; for tombstones, which need all
-//! members, Rystsov, *CASPaxos* (2018), §3.1. A node that was removed may still hold what was
-//! deleted since.
+//! Lamport, *The Part-Time Parliament* (1998), condition B2. For tombstones, which require all
+//! members, see Rystsov, *CASPaxos* (2018), §3.1. A removed node may still hold values that have
+//! since been deleted.
 
 use crate::kv::Key;
 use crate::paxos::membership::Configuration;
@@ -16,7 +16,7 @@ use crate::witness::Breach;
 /// A proposer, a key and a ballot.
 type Proposal<'a> = (NodeId, &'a Key, Ballot);
 
-/// A proposal begins with the promises of these nodes.
+/// Checks that the promises from the nodes in `by` form a prepare quorum.
 pub(super) fn promised(
     known: &Configurations,
     proposal: Proposal<'_>,
@@ -25,7 +25,7 @@ pub(super) fn promised(
     check(known, proposal, by, "promises", |configuration| configuration.promised(by.iter()))
 }
 
-/// A proposal counts as chosen after the acceptances of these nodes.
+/// Checks that the acceptances from the nodes in `by` form an accept quorum.
 pub(super) fn accepted(
     known: &Configurations,
     proposal: Proposal<'_>,
@@ -35,7 +35,7 @@ pub(super) fn accepted(
     check(known, proposal, by, "acceptances", enough)
 }
 
-/// A tombstone is about to be erased after these nodes have retired from its key.
+/// Checks that all members have retired a key before its tombstone is erased.
 pub(super) fn retired(
     known: &Configurations,
     proposal: Proposal<'_>,
@@ -49,20 +49,21 @@ fn check(
     known: &Configurations,
     (proposer, key, ballot): Proposal<'_>,
     by: &[NodeId],
-    what: &str,
+    kind: &str,
     enough: impl Fn(&Configuration) -> bool,
 ) -> Result<(), Breach> {
     let Some(configuration) = known.get(ballot.epoch) else { return Ok(()) };
     let acceptors = configuration.acceptors();
-    let foreign = by.iter().copied().filter(|node| !acceptors.contains(node)).collect();
-    let wrong = match names(&foreign) {
-        foreign if !foreign.is_empty() => format!("{foreign} is no acceptor"),
+    let outsiders = by.iter().copied().filter(|node| !acceptors.contains(node)).collect();
+    let problem = match names(&outsiders) {
+        outsiders if !outsiders.is_empty() => format!("{outsiders} is not an acceptor"),
         _ if !enough(configuration) => "these are too few".to_owned(),
         _ => return Ok(()),
     };
     let (by, acceptors) = (names(&by.iter().copied().collect()), names(&acceptors));
     let what = format!(
-        "{proposer} counts {what} of {by} for {key} at {ballot}, but {wrong}; the acceptors are {acceptors}"
+        "{proposer} counts {kind} from {by} for {key} at ballot {ballot}, but {problem}; the \
+         acceptors are {acceptors}"
     );
     Err(Breach::new("quorums", what))
 }
@@ -80,13 +81,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_other_nodes_and_too_few_answers_are_seen() {
+    fn detects_responses_from_non_acceptors_and_incomplete_quorums() {
         let nodes = [1, 2, 3].map(|node| (NodeId(node), 0)).into();
         let members = Members { nodes, prepare: 2, accept: 2 };
         let first = Configuration { epoch: 0, members, next: None, addresses: BTreeMap::new() };
         let mut known = Configurations::default();
-        let seen = known.adopted(NodeId(1), &first.into(), std::iter::empty());
-        assert_eq!(seen, Ok(()));
+        let result = known.adopted(NodeId(1), &first.into(), std::iter::empty());
+        assert_eq!(result, Ok(()));
         let ballot = Ballot { epoch: 0, counter: 1, node: NodeId(1) };
         let key: Key = "x".into();
         let proposal = (NodeId(1), &key, ballot);
@@ -101,8 +102,9 @@ mod tests {
             assert_eq!(accepted(&known, proposal, &by).is_ok(), quorum, "{by:?}");
             assert_eq!(retired(&known, proposal, &by).is_ok(), all, "{by:?}");
         }
-        let breach = accepted(&known, proposal, &[NodeId(1), NodeId(4)]).unwrap_err();
-        let said = "n1 counts acceptances of n1 n4 for x at 1.n1, but n4 is no acceptor; the acceptors are n1 n2 n3";
-        assert_eq!(breach.what, said);
+        let violation = accepted(&known, proposal, &[NodeId(1), NodeId(4)]).unwrap_err();
+        let expected = "n1 counts acceptances from n1 n4 for x at ballot 1.n1, but n4 is not an \
+                        acceptor; the acceptors are n1 n2 n3";
+        assert_eq!(violation.what, expected);
     }
 }

@@ -1,8 +1,8 @@
-//! Read safety: a read is answered by a proposal at least as new as what any node knew to be chosen
-//! when the read arrived.
+//! Read safety: a read is served by a proposal at least as recent as any that was known to be
+//! chosen when the read arrived.
 //!
-//! Rystsov, *CASPaxos* (2018), §2.2: a read is a change that changes nothing, and has to be chosen
-//! like any other.
+//! Rystsov, *CASPaxos* (2018), §2.2: a read is an identity change, and must be chosen like any
+//! other.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +13,17 @@ use crate::paxos::message::Ballot;
 use crate::replica::{NodeId, RequestId};
 use crate::witness::Breach;
 
-/// What is known to be chosen, and what reads must know.
+/// The chosen ballots that each node knows of, and the minimum ballot for each pending read.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReadSafety {
-    /// The last proposal for a key that each node had chosen.
+    /// The highest ballot that each node knows to be chosen, by key.
     chosen: FxHashMap<Key, BTreeMap<NodeId, Ballot>>,
-    /// The last one of any node when each read arrived that has no answer yet.
+    /// For each pending read, its key and the highest chosen ballot when it arrived.
     reads: BTreeMap<RequestId, (Key, Ballot)>,
 }
 
 impl ReadSafety {
-    /// A node's proposal was chosen.
+    /// Records that `node` knows `ballot` to be chosen.
     pub(super) fn chosen(&mut self, node: NodeId, key: &Key, ballot: Ballot) {
         if !self.chosen.contains_key(key) {
             self.chosen.insert(key.clone(), BTreeMap::new());
@@ -34,33 +34,35 @@ impl ReadSafety {
         }
     }
 
-    /// A node has heard from another what became of a request: it knows all that the other had chosen.
-    pub(super) fn heard(&mut self, node: NodeId, key: &Key, by: NodeId) {
+    /// Records that `node` received the result of a request forwarded to `by`, and so inherits that
+    /// node's chosen ballot.
+    pub(super) fn forward_completed(&mut self, node: NodeId, key: &Key, by: NodeId) {
         let known = self.chosen.get(key).and_then(|nodes| nodes.get(&by)).copied();
         if let Some(ballot) = known {
             self.chosen(node, key, ballot);
         }
     }
 
-    /// A read has arrived.
-    pub(super) fn asked(&mut self, read: RequestId, key: &Key) {
+    /// Records the minimum state that a newly arrived read must observe.
+    pub(super) fn read_arrived(&mut self, read: RequestId, key: &Key) {
         let last = self.chosen.get(key).and_then(|nodes| nodes.values().max());
         if let Some(last) = last {
             self.reads.insert(read, (key.clone(), *last));
         }
     }
 
-    /// A node has answered a read.
-    pub(super) fn answered(&mut self, node: NodeId, read: RequestId) -> Result<(), Breach> {
-        let Some((key, least)) = self.reads.remove(&read) else { return Ok(()) };
+    /// Checks that `node` served `read` from a sufficiently recent ballot.
+    pub(super) fn check_read(&mut self, node: NodeId, read: RequestId) -> Result<(), Breach> {
+        let Some((key, required)) = self.reads.remove(&read) else { return Ok(()) };
         let own = self.chosen.get(&key).and_then(|nodes| nodes.get(&node)).copied();
         let own = match own {
-            Some(own) if own >= least => return Ok(()),
-            Some(own) => format!("its last proposal for it that was chosen is {own}"),
-            None => "no proposal of its own for it was ever chosen".to_owned(),
+            Some(own) if own >= required => return Ok(()),
+            Some(own) => format!("its last chosen ballot for the key is {own}"),
+            None => "none of its proposals for the key was chosen".to_owned(),
         };
         let what = format!(
-            "{node} answers a read of {key}, but {own}, and {least} was chosen when the read arrived"
+            "{node} serves a stale read of {key}: {own}, but ballot {required} was already chosen \
+             when the read arrived"
         );
         Err(Breach::new("read safety", what))
     }
@@ -75,22 +77,29 @@ mod tests {
     }
 
     #[test]
-    fn a_read_needs_a_proposal_of_its_node_that_is_as_new_as_what_was_chosen() {
+    fn read_needs_a_ballot_at_least_as_recent_as_the_last_chosen_one() {
         let (one, two) = (NodeId(1), NodeId(2));
         let (x, y): (Key, Key) = ("x".into(), "y".into());
         let mut reads = ReadSafety::default();
-        reads.asked(RequestId(1), &x);
-        assert_eq!(reads.answered(one, RequestId(1)), Ok(()), "nothing was chosen before it");
+        reads.read_arrived(RequestId(1), &x);
+        assert_eq!(
+            reads.check_read(one, RequestId(1)),
+            Ok(()),
+            "nothing was chosen before the read"
+        );
         reads.chosen(one, &x, ballot(3, 1));
         reads.chosen(two, &x, ballot(5, 2));
         reads.chosen(one, &y, ballot(9, 1));
-        reads.asked(RequestId(2), &x);
-        reads.asked(RequestId(3), &x);
-        assert!(reads.answered(one, RequestId(2)).is_err(), "5 is newer, and 9 another key's");
+        reads.read_arrived(RequestId(2), &x);
+        reads.read_arrived(RequestId(3), &x);
+        assert!(
+            reads.check_read(one, RequestId(2)).is_err(),
+            "ballot 5 is newer, and 9 is for another key"
+        );
         reads.chosen(one, &x, ballot(6, 1));
-        assert_eq!(reads.answered(one, RequestId(3)), Ok(()));
-        reads.asked(RequestId(4), &x);
-        reads.heard(two, &x, one);
-        assert_eq!(reads.answered(two, RequestId(4)), Ok(()), "one had it chosen");
+        assert_eq!(reads.check_read(one, RequestId(3)), Ok(()));
+        reads.read_arrived(RequestId(4), &x);
+        reads.forward_completed(two, &x, one);
+        assert_eq!(reads.check_read(two, RequestId(4)), Ok(()), "n1 served the forwarded read");
     }
 }
