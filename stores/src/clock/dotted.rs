@@ -1,11 +1,11 @@
-//! Dotted version vectors: version vectors with room for single changes that stand alone.
+//! Dotted version vectors: version vectors that can also hold isolated updates (dots).
 //!
 //! Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted Version Vectors: Logical Clocks for
-//! Optimistic Replication", 2010; in the form of the causal contexts of Almeida, Shoker, Baquero,
-//! "Delta State Replicated Data Types", JPDC 2018: a vector and a cloud of dots. A vector alone can
-//! only say "all of this node's changes up to here". A client that has made the fifth change at a
-//! node need not have seen the fourth, which another client made. With vectors alone, its next
-//! write would overwrite that change, or its own writes would look concurrent to each other.
+//! Optimistic Replication", 2010. The representation is the causal context of Almeida, Shoker,
+//! Baquero, "Delta State Replicated Data Types", JPDC 2018: a vector and a dot cloud. A plain
+//! vector can only express a prefix of each node's updates, but a client that made a node's fifth
+//! update need not have seen the fourth, made by another client. With plain vectors, its next write
+//! would overwrite that update, or its own writes would appear concurrent.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,74 +16,76 @@ use serde::{Deserialize, Serialize};
 use super::vector::{NoVector, Vector};
 use crate::replica::NodeId;
 
-/// The name of a change: the node at which it was made, and its number there.
+/// The unique ID of an update: the node that made it, and its sequence number on that node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Dot {
-    /// The node.
+    /// The node that made the update.
     pub node: NodeId,
-    /// Its number, from 1.
+    /// The update's sequence number on that node, starting at 1.
     pub count: u64,
 }
 
-/// A set of changes. It is sent as text, first the vector and then the dots: `n1:3,n2:5+n2:9`.
+/// A set of updates. It is serialised as text, the vector followed by the dots: `n1:3,n2:5+n2:9`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Dotted {
     vector: Vector,
-    /// The changes that are not in the vector and do not directly follow one in it.
+    /// The updates that are neither in the vector nor contiguous with it.
     dots: BTreeSet<Dot>,
 }
 
 impl Dotted {
-    /// Whether a change is in it.
+    /// Returns `true` if the set contains `dot`.
     pub fn contains(&self, dot: Dot) -> bool {
         dot.count <= self.vector.get(dot.node) || self.dots.contains(&dot)
     }
 
-    /// Whether all changes of another are in it.
+    /// Returns `true` if this set is a superset of `other`.
     pub fn covers(&self, other: &Dotted) -> bool {
         self.vector.covers(&other.vector) && other.dots.iter().all(|dot| self.contains(*dot))
     }
 
-    /// Whether no change is in it.
+    /// Returns `true` if the set contains no updates.
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty() && self.dots.is_empty()
     }
 
-    /// Adds one change.
+    /// Adds a single update.
     pub fn add(&mut self, dot: Dot) {
         if !self.contains(dot) {
             self.dots.insert(dot);
-            self.tidy();
+            self.compact();
         }
     }
 
-    /// Adds a change and all earlier ones of its node: for the node itself, which has them all.
+    /// Adds `dot` and all earlier updates of its node. Used by the originating node, which has seen
+    /// them all.
     pub fn learn(&mut self, dot: Dot) {
         self.vector.learn(dot.node, dot.count);
-        self.tidy();
+        self.compact();
     }
 
-    /// Keeps only so many nodes, those with most changes: a planted bug.
-    pub(crate) fn prune(&mut self, most: usize) {
-        while self.vector.iter().count() > most
+    /// Prunes the vector to the `max_nodes` nodes with the most updates. Used only by a planted
+    /// bug.
+    pub(crate) fn prune(&mut self, max_nodes: usize) {
+        while self.vector.iter().count() > max_nodes
             && let Some((node, _)) = self.vector.iter().min_by_key(|(_, count)| *count)
         {
             self.vector.forget(node);
         }
-        self.tidy();
+        self.compact();
     }
 
-    /// Adds all changes of another.
+    /// Adds all updates in `other`.
     pub fn merge(&mut self, other: &Dotted) {
         self.vector.merge(&other.vector);
         self.dots.extend(&other.dots);
-        self.tidy();
+        self.compact();
     }
 
-    /// Moves dots that directly follow the vector into it, so that equal sets have one form. Dots
-    /// are visited by node and number, so one that moves lets the next one move, too.
-    fn tidy(&mut self) {
+    /// Moves contiguous dots into the vector, so that equal sets have the same representation. Dots
+    /// are visited in order, so one pass absorbs a whole run.
+    fn compact(&mut self) {
         let vector = &mut self.vector;
         self.dots.retain(|dot| {
             if dot.count == vector.get(dot.node) + 1 {
@@ -141,28 +143,29 @@ mod tests {
 
     use super::*;
 
-    /// Changes one by one, or with all before them, as a plain set of dots and as what is tested.
+    /// Generates a set of single dots and prefixes, both as a reference `BTreeSet` and as a
+    /// [`Dotted`].
     fn changes() -> impl Strategy<Value = (BTreeSet<Dot>, Dotted)> {
         vec((1u16..4, 1u64..6, any::<bool>()), 0..8).prop_map(|changes| {
-            let (mut plain, mut dotted) = (BTreeSet::new(), Dotted::default());
-            for (node, count, alone) in changes {
+            let (mut reference, mut dotted) = (BTreeSet::new(), Dotted::default());
+            for (node, count, is_single) in changes {
                 let node = NodeId(node);
-                if alone {
+                if is_single {
                     dotted.add(Dot { node, count });
-                    plain.insert(Dot { node, count });
+                    reference.insert(Dot { node, count });
                 } else {
                     dotted.learn(Dot { node, count });
-                    plain.extend((1..=count).map(|count| Dot { node, count }));
+                    reference.extend((1..=count).map(|count| Dot { node, count }));
                 }
             }
-            (plain, dotted)
+            (reference, dotted)
         })
     }
 
     proptest! {
-        /// It is a set of changes: merging is union, covering is inclusion.
+        /// `merge` is set union, and `covers` is set inclusion.
         #[test]
-        fn it_is_a_set_of_changes((a, dotted_a) in changes(), (b, dotted_b) in changes()) {
+        fn behaves_like_a_set_of_dots((a, dotted_a) in changes(), (b, dotted_b) in changes()) {
             let every = || (1..4).flat_map(|n| (1..6).map(move |count| Dot { node: NodeId(n), count }));
             let mut merged = dotted_a.clone();
             merged.merge(&dotted_b);
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn malformed_text_is_rejected() {
         for text in ["n1:2+", "+n1:2,n2:3", "n1:2+n2", "n1:2 +n2:1"] {
             assert!(text.parse::<Dotted>().is_err(), "{text:?}");
         }

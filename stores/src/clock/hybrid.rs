@@ -1,10 +1,10 @@
-//! Hybrid logical clocks: stamps that respect causes and effects and stay close to physical time.
+//! Hybrid logical clocks: timestamps that respect causality and stay close to physical time.
 //!
 //! Kulkarni, Demirbas, Madappa, Avva, Leone, "Logical Physical Clocks and Consistent Snapshots in
-//! Globally Distributed Databases" (OPODIS 2014), figure 5. A stamp is the greatest physical time
-//! of any message so far, and a counter for events that would otherwise have the same stamp. So it
-//! is at most as far ahead of a node's own physical clock as the fastest clock of its peers, and it
-//! never goes back, also when a physical clock does.
+//! Globally Distributed Databases" (OPODIS 2014), figure 5. A timestamp consists of the highest
+//! physical time seen so far and a counter that breaks ties. It is thus never further ahead of the
+//! local physical clock than the fastest peer's clock is, and it never decreases, even if a
+//! physical clock does.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,29 +12,29 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The time of an event; ordered by physical time, then by counter. Its text:
+/// A hybrid timestamp, ordered by physical time and then by counter. Its text form is
 /// `NANOSECONDS.COUNTER`.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
 )]
 pub struct Stamp {
-    /// The largest physical time that was known, in nanoseconds (the paper's *l*).
+    /// The highest physical time seen, in nanoseconds (the paper's *l*).
     pub physical: u64,
-    /// The number of the event at that time (the paper's *c*).
+    /// A counter that orders events with the same physical time (the paper's *c*).
     pub logical: u32,
 }
 
 impl Stamp {
-    /// Its physical part.
+    /// Returns the physical component.
     pub fn time(self) -> Duration {
         Duration::from_nanos(self.physical)
     }
 
-    /// The least stamp after it.
+    /// Returns the smallest timestamp greater than this one.
     fn next(self) -> Stamp {
         match self.logical.checked_add(1) {
             Some(logical) => Stamp { logical, ..self },
-            // The counter is full: the next nanosecond is used.
+            // On counter overflow, carry into the physical component.
             None => Stamp { physical: self.physical.saturating_add(1), logical: 0 },
         }
     }
@@ -46,9 +46,9 @@ impl fmt::Display for Stamp {
     }
 }
 
-/// A text that is no stamp.
+/// Error for text that is not a valid hybrid timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a hybrid time stamp is like 1500000000.3, not {0:?}")]
+#[error("invalid hybrid timestamp {0:?}; expected a form such as 1500000000.3")]
 pub struct NoStamp(String);
 
 impl FromStr for Stamp {
@@ -63,40 +63,39 @@ impl FromStr for Stamp {
     }
 }
 
-/// The clock of one node.
+/// A node's hybrid logical clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     last: Stamp,
 }
 
 impl Clock {
-    /// A clock that continues after a stamp, such as the last one that a restarted node has on its
-    /// disk.
+    /// Creates a clock that resumes after `last`, such as the last timestamp persisted before a
+    /// restart.
     pub fn after(last: Stamp) -> Self {
         Clock { last }
     }
 
-    /// The last stamp that it gave or received.
+    /// Returns the clock's most recent timestamp.
     pub fn last(&self) -> Stamp {
         self.last
     }
 
-    /// The stamp of an event of this node's own, such as the sending of a message, at a time of its
-    /// physical clock.
+    /// Returns the timestamp for a local or send event at physical time `now`.
     pub fn tick(&mut self, now: Duration) -> Stamp {
         let now = Stamp { physical: nanoseconds(now), logical: 0 };
         self.last = now.max(self.last.next());
         self.last
     }
 
-    /// The stamp of the receipt of a message that was sent at `sent`.
+    /// Returns the timestamp for receiving a message with timestamp `sent`.
     pub fn receive(&mut self, now: Duration, sent: Stamp) -> Stamp {
         self.last = self.last.max(sent);
         self.tick(now)
     }
 }
 
-/// As nanoseconds, which are enough for 584 years.
+/// Converts `time` to nanoseconds, saturating after 584 years.
 fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -1,42 +1,42 @@
-//! Lamport's clock: a counter that is always ahead of all received messages.
+//! Lamport clocks: a counter that always exceeds the timestamps of all received messages.
 //!
 //! Leslie Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System", CACM 21(7),
-//! 1978. What happened before has the smaller stamp; the converse does not hold: a smaller stamp
-//! may also belong to a concurrent event. Nodes break ties (the paper's total
-//! order ⇒), so no two events have the same stamp.
+//! 1978. If one event happened before another, it has the smaller timestamp. The converse does not
+//! hold: the events may be concurrent. Node IDs break ties (the paper's total order ⇒), so no two
+//! events have the same timestamp.
 
 use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
 
-/// The time of an event. Stamps are ordered by counter, then by node.
+/// A Lamport timestamp, ordered by counter and then by node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp {
-    /// The length of the longest chain of events that leads to this one, or more.
+    /// An upper bound on the length of the longest causal chain that ends in this event.
     pub counter: u64,
-    /// The node of the event.
+    /// The node on which the event occurred.
     pub node: NodeId,
 }
 
-/// The clock of one node.
+/// A node's Lamport clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clock {
     last: Stamp,
 }
 
 impl Clock {
-    /// The clock of a node on which nothing has happened yet.
+    /// Creates a clock for `node` that starts at zero.
     pub fn new(node: NodeId) -> Self {
         Clock { last: Stamp { counter: 0, node } }
     }
 
-    /// The stamp of an event of this node's own, such as the sending of a message (rule IR1).
+    /// Returns the timestamp for a local or send event (rule IR1).
     pub fn tick(&mut self) -> Stamp {
         self.last.counter += 1;
         self.last
     }
 
-    /// The stamp of the receipt of a message that was sent at `sent` (rule IR2).
+    /// Returns the timestamp for receiving a message with timestamp `sent` (rule IR2).
     pub fn receive(&mut self, sent: Stamp) -> Stamp {
         self.last.counter = self.last.counter.max(sent.counter);
         self.tick()

@@ -1,14 +1,14 @@
-//! Logical clocks: they order events by causality, which physical clocks cannot do.
+//! Logical clocks, which order events by causality where physical clocks cannot.
 //!
-//! | module | what it orders | where it is from |
+//! | module | provides | source |
 //! |---|---|---|
-//! | [`lamport`] | all events, in one order that respects causality | Lamport 1978 |
-//! | [`vector`] | exactly the events of which one happened before the other | Fidge 1988, Mattern 1989 |
-//! | [`dotted`] | changes of data, also single ones | Preguiça et al. 2010 |
-//! | [`hybrid`] | like Lamport's, with stamps close to physical time | Kulkarni et al. 2014 |
+//! | [`lamport`] | a total order of events that is consistent with causality | Lamport 1978 |
+//! | [`vector`] | exactly the happens-before partial order | Fidge 1988, Mattern 1989 |
+//! | [`dotted`] | causal histories of data, including isolated updates | Preguiça et al. 2010 |
+//! | [`hybrid`] | causal timestamps that stay close to physical time | Kulkarni et al. 2014 |
 //!
-//! *Happened before* is Lamport's relation: an event comes before another on the same node that is
-//! later, the sending of a message comes before its receipt, and so on along every chain of these.
+//! *Happens-before* is Lamport's relation: the transitive closure of the order of events on each
+//! node and of the order between sending a message and receiving it.
 
 pub mod dotted;
 pub mod hybrid;

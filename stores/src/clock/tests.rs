@@ -1,5 +1,5 @@
-//! Every clock against happens-before itself, over random histories of messages that are lost,
-//! doubled and overtaken.
+//! Property tests that compare each clock with the happens-before relation, on random histories
+//! with lost, duplicated and reordered messages.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -13,46 +13,43 @@ use crate::replica::NodeId;
 
 const NODES: usize = 4;
 
-/// What happens on a node.
+/// The kind of a generated event.
 #[derive(Clone, Copy, Debug)]
-enum Happening {
-    /// It sends a message, or does something else that others may hear of.
+enum Action {
+    /// A send or local event, whose timestamp other nodes may later receive.
     Send,
-    /// It receives one of the messages sent so far, chosen by this number; perhaps not for the first
-    /// time.
+    /// Receipt, possibly repeated, of the earlier message that the index selects.
     Receive(prop::sample::Index),
 }
 
-/// An event: where, the message it receives (as the number of the event that sent it), and by how
-/// much the node's physical clock has moved.
+/// An event on `node`. `receives` is the index of the send event, if any, and `clock_delta` is the
+/// change in the node's physical clock.
 #[derive(Clone, Copy, Debug)]
 struct Event {
     node: usize,
     receives: Option<usize>,
-    moved: i64,
+    clock_delta: i64,
 }
 
 fn history() -> impl Strategy<Value = Vec<Event>> {
-    let happening = prop_oneof![
-        Just(Happening::Send),
-        any::<prop::sample::Index>().prop_map(Happening::Receive),
-    ];
-    // Physical clocks go at their own rates, stand still and go back.
-    let moved = prop_oneof![3 => 0i64..1_000, 1 => Just(0i64), 1 => -2_000i64..0];
-    vec((0..NODES, happening, moved), 0..60).prop_map(|happenings| {
+    let action =
+        prop_oneof![Just(Action::Send), any::<prop::sample::Index>().prop_map(Action::Receive),];
+    // Physical clocks run at different rates, stall, and jump backwards.
+    let clock_delta = prop_oneof![3 => 0i64..1_000, 1 => Just(0i64), 1 => -2_000i64..0];
+    vec((0..NODES, action, clock_delta), 0..60).prop_map(|actions| {
         let mut events: Vec<Event> = Vec::new();
-        for (node, happening, moved) in happenings {
-            let receives = match happening {
-                Happening::Receive(index) if !events.is_empty() => Some(index.index(events.len())),
+        for (node, action, clock_delta) in actions {
+            let receives = match action {
+                Action::Receive(index) if !events.is_empty() => Some(index.index(events.len())),
                 _ => None,
             };
-            events.push(Event { node, receives, moved });
+            events.push(Event { node, receives, clock_delta });
         }
         events
     })
 }
 
-/// For each event, those that happened before it.
+/// Returns, for each event, the indices of the events that happened before it.
 fn happened_before(events: &[Event]) -> Vec<BTreeSet<usize>> {
     let mut before: Vec<BTreeSet<usize>> = Vec::new();
     for (number, event) in events.iter().enumerate() {
@@ -64,7 +61,7 @@ fn happened_before(events: &[Event]) -> Vec<BTreeSet<usize>> {
     before
 }
 
-/// Every two events, with how they are ordered in truth.
+/// Returns every pair of events with its true happens-before order.
 fn pairs(events: &[Event]) -> Vec<(usize, usize, Option<Ordering>)> {
     let before = happened_before(events);
     let all = (0..events.len()).flat_map(|b| (0..b).map(move |a| (a, b)));
@@ -92,13 +89,13 @@ proptest! {
             prop_assert_ne!(stamps[a], stamps[b], "the order is total");
             if order.is_some() {
                 prop_assert!(stamps[a] < stamps[b], "{} is before {}", a, b);
-                prop_assert!(stamps[a].counter < stamps[b].counter, "whatever the nodes' numbers");
+                prop_assert!(stamps[a].counter < stamps[b].counter, "regardless of node IDs");
             }
         }
     }
 
     #[test]
-    fn vector_clocks_are_happens_before(events in history()) {
+    fn vector_clocks_match_happens_before_exactly(events in history()) {
         let mut clocks = vec![Vector::new(); NODES];
         let mut stamps: Vec<Vector> = Vec::new();
         for event in &events {
@@ -119,17 +116,17 @@ proptest! {
         }
     }
 
-    /// One direction of happens-before; and between the physical clock of the node and the largest
-    /// reading of any clock so far, whatever the clocks do.
+    /// Hybrid timestamps are consistent with happens-before, and always lie between the node's
+    /// physical clock and the highest reading of any clock so far.
     #[test]
-    fn hybrid_clocks_respect_causes_and_stay_close(events in history()) {
+    fn hybrid_clocks_respect_causality_and_track_physical_time(events in history()) {
         let mut physical = [10_000i64, 10_500, 50_000, 9_000];
         let mut clocks = [hybrid::Clock::default(); NODES];
         let mut stamps: Vec<hybrid::Stamp> = Vec::new();
         let mut largest = 0;
         for event in &events {
             let reading = &mut physical[event.node];
-            *reading = (*reading + event.moved).max(0);
+            *reading = (*reading + event.clock_delta).max(0);
             let now = *reading as u64;
             largest = largest.max(now);
             let clock = &mut clocks[event.node];
@@ -139,9 +136,9 @@ proptest! {
                 Some(sent) => clock.receive(time, stamps[sent]),
                 None => clock.tick(time),
             };
-            prop_assert!(stamp > before, "it never goes back");
+            prop_assert!(stamp > before, "timestamps strictly increase");
             prop_assert!(now <= stamp.physical && stamp.physical <= largest);
-            prop_assert!(stamp.logical as usize <= events.len(), "it starts again with each time");
+            prop_assert!(stamp.logical as usize <= events.len(), "the counter stays bounded");
             prop_assert_eq!(stamp.to_string().parse(), Ok(stamp));
             stamps.push(stamp);
         }
@@ -152,7 +149,7 @@ proptest! {
         }
     }
 
-    /// Merging is a least upper bound: in any order and however often, and not more than is known.
+    /// Merging is commutative and idempotent, and yields the component-wise maximum.
     #[test]
     fn vectors_merge_to_their_least_upper_bound(counts in vec(vec(0u64..4, NODES), 3)) {
         let vectors: Vec<Vector> = counts.iter().map(|counts| {
@@ -176,7 +173,7 @@ proptest! {
 }
 
 #[test]
-fn nonsense_is_no_time() {
+fn malformed_timestamps_are_rejected() {
     for text in ["n1", "1:2", "n0:1", "n1:0", "n1:2,", "n1:-2", "n1:2;n2:3", " "] {
         assert!(text.parse::<Vector>().is_err(), "{text:?}");
     }
@@ -186,9 +183,9 @@ fn nonsense_is_no_time() {
     assert_eq!("".parse(), Ok(Vector::new()));
 }
 
-/// A counter that is full does not go back to nothing.
+/// The logical counter does not wrap around to an earlier timestamp.
 #[test]
-fn a_full_counter_goes_over_into_the_time() {
+fn counter_overflow_carries_into_physical_time() {
     let full = hybrid::Stamp { physical: 7, logical: u32::MAX };
     let mut clock = hybrid::Clock::after(full);
     assert!(clock.tick(Duration::from_nanos(3)) > full);

@@ -1,10 +1,10 @@
-//! Vector clocks. They are called version vectors if they count changes instead of events.
+//! Vector clocks, also used as version vectors when they count updates instead of events.
 //!
 //! Colin Fidge, "Timestamps in Message-Passing Systems That Preserve the Partial Ordering", 1988;
-//! Friedemann Mattern, "Virtual Time and Global States of Distributed Systems", 1989. One counter a
-//! node: an event happened before another exactly if its vector is smaller, and two that neither
-//! could have influenced are not comparable. Parker et al., "Detection of Mutual Inconsistency in
-//! Distributed Systems", 1983, for the same numbers as the history of a datum.
+//! Friedemann Mattern, "Virtual Time and Global States of Distributed Systems", 1989. There is one
+//! counter per node. An event happened before another if and only if its vector is smaller; the
+//! vectors of concurrent events are incomparable. For version vectors, see Parker et al.,
+//! "Detection of Mutual Inconsistency in Distributed Systems", 1983.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -15,70 +15,70 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
 
-/// For each node the number of its known events; 0 for nodes that are missing. The order is
-/// inclusion, so it is partial.
+/// A vector clock: the number of known events per node, with 0 for absent nodes. Vectors are
+/// partially ordered component-wise.
 ///
-/// It is sent as text: `n1:3,n2:5`, or an empty one.
+/// A vector is serialised as text such as `n1:3,n2:5`; the empty vector is the empty string.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Vector(Vec<(NodeId, u64)>);
 
 impl Vector {
-    /// An empty vector.
+    /// Creates an empty vector.
     pub fn new() -> Self {
         Vector::default()
     }
 
-    /// The number of known events of a node.
+    /// Returns the counter of `node`.
     pub fn get(&self, node: NodeId) -> u64 {
         self.0.iter().find(|(other, _)| *other == node).map_or(0, |(_, count)| *count)
     }
 
-    /// Counts an event of a node. Sending a message is one, and so is receiving one, after
-    /// [`Vector::merge`].
+    /// Increments the counter of `node` and returns it. Call this for each send, and for each
+    /// receive after [`Vector::merge`].
     pub fn tick(&mut self, node: NodeId) -> u64 {
         let count = self.get(node) + 1;
         self.learn(node, count);
         count
     }
 
-    /// Adds a node's events up to this number.
+    /// Raises the counter of `node` to at least `count`.
     pub fn learn(&mut self, node: NodeId, count: u64) {
         match self.0.binary_search_by_key(&node, |(node, _)| *node) {
-            Ok(place) => self.0[place].1 = self.0[place].1.max(count),
-            Err(place) if count > 0 => self.0.insert(place, (node, count)),
+            Ok(index) => self.0[index].1 = self.0[index].1.max(count),
+            Err(index) if count > 0 => self.0.insert(index, (node, count)),
             Err(_) => {}
         }
     }
 
-    /// Forgets the events of a node: a planted bug.
+    /// Removes the counter of `node`. Used only by a planted bug.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.0.retain(|(other, _)| *other != node);
     }
 
-    /// Adds all events of another vector.
+    /// Takes the component-wise maximum with `other`.
     pub fn merge(&mut self, other: &Vector) {
         for (node, count) in &other.0 {
             self.learn(*node, *count);
         }
     }
 
-    /// Whether it has all events of another: `other <= self`.
+    /// Returns `true` if `other <= self` in every component.
     pub fn covers(&self, other: &Vector) -> bool {
         other.0.iter().all(|(node, count)| self.get(*node) >= *count)
     }
 
-    /// Whether each has events that the other has not.
+    /// Returns `true` if neither vector covers the other.
     pub fn is_concurrent_with(&self, other: &Vector) -> bool {
         self.partial_cmp(other).is_none()
     }
 
-    /// Whether it has no events.
+    /// Returns `true` if all counters are zero.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The nodes in order, each with its number of events.
+    /// Iterates over the nodes and their counters, in node order.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, u64)> {
         self.0.iter().copied()
     }
@@ -97,8 +97,8 @@ impl PartialOrd for Vector {
 
 impl fmt::Display for Vector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, (node, count)) in self.iter().enumerate() {
-            let comma = if place == 0 { "" } else { "," };
+        for (index, (node, count)) in self.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
             write!(f, "{comma}{node}:{count}")?;
         }
         Ok(())
@@ -111,9 +111,9 @@ impl From<Vector> for String {
     }
 }
 
-/// A text that is no vector.
+/// Error for text that is not a valid version vector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a version vector is like n1:3,n2:5, not {0:?}")]
+#[error("invalid version vector {0:?}; expected a form such as n1:3,n2:5")]
 pub struct NoVector(pub(crate) String);
 
 impl FromStr for Vector {

@@ -105,7 +105,9 @@ pub(super) async fn part(
     let (reply, receiver) = oneshot::channel();
     let part = api.query(Call::Part(reply), receiver).await?;
     part.filter(|part| part.snapshot == number).map(Json).ok_or_else(|| {
-        let message = format!("this node has no part of snapshot {number}, or of a later one");
+        let message = format!(
+            "this node has no part of snapshot {number}; it keeps only its latest snapshot"
+        );
         Failure::new(StatusCode::NOT_FOUND, "no-snapshot", message)
     })
 }

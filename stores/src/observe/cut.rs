@@ -1,45 +1,47 @@
-//! A snapshot of the whole cluster: the parts of all nodes, if they are consistent.
+//! A cluster-wide snapshot, assembled from the nodes' parts and checked for consistency.
 
 use std::collections::BTreeMap;
 
 use super::snapshot::{InChannel, Part};
 use crate::replica::{Effects, Input, NodeId, Replica, Time};
 
-/// A consistent global state: the state of each node, and the messages between them.
+/// A consistent global state: each node's state, and the messages in flight between them.
 #[derive(Clone, Debug)]
 pub struct Cut<S, M> {
-    /// The number of the snapshot.
+    /// Snapshot number.
     pub snapshot: u64,
-    /// The part of every node.
+    /// Each node's part of the snapshot.
     pub parts: BTreeMap<NodeId, Part<S, M>>,
 }
 
-/// Why parts do not make a snapshot.
+/// Error for parts that do not form a consistent snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Void {
-    /// A part is missing.
-    #[error("{0} has no part in it")]
+    /// The node's part is missing.
+    #[error("the part of {0} is missing")]
     Missing(NodeId),
-    /// A part is not complete yet.
-    #[error("{0} still records messages that are on their way to it")]
+    /// The node is still recording its incoming channels.
+    #[error("{0} is still recording in-flight messages")]
     Open(NodeId),
-    /// A node crashed meanwhile: one incarnation recorded its state, and another sent messages.
+    /// A node crashed during the snapshot: one incarnation recorded its state, and another sent
+    /// messages.
     #[error(
-        "{node} crashed meanwhile: {other} has messages of another incarnation than the one that recorded its state"
+        "{node} restarted during the snapshot: {other} has messages from a different \
+         incarnation than the one that recorded its state"
     )]
     Crashed {
         /// The node that crashed.
         node: NodeId,
-        /// The node with the messages.
+        /// The node that received the messages.
         other: NodeId,
     },
 }
 
 impl<S, M> Cut<S, M> {
-    /// Puts the parts of these nodes together, all of one snapshot.
+    /// Assembles snapshot number `snapshot` from the parts of `nodes`.
     ///
     /// # Errors
-    /// When they are not consistent.
+    /// Fails if a part is missing or incomplete, or if a node crashed during the snapshot.
     pub fn of(
         snapshot: u64,
         nodes: &[NodeId],
@@ -47,10 +49,11 @@ impl<S, M> Cut<S, M> {
     ) -> Result<Self, Void> {
         let cut = Cut::unverified(snapshot, nodes, parts)?;
         for (other, part) in &cut.parts {
-            for (node, whole) in &cut.parts {
+            for (node, sender) in &cut.parts {
                 let Some(channel) = part.channels.get(node) else { continue };
-                let others = channel.recorded_by.iter().any(|by| *by != whole.incarnation);
-                if others || channel.heard > whole.incarnation {
+                let has_other_incarnation =
+                    channel.recorded_by.iter().any(|by| *by != sender.incarnation);
+                if has_other_incarnation || channel.heard > sender.incarnation {
                     return Err(Void::Crashed { node: *node, other: *other });
                 }
             }
@@ -58,11 +61,11 @@ impl<S, M> Cut<S, M> {
         Ok(cut)
     }
 
-    /// The same without a check of incarnations, for the planted bug
+    /// Like [`Cut::of`], but without checking incarnations, for the planted bug
     /// [`super::mutants::Bug::CrashIgnored`].
     ///
     /// # Errors
-    /// When one is missing or not complete.
+    /// Fails if a part is missing or incomplete.
     pub fn unverified(
         snapshot: u64,
         nodes: &[NodeId],
@@ -78,24 +81,24 @@ impl<S, M> Cut<S, M> {
         Ok(Cut { snapshot, parts })
     }
 
-    /// The messages on their way from one node to another: those that the sender's host held back,
-    /// and those that arrived after the receiver's cut.
+    /// Iterates over the messages in flight from `from` to `to`: those that the sender's host was
+    /// holding back, and those that arrived after the receiver's cut.
     pub fn channel(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = &M> {
         let held = self.parts.get(&from).into_iter().flat_map(|part| &part.held);
-        let held = held.filter(move |(whom, _)| *whom == to).map(|(_, message)| message);
+        let held = held.filter(move |(recipient, _)| *recipient == to).map(|(_, message)| message);
         let channel = self.parts.get(&to).and_then(|part| part.channels.get(&from));
         let arrived = channel.into_iter().flat_map(|channel| &channel.messages);
         held.chain(arrived.map(|InChannel { message, .. }| message))
     }
 
-    /// All messages on their way, with sender and receiver.
+    /// Iterates over all messages in flight, with their sender and receiver.
     pub fn on_its_way(&self) -> impl Iterator<Item = (NodeId, NodeId, &M)> {
         let nodes = || self.parts.keys().copied();
         let links = nodes().flat_map(move |from| nodes().map(move |to| (from, to)));
         links.flat_map(|(from, to)| self.channel(from, to).map(move |message| (from, to, message)))
     }
 
-    /// The number of messages that were sent before the cut and have not arrived: lost, or very
+    /// Returns the number of messages that were sent before the cut but were lost or arrived too
     /// late.
     pub fn missing(&self) -> u64 {
         let channels = self.parts.values().flat_map(|part| part.channels.values());
@@ -103,7 +106,7 @@ impl<S, M> Cut<S, M> {
     }
 }
 
-/// Whether a message would change a node's digest. It is tried on a copy of the node.
+/// Returns `true` if delivering `message` to a clone of `core` changes its data digest.
 pub fn would_change<R: Replica>(core: &R, now: Time, from: NodeId, message: &R::Message) -> bool {
     let (mut copy, mut effects) = (core.clone(), Effects::default());
     copy.step(now, Input::Message { from, message: message.clone() }, &mut effects);
@@ -111,22 +114,22 @@ pub fn would_change<R: Replica>(core: &R, now: Time, from: NodeId, message: &R::
 }
 
 impl<R: Replica> Cut<R, R::Message> {
-    /// Checks that all nodes have the same data, and that no message on its way would change any.
+    /// Checks that all nodes have the same data, and that no message in flight would change it.
     ///
     /// # Errors
-    /// The nodes that differ, or the message that would change one.
+    /// Describes two nodes that differ, or a message that would change a node.
     pub fn converged(&self) -> Result<(), String> {
         let mut digests = self.parts.iter().map(|(node, part)| (node, part.state.status().digest));
         if let Some((first, known)) = digests.next()
             && let Some((other, _)) = digests.find(|(_, digest)| *digest != known)
         {
-            return Err(format!("{first} and {other} do not have the same"));
+            return Err(format!("{first} and {other} have different data"));
         }
         for (from, to, message) in self.on_its_way() {
             let part = &self.parts[&to];
             if would_change(&part.state, part.at, from, message) {
                 return Err(format!(
-                    "a message on its way from {from} would change {to}: {message:?}"
+                    "a message in flight from {from} would change {to}: {message:?}"
                 ));
             }
         }

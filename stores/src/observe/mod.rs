@@ -1,16 +1,16 @@
-//! Observing a run from its hosts: traces of single nodes, whose events can be ordered by
-//! causality, and consistent snapshots of all nodes and the messages between them.
+//! Observation of a run by the nodes' hosts: per-node traces whose events can be ordered causally,
+//! and consistent snapshots of all nodes and the messages in flight.
 //!
-//! | module | what it is |
+//! | module | contents |
 //! |---|---|
-//! | [`mod@self`] | the observer of a node, and the envelope of a message |
-//! | [`trace`] | the events of a node, with vector clocks |
-//! | [`snapshot`] | a node's part of a snapshot (Chandy and Lamport) |
-//! | [`cut`] | all parts, put together |
-//! | [`mutants`] | planted bugs of snapshots |
+//! | [`mod@self`] | the per-node observer, and message envelopes |
+//! | [`trace`] | a node's events, with vector clocks |
+//! | [`snapshot`] | a node's part of a Chandy-Lamport snapshot |
+//! | [`cut`] | the global snapshot, assembled from all parts |
+//! | [`mutants`] | planted bugs in the snapshot algorithm |
 //!
-//! The host reports events to its node's [`Observer`], and sends the [`Envelope`] that the observer
-//! returns with each message. Cores and protocols are not involved. Like them an observer does no
+//! The host reports events to its node's [`Observer`], and attaches the returned [`Envelope`] to
+//! each outgoing message. The protocol cores are not involved. Like a core, an observer does no
 //! I/O, so the same code observes live and simulated nodes.
 
 pub mod cut;
@@ -29,18 +29,18 @@ use crate::replica::{NodeId, Replica, RequestId, Ticket, Time};
 use snapshot::{Manner, Marker, Part, Recorder, View};
 use trace::{Kind, Tracer};
 
-/// Data that is sent with a message. Together with the link it identifies the message.
+/// Metadata attached to a message. Together with the link, it identifies the message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Envelope {
-    /// The incarnation of its sender.
+    /// The sender's incarnation.
     pub incarnation: u64,
-    /// The number of the message among those of that incarnation on this link.
+    /// The message's sequence number on this link, counted per incarnation.
     pub number: u64,
     /// The latest snapshot for which the sender had recorded its part, or 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub snapshot: u64,
-    /// The sender's clock when it was sent, if the sender is traced.
+    /// The sender's vector clock at send time, if the sender is traced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Vector>,
 }
@@ -49,10 +49,10 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// The text of an event without details.
-const NOTHING: std::fmt::Arguments<'_> = format_args!("");
+/// Empty text, for events without details.
+const NO_DETAILS: std::fmt::Arguments<'_> = format_args!("");
 
-/// Observes one node, through all its incarnations.
+/// Traces one node and records its snapshot parts, across all of its incarnations.
 #[derive(Clone, Debug)]
 pub struct Observer<R: Replica> {
     incarnation: u64,
@@ -61,56 +61,57 @@ pub struct Observer<R: Replica> {
 }
 
 impl<R: Replica> Observer<R> {
-    /// An observer for a node that has not started yet; it traces the node if there is a tracer.
-    pub fn new(node: NodeId, tracer: Option<Tracer>, manner: Manner) -> Self {
-        Observer { incarnation: 0, tracer, recorder: Recorder::new(node, manner) }
+    /// Creates an observer for a node that has not started yet. Tracing is enabled if `tracer` is
+    /// given.
+    pub fn new(node: NodeId, tracer: Option<Tracer>, options: Manner) -> Self {
+        Observer { incarnation: 0, tracer, recorder: Recorder::new(node, options) }
     }
 
-    /// The events since the last call, one a line. They must be written before messages and replies
-    /// leave the node.
+    /// Removes and returns the events since the last call, one per line. They must be written out
+    /// before the node sends messages or replies.
     pub fn take_trace(&mut self) -> Vec<u8> {
         self.tracer.as_mut().map(Tracer::take).unwrap_or_default()
     }
 
-    /// The markers to send now.
+    /// Removes and returns the markers that are ready to send, with their recipients.
     pub fn take_markers(&mut self) -> Vec<(NodeId, Marker)> {
         self.recorder.take_markers()
     }
 
-    /// When [`Observer::tick`] must be called, if at all.
+    /// Returns the time at which [`Observer::tick`] must next be called, if any.
     pub fn deadline(&self) -> Option<Time> {
         self.recorder.deadline()
     }
 
-    /// The latest snapshot for which the node has recorded its part, or 0.
+    /// Returns the number of the latest snapshot that the node has recorded, or 0.
     pub fn snapshot(&self) -> u64 {
         self.recorder.snapshot()
     }
 
-    /// The node's part of that snapshot.
+    /// Returns the node's part of the latest snapshot.
     pub fn part(&self) -> Option<&Part<R, R::Message>> {
         self.recorder.part()
     }
 
-    /// Adds a peer.
+    /// Registers `peer`, so that snapshots include its channel.
     pub fn meet(&mut self, peer: NodeId) {
         self.recorder.meet(peer);
     }
 
-    /// An incarnation starts.
+    /// Records the start of a new incarnation of the node.
     pub fn started(&mut self, now: Time, incarnation: u64) {
         self.incarnation = incarnation;
         self.recorder.started(incarnation);
-        self.log(now, Kind::Start, &NOTHING);
+        self.log(now, Kind::Start, &NO_DETAILS);
     }
 
-    /// The node goes down, and its observer does not.
+    /// Records a crash of the node that the observer survives, and discards the snapshot state.
     pub fn crashed(&mut self, now: Time) {
         self.recorder.started(self.incarnation);
-        self.log(now, Kind::Crash, &NOTHING);
+        self.log(now, Kind::Crash, &NO_DETAILS);
     }
 
-    /// A message leaves.
+    /// Records an outgoing message and returns its envelope.
     pub fn sent(&mut self, now: Time, to: NodeId, message: &R::Message) -> Envelope {
         let envelope = self.recorder.sent(to);
         self.log(now, Kind::Send { to, number: envelope.number }, message);
@@ -118,8 +119,8 @@ impl<R: Replica> Observer<R> {
         Envelope { clock, ..envelope }
     }
 
-    /// A message arrives, before the core gets it. There is no envelope if the sender is not
-    /// observed. `view` returns the current state of the node.
+    /// Records an incoming message; call this before the core handles it. `envelope` is `None` if
+    /// the sender is not observed. `view` returns the node's current state.
     pub fn received(
         &mut self,
         now: Time,
@@ -128,7 +129,7 @@ impl<R: Replica> Observer<R> {
         message: &R::Message,
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
-        self.hear_of(now, envelope.map_or(0, |envelope| envelope.snapshot), view);
+        self.record_if_new(now, envelope.map_or(0, |envelope| envelope.snapshot), view);
         self.recorder.received(now, from, envelope, message);
         let Some(tracer) = &mut self.tracer else { return };
         let (sent_in, number) = envelope.map_or((0, 0), |envelope| {
@@ -138,12 +139,13 @@ impl<R: Replica> Observer<R> {
         tracer.log(now, self.incarnation, Kind::Receive { from, sent_in, number }, message);
     }
 
-    /// Begins a snapshot: records the node's part, unless it has recorded this or a later one.
+    /// Starts a snapshot by recording the node's part, unless it has already recorded this snapshot
+    /// or a later one.
     pub fn begin(&mut self, now: Time, snapshot: u64, view: impl FnOnce() -> View<R, R::Message>) {
-        self.hear_of(now, snapshot, view);
+        self.record_if_new(now, snapshot, view);
     }
 
-    /// A marker arrives.
+    /// Handles a snapshot marker from a peer.
     pub fn marked(
         &mut self,
         now: Time,
@@ -151,11 +153,11 @@ impl<R: Replica> Observer<R> {
         marker: Marker,
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
-        self.hear_of(now, marker.snapshot, view);
+        self.record_if_new(now, marker.snapshot, view);
         self.recorder.marked(now, from, marker);
     }
 
-    /// The deadline has passed.
+    /// Handles the expiry of [`Observer::deadline`].
     pub fn tick(&mut self, now: Time, view: impl FnOnce() -> View<R, R::Message>) {
         if self.recorder.records_late(now) {
             self.recorder.record_late(view());
@@ -163,30 +165,35 @@ impl<R: Replica> Observer<R> {
         self.recorder.tick(now);
     }
 
-    /// The core reports an event.
+    /// Records an event that the core emitted.
     pub fn noted(&mut self, now: Time, note: &impl Display) {
         self.log(now, Kind::Note, &format_args!("{note}"));
     }
 
-    /// A client's request arrives.
+    /// Records the arrival of a client request.
     pub fn asked(&mut self, now: Time, id: RequestId, request: &impl Debug) {
         self.log(now, Kind::Request { id }, request);
     }
 
-    /// The answer to a client leaves.
+    /// Records a reply to a client.
     pub fn answered(&mut self, now: Time, to: RequestId, reply: &impl Debug) {
         self.log(now, Kind::Reply { to }, reply);
     }
 
-    /// Everything written up to a ticket is durable.
+    /// Records that all writes up to `ticket` are durable.
     pub fn persisted(&mut self, now: Time, ticket: Ticket) {
-        self.log(now, Kind::Persisted { ticket }, &NOTHING);
+        self.log(now, Kind::Persisted { ticket }, &NO_DETAILS);
     }
 
-    /// Records the node's part of a snapshot, if that is a later one.
-    fn hear_of(&mut self, now: Time, snapshot: u64, view: impl FnOnce() -> View<R, R::Message>) {
+    /// Records the node's part of `snapshot` if that is newer than the last one recorded.
+    fn record_if_new(
+        &mut self,
+        now: Time,
+        snapshot: u64,
+        view: impl FnOnce() -> View<R, R::Message>,
+    ) {
         if self.recorder.is_news(snapshot) {
-            self.log(now, Kind::Snapshot { number: snapshot }, &NOTHING);
+            self.log(now, Kind::Snapshot { number: snapshot }, &NO_DETAILS);
             let clock = self.tracer.as_ref().map(|tracer| tracer.clock().clone());
             self.recorder.record(now, snapshot, view(), clock);
         }

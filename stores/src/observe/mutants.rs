@@ -1,28 +1,28 @@
-//! Planted bugs of snapshots, to test their tests. Each has one guarded place in
-//! [`super::snapshot`] or [`super::cut`].
+//! Planted bugs in the snapshot algorithm, used to validate the snapshot tests. Each is implemented
+//! at one guarded place in [`super::snapshot`] or [`super::cut`].
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A planted bug.
+/// A planted bug in the snapshot algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Messages overtake the marker: those sent right after the cut count as sent before it.
+    /// Markers are sent late, so messages sent just after the cut count as sent before it.
     MarkerLate,
-    /// The state is recorded a moment after the markers are sent.
+    /// The state is recorded shortly after the markers are sent, instead of before.
     StateLate,
-    /// Messages on their way are not recorded.
+    /// In-flight messages are not recorded.
     ChannelForgotten,
     /// Parts with different incarnations of a node are combined.
     CrashIgnored,
 }
 
 impl Bug {
-    /// All of them.
+    /// All planted snapshot bugs.
     pub const ALL: [Bug; 4] =
         [Bug::MarkerLate, Bug::StateLate, Bug::ChannelForgotten, Bug::CrashIgnored];
 
-    /// Its name.
+    /// Returns the bug's name in kebab case.
     pub fn name(self) -> &'static str {
         match self {
             Bug::MarkerLate => "marker-late",
@@ -45,7 +45,7 @@ impl FromStr for Bug {
     fn from_str(text: &str) -> Result<Self, String> {
         Bug::ALL.into_iter().find(|bug| bug.name() == text).ok_or_else(|| {
             let known: Vec<&str> = Bug::ALL.into_iter().map(Bug::name).collect();
-            format!("there is no bug {text:?} of snapshots; known: {}", known.join(", "))
+            format!("unknown snapshot bug {text:?}; known: {}", known.join(", "))
         })
     }
 }

@@ -1,26 +1,25 @@
-//! One node's part of a consistent snapshot of the whole cluster, taken while it runs.
+//! One node's part of a consistent snapshot of a running cluster (Chandy-Lamport).
 //!
 //! Chandy and Lamport, "Distributed Snapshots: Determining Global States of Distributed Systems",
-//! 1985: a node records its state and sends a *marker* on every link; a node that gets its first
-//! marker of a snapshot does the same. Messages that arrive on a link after that, but were sent
-//! before the marker, were in the channel. Their links are first-in, first-out and lose nothing.
-//! Here links lose, repeat and reorder messages, and nodes crash. So, with Lai and Yang ("On
-//! Distributed Snapshots", 1987) and Mattern (1993):
+//! 1985: a node records its state and sends a *marker* on every link, and a node that receives its
+//! first marker for a snapshot does the same. Messages that arrive on a link after that, but were
+//! sent before the marker, form the channel's state. The paper assumes reliable FIFO links. Here
+//! links lose, duplicate and reorder messages, and nodes crash, so the algorithm is extended
+//! following Lai and Yang ("On Distributed Snapshots", 1987) and Mattern (1993):
 //!
-//! - every message carries the number of the latest snapshot that its sender has recorded. A node
-//!   that receives a greater number than its own records its state *before* it handles the message,
-//!   so a message from after the cut cannot get into a state from before it;
-//! - a marker says how many messages were sent on its link before the cut, and messages are
-//!   numbered. So the receiver knows which are missing, and closes the channel when there are none
-//!   or after a time-out, the *patience*. Messages that are missing then are lost or very late, and
-//!   are counted;
-//! - markers are repeated until the peer's marker arrives, and answered if they ask for it;
-//! - a message that the network has repeated is in the channel once, if it had not arrived before;
-//! - a crash drops what was recorded. Messages and markers carry their sender's incarnation, and a
-//!   snapshot with several incarnations of one node is void; see [`super::cut`].
+//! - Every message carries the number of the latest snapshot that its sender has recorded. A node
+//!   that receives a higher number than its own records its state *before* handling the message, so
+//!   a post-cut message cannot affect a pre-cut state.
+//! - Messages are numbered, and a marker carries the number sent on its link before the cut. The
+//!   receiver thus knows which are missing, and closes the channel when none are or after a timeout
+//!   ([`Manner::patience`]). Messages still missing then are counted as lost or late.
+//! - Markers are resent until the peer's marker arrives, and a marker can request one in reply.
+//! - A duplicated message is recorded at most once, and only if it had not arrived before the cut.
+//! - A crash discards the recorded part. Messages and markers carry their sender's incarnation, and
+//!   a snapshot that mixes incarnations of one node is invalid; see [`super::cut`].
 //!
 //! Messages that the sender's host holds back until a write is durable (see
-//! [`crate::replica::Gate`]) belong to the channel, too: [`Part::held`].
+//! [`crate::replica::Gate`]) are also part of the channel: [`Part::held`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,35 +31,34 @@ use super::mutants::Bug;
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, Time};
 
-/// How many missing numbers of a link are remembered; older ones count as lost.
+/// Maximum number of missing sequence numbers tracked per link; older gaps count as lost messages.
 const GAPS_MAX: usize = 1024;
 
-/// The settings for recording snapshots.
+/// Options for recording snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Manner {
-    /// How long after its marker a channel is closed although messages are missing.
+    /// Time after a marker's arrival at which its channel is closed even if messages are missing.
     pub patience: Duration,
-    /// After which time unanswered markers are repeated.
+    /// Interval at which unanswered markers are resent.
     pub resend: Duration,
-    /// A planted bug.
+    /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
 }
 
 impl Manner {
-    /// How often a marker is repeated before its receiver is given up.
-    const RESENDS: u32 = 200;
+    /// Maximum number of times that a marker is resent to an unresponsive peer.
+    const RESENDS_MAX: u32 = 200;
 }
 
-/// The message by which a node tells a peer that it has recorded its part.
+/// A Chandy-Lamport marker, which announces that the sender has recorded its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Marker {
-    /// The number of the snapshot.
+    /// Snapshot number.
     pub snapshot: u64,
-    /// How often the sender had started.
+    /// The sender's incarnation: the number of times that it has started.
     pub incarnation: u64,
-    /// The number of messages that this incarnation had sent on the link before it recorded its
-    /// state.
+    /// Number of messages that this incarnation sent on the link before recording its state.
     pub sent: u64,
     /// Whether the sender still needs the receiver's marker.
     pub wants: bool,
@@ -69,71 +67,71 @@ pub struct Marker {
 /// The state of a node at the moment of its cut.
 #[derive(Clone, Debug)]
 pub struct View<S, M> {
-    /// Its state.
+    /// The core's state.
     pub state: S,
-    /// The messages that its host holds back, with their receivers.
+    /// Messages that the host is holding back until a write is durable, with their receivers.
     pub held: Vec<(NodeId, M)>,
 }
 
 /// One node's part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part<S, M> {
-    /// The number of the snapshot.
+    /// Snapshot number.
     pub snapshot: u64,
-    /// The node.
+    /// The node that recorded this part.
     pub node: NodeId,
-    /// How often it had started.
+    /// The node's incarnation: the number of times that it has started.
     pub incarnation: u64,
-    /// The time at which it recorded its state, by its own clock.
+    /// Local clock time at which the state was recorded.
     pub at: Time,
-    /// Its vector clock then, if it is traced.
+    /// The node's vector clock at that time, if it is traced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Vector>,
-    /// Its state.
+    /// The node's recorded state.
     pub state: S,
-    /// The messages that its host held back then, with their receivers.
+    /// Messages that the host was holding back at that time, with their receivers.
     pub held: Vec<(NodeId, M)>,
-    /// The links to this node, by sender.
+    /// The node's incoming channels, by sender.
     pub channels: BTreeMap<NodeId, Channel<M>>,
 }
 
-/// The state of a link to a node in a snapshot.
+/// The recorded state of an incoming link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Channel<M> {
-    /// The latest incarnation of the sender from which a message had arrived before the receiver's
-    /// cut; 0 for none.
+    /// The sender's latest incarnation from which a message arrived before the receiver's cut, or
+    /// 0.
     pub heard: u64,
-    /// The incarnations of the sender that have recorded its state, as seen from their messages;
-    /// more than one if it crashed meanwhile.
+    /// The sender's incarnations that have recorded this snapshot, according to their messages.
+    /// There are several if the sender crashed during the snapshot.
     pub recorded_by: BTreeSet<u64>,
     /// The sender's marker, once it has arrived.
     pub marker: Option<Marked>,
-    /// Whether nothing more is waited for.
+    /// Whether recording of this channel has finished.
     pub closed: bool,
-    /// The number of messages that were sent before the cut and have not arrived: lost, or still
-    /// under way.
+    /// Number of messages sent before the cut that have not arrived, because they were lost or are
+    /// still in flight.
     pub missing: u64,
     /// The messages that were sent before the sender's cut and arrived after the receiver's.
     pub messages: Vec<InChannel<M>>,
 }
 
-/// The content of a marker.
+/// A received marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marked {
     /// The sender's incarnation.
     pub incarnation: u64,
-    /// The number of messages that it had sent on the link before its cut.
+    /// Number of messages that the sender sent on the link before its cut.
     pub sent: u64,
-    /// When the marker arrived, by the receiver's clock.
+    /// Arrival time of the marker, on the receiver's clock.
     pub at: Time,
 }
 
-/// A message that was in a channel.
+/// A message that was in flight at the cut.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InChannel<M> {
     /// The sender's incarnation.
     pub incarnation: u64,
-    /// The number of the message on its link.
+    /// The message's sequence number on its link.
     pub number: u64,
     /// The message.
     pub message: M,
@@ -153,14 +151,14 @@ impl<M> Channel<M> {
 }
 
 impl<S, M> Part<S, M> {
-    /// Whether nothing more is waited for on the links from these nodes.
+    /// Returns `true` if the channels from all other nodes in `nodes` are closed.
     pub fn is_complete(&self, nodes: &[NodeId]) -> bool {
         let mut others = nodes.iter().filter(|node| **node != self.node);
         others.all(|node| self.channels.get(node).is_some_and(|channel| channel.closed))
     }
 
-    /// Converts state and messages to another form. The function for messages gets the sender, or
-    /// none for a message that was held back here.
+    /// Converts the state and the messages to other types. `message` receives the sender, or `None`
+    /// for an outgoing message that this node's host was holding back.
     pub fn map<T, N>(
         &self,
         state: impl FnOnce(&Self) -> T,
@@ -186,137 +184,136 @@ impl<S, M> Part<S, M> {
     }
 }
 
-/// The messages of a link that have arrived.
+/// Tracks which sequence numbers have arrived on a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Heard {
+struct Arrivals {
     incarnation: u64,
-    /// The highest number that has arrived.
-    upto: u64,
-    /// The lower numbers that have not arrived.
+    /// Highest sequence number received.
+    highest: u64,
+    /// Lower sequence numbers that have not arrived.
     gaps: BTreeSet<u64>,
-    /// Whether there may be messages without a number here: from before the receiver started, or
-    /// from an earlier incarnation of the sender.
-    unsettled: bool,
+    /// Whether untracked messages may exist: from before the receiver started, or from an earlier
+    /// incarnation of the sender.
+    has_untracked: bool,
 }
 
-impl Heard {
-    /// Notes the arrival of a message; returns whether it is new, as far as is known.
-    fn take(&mut self, envelope: &Envelope) -> bool {
+impl Arrivals {
+    /// Records the arrival of a message. Returns `false` if it is known to be a duplicate.
+    fn record(&mut self, envelope: &Envelope) -> bool {
         if envelope.incarnation > self.incarnation {
-            *self = Heard::of(envelope.incarnation);
+            *self = Arrivals::new(envelope.incarnation);
         }
         if envelope.incarnation < self.incarnation {
             return true;
         }
-        if envelope.number <= self.upto {
+        if envelope.number <= self.highest {
             return self.gaps.remove(&envelope.number);
         }
-        // A longer gap is left only by a link that was cut for long; its oldest messages count as
-        // lost.
-        let first = (self.upto + 1).max(envelope.number.saturating_sub(GAPS_MAX as u64));
+        // Only a long partition leaves a larger gap; its oldest messages count as lost.
+        let first = (self.highest + 1).max(envelope.number.saturating_sub(GAPS_MAX as u64));
         self.gaps.extend(first..envelope.number);
         while self.gaps.len() > GAPS_MAX {
             self.gaps.pop_first();
         }
-        self.upto = envelope.number;
+        self.highest = envelope.number;
         true
     }
 
-    fn of(incarnation: u64) -> Self {
-        // A first incarnation has nothing before it.
-        let unsettled = incarnation != 1;
-        Heard { incarnation, upto: 0, gaps: BTreeSet::new(), unsettled }
+    fn new(incarnation: u64) -> Self {
+        // A first incarnation has no predecessor whose messages could still arrive.
+        let has_untracked = incarnation != 1;
+        Arrivals { incarnation, highest: 0, gaps: BTreeSet::new(), has_untracked }
     }
 
-    /// The number of messages up to this one that have not arrived.
+    /// Returns how many of the first `sent` messages have not arrived.
     fn missing(&self, sent: u64) -> u64 {
-        self.gaps.range(..=sent).count() as u64 + sent.saturating_sub(self.upto)
+        self.gaps.range(..=sent).count() as u64 + sent.saturating_sub(self.highest)
     }
 
-    /// Gives up missing messages up to this number.
-    fn settle(&mut self, incarnation: u64, sent: u64) {
+    /// Stops waiting for missing messages with sequence numbers up to `sent`.
+    fn give_up_through(&mut self, incarnation: u64, sent: u64) {
         if incarnation == self.incarnation {
             self.gaps = self.gaps.split_off(&(sent + 1));
-            self.upto = self.upto.max(sent);
-            self.unsettled = false;
+            self.highest = self.highest.max(sent);
+            self.has_untracked = false;
         }
     }
 }
 
-/// Records one node's part of each snapshot. One is used for all incarnations of a node, and is
-/// reset by each.
+/// Records one node's part of each snapshot. The recorder is reused across restarts of the node,
+/// and each restart resets it.
 #[derive(Clone, Debug)]
 pub struct Recorder<S, M> {
     node: NodeId,
-    manner: Manner,
+    options: Manner,
     incarnation: u64,
     peers: BTreeSet<NodeId>,
     /// The latest snapshot for which this incarnation has recorded its part.
     snapshot: u64,
     /// The number of messages that this incarnation has sent to each peer.
     sent: BTreeMap<NodeId, u64>,
-    /// The number of those before its latest cut.
+    /// The value of `sent` at the latest cut.
     sent_by_cut: BTreeMap<NodeId, u64>,
-    heard: BTreeMap<NodeId, Heard>,
+    arrivals: BTreeMap<NodeId, Arrivals>,
     part: Option<Part<S, M>>,
     resends: u32,
-    next: Option<Time>,
+    next_tick: Option<Time>,
     markers: Vec<(NodeId, Marker)>,
 }
 
 impl<S, M: Clone> Recorder<S, M> {
-    /// A recorder for a node that has not started.
-    pub fn new(node: NodeId, manner: Manner) -> Self {
+    /// Creates a recorder for a node that has not started yet.
+    pub fn new(node: NodeId, options: Manner) -> Self {
         Recorder {
             node,
-            manner,
+            options,
             incarnation: 0,
             peers: BTreeSet::new(),
             snapshot: 0,
             sent: BTreeMap::new(),
             sent_by_cut: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            arrivals: BTreeMap::new(),
             part: None,
             resends: 0,
-            next: None,
+            next_tick: None,
             markers: Vec::new(),
         }
     }
 
-    /// An incarnation begins, which resets the recorder.
+    /// Resets the recorder for a new incarnation, keeping only the peers.
     pub fn started(&mut self, incarnation: u64) {
         let peers = std::mem::take(&mut self.peers);
-        *self = Recorder { incarnation, peers, ..Recorder::new(self.node, self.manner) };
+        *self = Recorder { incarnation, peers, ..Recorder::new(self.node, self.options) };
     }
 
-    /// Adds a peer.
+    /// Registers `peer`, so that snapshots include its channel.
     pub fn meet(&mut self, peer: NodeId) {
         if peer != self.node {
             self.peers.insert(peer);
         }
     }
 
-    /// The latest snapshot for which this incarnation has recorded its part, or 0.
+    /// Returns the number of the latest snapshot that this incarnation has recorded, or 0.
     pub fn snapshot(&self) -> u64 {
         self.snapshot
     }
 
-    /// Its part of that snapshot.
+    /// Returns the node's part of the latest snapshot.
     pub fn part(&self) -> Option<&Part<S, M>> {
         self.part.as_ref()
     }
 
-    /// The markers to send now.
+    /// Removes and returns the markers that are ready to send, with their recipients.
     pub fn take_markers(&mut self) -> Vec<(NodeId, Marker)> {
         std::mem::take(&mut self.markers)
     }
 
-    /// When [`Recorder::tick`] must be called, if at all.
+    /// Returns the time at which [`Recorder::tick`] must next be called, if any.
     pub fn deadline(&self) -> Option<Time> {
-        self.next
+        self.next_tick
     }
 
-    /// A message leaves; returns the data for its envelope.
+    /// Assigns a sequence number to an outgoing message and returns its envelope.
     pub fn sent(&mut self, to: NodeId) -> Envelope {
         self.meet(to);
         let number = self.sent.entry(to).or_insert(0);
@@ -327,18 +324,18 @@ impl<S, M: Clone> Recorder<S, M> {
         Envelope { incarnation: self.incarnation, number, snapshot, clock: None }
     }
 
-    /// Whether the node's part must be recorded before a message is handled; see
-    /// [`Recorder::record`].
+    /// Returns `true` if `snapshot` is newer than the last one recorded, in which case
+    /// [`Recorder::record`] must be called before the message is handled.
     pub fn is_news(&self, snapshot: u64) -> bool {
         snapshot > self.snapshot
     }
 
-    /// Records the node's state as its part of a snapshot, and prepares markers for all peers.
+    /// Records the node's state as its part of `snapshot`, and queues markers for all peers.
     pub fn record(&mut self, now: Time, snapshot: u64, view: View<S, M>, clock: Option<Vector>) {
         self.snapshot = snapshot;
         self.sent_by_cut = self.sent.clone();
         let channel = |peer: &NodeId| {
-            let heard = self.heard.get(peer).map_or(0, |heard| heard.incarnation);
+            let heard = self.arrivals.get(peer).map_or(0, |heard| heard.incarnation);
             (*peer, Channel::new(heard))
         };
         let channels = self.peers.iter().map(channel).collect();
@@ -347,45 +344,48 @@ impl<S, M: Clone> Recorder<S, M> {
         let part = Part { snapshot, node, incarnation, at: now, clock, state, held, channels };
         self.part = Some(part);
         self.resends = 0;
-        self.next = Some(now + self.manner.resend);
+        self.next_tick = Some(now + self.options.resend);
         if !self.bug(Bug::MarkerLate) {
-            self.ask_for_markers();
+            self.request_markers();
         }
     }
 
-    /// Prepares markers for the peers whose own have not arrived.
-    fn ask_for_markers(&mut self) {
+    /// Queues markers for the peers whose markers have not arrived.
+    fn request_markers(&mut self) {
         let Some(part) = &self.part else { return };
         let lacks = |(_, channel): &(&NodeId, &Channel<M>)| channel.marker.is_none();
         let lacking: Vec<NodeId> =
             part.channels.iter().filter(lacks).map(|(peer, _)| *peer).collect();
         for peer in lacking {
-            self.mark(peer, true);
+            self.queue_marker(peer, true);
         }
     }
 
-    fn mark(&mut self, to: NodeId, wants: bool) {
+    fn queue_marker(&mut self, to: NodeId, wants: bool) {
         let sent = if self.bug(Bug::MarkerLate) { &self.sent } else { &self.sent_by_cut };
         let sent = sent.get(&to).copied().unwrap_or(0);
         let (snapshot, incarnation) = (self.snapshot, self.incarnation);
         self.markers.push((to, Marker { snapshot, incarnation, sent, wants }));
     }
 
-    /// A message arrives, after [`Recorder::is_news`] was checked. One without an envelope is from
-    /// before its sender was observed.
+    /// Records an incoming message; check [`Recorder::is_news`] first. A message without an
+    /// envelope was sent before its sender was observed.
     pub fn received(&mut self, now: Time, from: NodeId, envelope: Option<&Envelope>, message: &M) {
         let (incarnation, number, snapshot) =
             envelope.map_or((0, 0, 0), |found| (found.incarnation, found.number, found.snapshot));
-        let first = envelope.is_none_or(|envelope| {
+        let is_new = envelope.is_none_or(|envelope| {
             let own = self.incarnation;
-            let heard = self.heard.entry(from).or_insert_with(|| {
-                let heard = Heard::of(incarnation);
-                Heard { unsettled: heard.unsettled || own != 1 || number != 1, ..heard }
+            let arrivals = self.arrivals.entry(from).or_insert_with(|| {
+                let arrivals = Arrivals::new(incarnation);
+                Arrivals {
+                    has_untracked: arrivals.has_untracked || own != 1 || number != 1,
+                    ..arrivals
+                }
             });
-            heard.take(envelope)
+            arrivals.record(envelope)
         });
         self.meet(from);
-        let forgets = self.bug(Bug::ChannelForgotten);
+        let skips_channels = self.bug(Bug::ChannelForgotten);
         let Some(part) = &mut self.part else { return };
         let channel = part.channels.entry(from).or_insert_with(|| Channel::new(0));
         let before_cut = snapshot < part.snapshot
@@ -393,13 +393,13 @@ impl<S, M: Clone> Recorder<S, M> {
         if snapshot == part.snapshot {
             channel.recorded_by.insert(incarnation);
         }
-        if first && before_cut && !channel.closed && !forgets {
+        if is_new && before_cut && !channel.closed && !skips_channels {
             channel.messages.push(InChannel { incarnation, number, message: message.clone() });
         }
-        self.close(now, from);
+        self.try_close(now, from);
     }
 
-    /// A peer's marker arrives, after [`Recorder::is_news`] was checked.
+    /// Handles a peer's marker; check [`Recorder::is_news`] first.
     pub fn marked(&mut self, now: Time, from: NodeId, marker: Marker) {
         self.meet(from);
         let Some(part) = &mut self.part else { return };
@@ -409,43 +409,43 @@ impl<S, M: Clone> Recorder<S, M> {
             if channel.marker.is_none() {
                 let Marker { incarnation, sent, .. } = marker;
                 channel.marker = Some(Marked { incarnation, sent, at: now });
-                // A later incarnation has not sent before that cut.
+                // Messages from a later incarnation were sent after the sender's cut.
                 channel.messages.retain(|found| found.incarnation <= marker.incarnation);
-                self.close(now, from);
+                self.try_close(now, from);
             }
         }
         if marker.wants {
-            self.mark(from, false);
+            self.queue_marker(from, false);
         }
     }
 
-    /// Closes a channel if no more messages are expected.
-    fn close(&mut self, now: Time, from: NodeId) {
-        let patience = self.manner.patience;
+    /// Closes the channel from `from` if all expected messages have arrived or it has timed out.
+    fn try_close(&mut self, now: Time, from: NodeId) {
+        let patience = self.options.patience;
         let Some(part) = &mut self.part else { return };
         let Some(channel) = part.channels.get_mut(&from).filter(|channel| !channel.closed) else {
             return;
         };
         let Some(Marked { incarnation, sent, at }) = channel.marker else { return };
-        let heard = self.heard.get_mut(&from);
-        let known = heard.as_ref().filter(|heard| heard.incarnation == incarnation);
-        let unsettled = match &known {
-            Some(heard) => heard.unsettled,
+        let arrivals = self.arrivals.get_mut(&from);
+        let known = arrivals.as_ref().filter(|arrivals| arrivals.incarnation == incarnation);
+        let has_untracked = match &known {
+            Some(arrivals) => arrivals.has_untracked,
             None => (self.incarnation, incarnation) != (1, 1),
         };
-        channel.missing = known.map_or(sent, |heard| heard.missing(sent));
-        let is_over = now >= at + patience;
-        if is_over || (channel.missing == 0 && !unsettled) {
+        channel.missing = known.map_or(sent, |arrivals| arrivals.missing(sent));
+        let timed_out = now >= at + patience;
+        if timed_out || (channel.missing == 0 && !has_untracked) {
             channel.closed = true;
-            if let Some(heard) = heard {
-                heard.settle(incarnation, sent);
+            if let Some(arrivals) = arrivals {
+                arrivals.give_up_through(incarnation, sent);
             }
         }
     }
 
-    /// Repeats markers that are not answered, and closes channels after their time-out.
+    /// Resends unanswered markers and closes channels that have timed out.
     pub fn tick(&mut self, now: Time) {
-        if self.next.is_none_or(|next| now < next) {
+        if self.next_tick.is_none_or(|next_tick| now < next_tick) {
             return;
         }
         let Some(part) = &self.part else { return };
@@ -456,21 +456,21 @@ impl<S, M: Clone> Recorder<S, M> {
             .map(|(peer, _)| *peer)
             .collect();
         for peer in &open {
-            self.close(now, *peer);
+            self.try_close(now, *peer);
         }
-        self.ask_for_markers();
+        self.request_markers();
         self.resends += 1;
-        let goes_on = !open.is_empty() && self.resends < Manner::RESENDS;
-        self.next = goes_on.then(|| now + self.manner.resend);
+        let keep_ticking = !open.is_empty() && self.resends < Manner::RESENDS_MAX;
+        self.next_tick = keep_ticking.then(|| now + self.options.resend);
     }
 
-    /// For the planted bug of a state that is recorded late: whether it is time to record it.
+    /// Returns `true` if [`Bug::StateLate`] is enabled and the delayed recording is due.
     pub fn records_late(&self, now: Time) -> bool {
-        let first = self.resends == 0 && self.next.is_some_and(|next| now >= next);
+        let first = self.resends == 0 && self.next_tick.is_some_and(|next_tick| now >= next_tick);
         self.bug(Bug::StateLate) && first
     }
 
-    /// Replaces the state that was recorded.
+    /// Replaces the recorded state, for [`Bug::StateLate`].
     pub fn record_late(&mut self, view: View<S, M>) {
         if let Some(part) = &mut self.part {
             (part.state, part.held) = (view.state, view.held);
@@ -478,6 +478,6 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     fn bug(&self, bug: Bug) -> bool {
-        self.manner.bug == Some(bug)
+        self.options.bug == Some(bug)
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of observers: what clocks and snapshots make of what their nodes do.
+//! Tests of the observer's vector clocks and snapshots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::replica::{Effect, Effects, Input, NodeId, Replica, Request, RequestId
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const NOW: Time = Time::from_nanos(7);
-const PATIENCE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_millis(100);
 const RESEND: Duration = Duration::from_millis(10);
-const MANNER: Manner = Manner { patience: PATIENCE, resend: RESEND, bug: None };
+const OPTIONS: Manner = Manner { patience: TIMEOUT, resend: RESEND, bug: None };
 
 fn observer(node: NodeId) -> Observer<Eventual> {
-    let mut observer = Observer::new(node, Some(Tracer::new(node)), MANNER);
+    let mut observer = Observer::new(node, Some(Tracer::new(node)), OPTIONS);
     observer.started(NOW, 1);
     observer
 }
@@ -34,7 +34,7 @@ fn view() -> View<Eventual, Message> {
     let setup = Setup { id: N1, members: vec![N1, N2], seed: 1 };
     let mut effects = Effects::default();
     let state = Eventual::recover(setup, Options::default(), Vec::new(), NOW, &mut effects);
-    View { state: state.expect("it starts"), held: vec![(N2, message(9))] }
+    View { state: state.expect("recovery succeeds"), held: vec![(N2, message(9))] }
 }
 
 fn events(observer: &mut Observer<Eventual>) -> Vec<Event> {
@@ -42,7 +42,7 @@ fn events(observer: &mut Observer<Eventual>) -> Vec<Event> {
 }
 
 #[test]
-fn a_message_brings_what_its_sender_knew() {
+fn receiving_a_message_merges_the_vector_clock_of_its_sender() {
     let (mut one, mut two) = (observer(N1), observer(N2));
     let envelope = one.sent(NOW, N2, &message(1));
     two.noted(NOW, &"meanwhile");
@@ -57,7 +57,7 @@ fn a_message_brings_what_its_sender_knew() {
 }
 
 #[test]
-fn a_clock_goes_on_after_a_crash_and_link_numbers_begin_anew() {
+fn restart_resumes_the_clock_and_resets_sequence_numbers() {
     let mut one = observer(N1);
     one.sent(NOW, N2, &message(1));
     let mut file = one.take_trace();
@@ -65,33 +65,32 @@ fn a_clock_goes_on_after_a_crash_and_link_numbers_begin_anew() {
     file.extend(br#"{"node":1,"incarn"#);
     let cut = read(&file).expect("a trace");
     assert_eq!((cut.whole, cut.events.len()), (whole, 2));
-    let mut again: Observer<Eventual> =
-        Observer::new(N1, Some(Tracer::resume(N1, &cut.events)), MANNER);
-    again.started(NOW, 2);
-    let envelope = again.sent(NOW, N2, &message(2));
+    let mut restarted: Observer<Eventual> =
+        Observer::new(N1, Some(Tracer::resume(N1, &cut.events)), OPTIONS);
+    restarted.started(NOW, 2);
+    let envelope = restarted.sent(NOW, N2, &message(2));
     assert_eq!((envelope.incarnation, envelope.number), (2, 1));
-    assert_eq!(envelope.clock.expect("it is traced").to_string(), "n1:4");
+    assert_eq!(envelope.clock.expect("the node is traced").to_string(), "n1:4");
 }
 
 #[test]
-fn whoever_is_not_traced_only_numbers_its_messages() {
-    let mut quiet: Observer<Eventual> = Observer::new(N1, None, MANNER);
-    quiet.started(NOW, 3);
-    quiet.sent(NOW, N2, &message(1));
-    let envelope = quiet.sent(NOW, N2, &message(2));
+fn untraced_node_only_numbers_its_messages() {
+    let mut untraced: Observer<Eventual> = Observer::new(N1, None, OPTIONS);
+    untraced.started(NOW, 3);
+    untraced.sent(NOW, N2, &message(1));
+    let envelope = untraced.sent(NOW, N2, &message(2));
     assert_eq!(envelope, Envelope { incarnation: 3, number: 2, snapshot: 0, clock: None });
     let json = serde_json::to_string(&envelope).expect("JSON");
     assert_eq!(json, r#"{"incarnation":3,"number":2}"#);
-    assert!(quiet.take_trace().is_empty());
+    assert!(untraced.take_trace().is_empty());
     let mut one = observer(N1);
     one.received(NOW, N2, None, &message(3), view);
     assert_eq!(events(&mut one)[1].clock.to_string(), "n1:2");
 }
 
-/// A message from after a snapshot makes its receiver record its part before it takes the message
-/// in.
+/// A post-cut message makes its receiver record its state before handling the message.
 #[test]
-fn a_message_from_after_the_cut_does_not_get_into_a_state_from_before_it() {
+fn post_cut_message_does_not_affect_the_recorded_state() {
     let (mut one, mut two) = (observer(N1), observer(N2));
     let before = one.sent(NOW, N2, &message(1));
     one.begin(NOW, 1, view);
@@ -99,19 +98,19 @@ fn a_message_from_after_the_cut_does_not_get_into_a_state_from_before_it() {
     assert_eq!((before.snapshot, after.snapshot), (0, 1));
     two.received(NOW, N1, Some(&after), &message(2), view);
     two.received(NOW, N1, Some(&before), &message(1), view);
-    let part = two.part().expect("it has recorded its part");
+    let part = two.part().expect("n2 has recorded its part");
     let in_channel: Vec<u64> = part.channels[&N1].messages.iter().map(|it| it.number).collect();
-    assert_eq!(in_channel, [1], "the one from before the cut, which was overtaken");
+    assert_eq!(in_channel, [1], "only the reordered pre-cut message");
     assert_eq!(part.held, [(N2, message(9))]);
     let kinds: Vec<Kind> = events(&mut two).into_iter().map(|event| event.kind).collect();
     assert_eq!(kinds[1], Kind::Snapshot { number: 1 });
     assert!(matches!(kinds[2], Kind::Receive { number: 2, .. }));
 }
 
-/// Two recorders, each with a peer, and messages that are letters.
+/// Returns two recorders that are each other's peer, with characters as messages.
 fn pair() -> [Recorder<u8, char>; 2] {
     [N1, N2].map(|node| {
-        let mut recorder = Recorder::new(node, MANNER);
+        let mut recorder = Recorder::new(node, OPTIONS);
         recorder.meet(N1);
         recorder.meet(N2);
         recorder.started(1);
@@ -123,21 +122,21 @@ fn state(state: u8) -> View<u8, char> {
     View { state, held: Vec::new() }
 }
 
-/// Carries markers to and fro until there are none.
-fn carry(now: Time, [one, two]: &mut [Recorder<u8, char>; 2]) {
+/// Delivers markers in both directions until none remain.
+fn exchange_markers(now: Time, [one, two]: &mut [Recorder<u8, char>; 2]) {
     loop {
         let (to_two, to_one) = (one.take_markers(), two.take_markers());
         if to_two.is_empty() && to_one.is_empty() {
             return;
         }
-        let hear = |there: &mut Recorder<u8, char>, from, marker: Marker| {
-            if there.is_news(marker.snapshot) {
-                there.record(now, marker.snapshot, state(22), None);
+        let deliver = |recorder: &mut Recorder<u8, char>, from, marker: Marker| {
+            if recorder.is_news(marker.snapshot) {
+                recorder.record(now, marker.snapshot, state(22), None);
             }
-            there.marked(now, from, marker);
+            recorder.marked(now, from, marker);
         };
-        to_two.into_iter().for_each(|(_, marker)| hear(two, N1, marker));
-        to_one.into_iter().for_each(|(_, marker)| hear(one, N2, marker));
+        to_two.into_iter().for_each(|(_, marker)| deliver(two, N1, marker));
+        to_one.into_iter().for_each(|(_, marker)| deliver(one, N2, marker));
     }
 }
 
@@ -147,83 +146,88 @@ fn parts(recorders: &[Recorder<u8, char>; 2]) -> BTreeMap<NodeId, super::snapsho
 }
 
 #[test]
-fn a_cut_without_faults_is_complete_as_soon_as_all_has_arrived() {
+fn cut_completes_once_all_pre_cut_messages_have_arrived() {
     let mut pair = pair();
     let (first, second) = (pair[0].sent(N2), pair[0].sent(N2));
     pair[1].received(NOW, N1, Some(&first), &'a');
     pair[0].record(NOW, 1, state(11), None);
-    carry(NOW, &mut pair);
-    assert_eq!(Cut::of(1, &[N1, N2], parts(&pair)).expect_err("b"), Void::Open(N2));
-    // The network repeats both.
+    exchange_markers(NOW, &mut pair);
+    assert_eq!(
+        Cut::of(1, &[N1, N2], parts(&pair)).expect_err("b is still in flight"),
+        Void::Open(N2)
+    );
+    // The network duplicates both messages.
     for (envelope, message) in [(&first, 'a'), (&second, 'b'), (&second, 'b')] {
         pair[1].received(NOW, N1, Some(envelope), &message);
     }
-    let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("it is complete");
+    let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("the cut is complete");
     assert_eq!(cut.on_its_way().collect::<Vec<_>>(), [(N1, N2, &'b')]);
     assert_eq!((cut.parts[&N1].state, cut.parts[&N2].state, cut.missing()), (11, 22, 0));
 }
 
 #[test]
-fn what_is_lost_is_waited_for_only_so_long_and_counted() {
+fn lost_messages_time_out_and_are_counted() {
     let mut pair = pair();
     let [_lost, late] = [pair[0].sent(N2), pair[0].sent(N2)];
     pair[0].record(NOW, 1, state(11), None);
     let after = pair[0].sent(N2);
-    carry(NOW, &mut pair);
+    exchange_markers(NOW, &mut pair);
     pair[1].received(NOW, N1, Some(&after), &'c');
-    pair[1].tick(NOW + PATIENCE / 2);
+    pair[1].tick(NOW + TIMEOUT / 2);
     assert!(!parts(&pair)[&N2].is_complete(&[N1, N2]));
-    pair[1].received(NOW + PATIENCE / 2, N1, Some(&late), &'b');
-    pair[1].tick(NOW + PATIENCE);
-    let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("it is complete");
+    pair[1].received(NOW + TIMEOUT / 2, N1, Some(&late), &'b');
+    pair[1].tick(NOW + TIMEOUT);
+    let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("the cut is complete");
     assert_eq!(cut.on_its_way().collect::<Vec<_>>(), [(N1, N2, &'b')]);
     assert_eq!(cut.missing(), 1);
-    // The next snapshot does not wait for it again.
-    pair[1].record(NOW + PATIENCE, 2, state(12), None);
-    carry(NOW + PATIENCE, &mut pair);
-    assert_eq!(Cut::of(2, &[N1, N2], parts(&pair)).expect("it is complete").missing(), 0);
+    // The next snapshot does not wait for the lost message again.
+    pair[1].record(NOW + TIMEOUT, 2, state(12), None);
+    exchange_markers(NOW + TIMEOUT, &mut pair);
+    assert_eq!(Cut::of(2, &[N1, N2], parts(&pair)).expect("the cut is complete").missing(), 0);
 }
 
 #[test]
-fn a_lost_marker_is_sent_again_and_answered() {
+fn lost_marker_is_resent_and_answered() {
     let mut pair = pair();
     pair[0].record(NOW, 1, state(11), None);
-    assert_eq!(pair[0].take_markers().len(), 1, "and it is lost");
+    assert_eq!(pair[0].take_markers().len(), 1, "one marker, which the test drops");
     let later = NOW + RESEND;
     assert_eq!(pair[0].deadline(), Some(later));
     pair[0].tick(later);
-    carry(later, &mut pair);
+    exchange_markers(later, &mut pair);
     assert!(Cut::of(1, &[N1, N2], parts(&pair)).is_ok());
 }
 
 #[test]
-fn a_crash_in_the_middle_voids_a_snapshot() {
+fn crash_during_a_snapshot_invalidates_it() {
     let mut pair = pair();
     pair[0].record(NOW, 1, state(11), None);
     let collected = pair[0].part().cloned().expect("its part");
     pair[0].started(2);
-    let reborn = pair[0].sent(N2);
-    assert_eq!((reborn.incarnation, reborn.snapshot), (2, 0));
-    // What the second incarnation did is in the state of the other, and not in that of the first.
-    pair[1].received(NOW, N1, Some(&reborn), &'z');
+    let after_restart = pair[0].sent(N2);
+    assert_eq!((after_restart.incarnation, after_restart.snapshot), (2, 0));
+    // A message from n1's second incarnation affects n2's recorded state, but n1's part is from its
+    // first.
+    pair[1].received(NOW, N1, Some(&after_restart), &'z');
     pair[1].record(NOW, 1, state(22), None);
     let marker = Marker { snapshot: 1, incarnation: 1, sent: 0, wants: false };
     pair[1].marked(NOW, N1, marker);
-    pair[1].tick(NOW + PATIENCE);
+    pair[1].tick(NOW + TIMEOUT);
     let mut parts = parts(&pair);
     parts.insert(N1, collected);
-    for channel in parts.get_mut(&N1).expect("it").channels.values_mut() {
+    for channel in parts.get_mut(&N1).expect("n1 has a part").channels.values_mut() {
         channel.closed = true;
     }
-    let why = Cut::of(1, &[N1, N2], parts.clone()).expect_err("it is void");
+    let why = Cut::of(1, &[N1, N2], parts.clone()).expect_err("the cut is invalid");
     assert_eq!(why, Void::Crashed { node: N1, other: N2 });
-    assert!(Cut::unverified(1, &[N1, N2], parts).is_ok(), "unless nobody looks");
+    assert!(Cut::unverified(1, &[N1, N2], parts).is_ok(), "only the incarnation check fails");
 }
 
-/// A cut of two nodes, the second of which has a key if `has` says so, with a message on its way.
-fn cut(has: bool, on_its_way: &Message) -> Cut<Eventual, Message> {
+/// Returns a cut of two nodes with one message in flight. The second node holds a key if `has_key`
+/// is set.
+fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
     let mut pair = [N1, N2].map(|node| {
-        let mut recorder: Recorder<Eventual, Message> = Recorder::new(node, MANNER);
+        let mut recorder: Recorder<Eventual, Message> = Recorder::new(node, OPTIONS);
         recorder.meet(N1);
         recorder.meet(N2);
         recorder.started(1);
@@ -231,22 +235,22 @@ fn cut(has: bool, on_its_way: &Message) -> Cut<Eventual, Message> {
     });
     let envelope = pair[0].sent(N2);
     let mut second = view().state;
-    if has {
+    if has_key {
         let input = Input::Message { from: N1, message: stored() };
         second.step(NOW, input, &mut Effects::default());
     }
     pair[0].record(NOW, 1, View { state: view().state, held: Vec::new() }, None);
     pair[1].record(NOW, 1, View { state: second, held: Vec::new() }, None);
-    pair[1].received(NOW, N1, Some(&envelope), on_its_way);
+    pair[1].received(NOW, N1, Some(&envelope), in_flight);
     let [to_two, to_one] = pair.each_mut().map(|recorder| recorder.take_markers()[0].1);
     pair[1].marked(NOW, N1, to_two);
     pair[0].marked(NOW, N2, to_one);
     let parts = pair.iter().filter_map(|recorder| recorder.part().cloned());
     let parts = parts.map(|part| (part.node, part)).collect();
-    Cut::of(1, &[N1, N2], parts).expect("it is complete")
+    Cut::of(1, &[N1, N2], parts).expect("the cut is complete")
 }
 
-/// The message of a write.
+/// Returns the replication message for a write.
 fn stored() -> Message {
     let mut writer = view().state;
     let mut effects = Effects::default();
@@ -257,14 +261,14 @@ fn stored() -> Message {
         Effect::Send { message, .. } => Some(message),
         _ => None,
     });
-    sent.expect("it tells the others")
+    sent.expect("the write is replicated")
 }
 
 #[test]
-fn nodes_have_converged_if_nothing_on_its_way_would_change_them() {
+fn convergence_requires_equal_data_and_no_updates_in_flight() {
     assert_eq!(cut(false, &message(0)).converged(), Ok(()));
-    let why = cut(false, &stored()).converged().expect_err("it is on its way");
-    assert!(why.starts_with("a message on its way from n1 would change n2: "), "{why}");
-    let why = cut(true, &stored()).converged().expect_err("the first has nothing");
-    assert_eq!(why, "n1 and n2 do not have the same");
+    let why = cut(false, &stored()).converged().expect_err("a write is in flight");
+    assert!(why.starts_with("a message in flight from n1 would change n2: "), "{why}");
+    let why = cut(true, &stored()).converged().expect_err("n1 lacks the key");
+    assert_eq!(why, "n1 and n2 have different data");
 }

@@ -1,18 +1,17 @@
-//! Node traces: the events of a node, each with the vector clock that orders it among those of all
-//! nodes.
+//! Node traces: each node's events, with vector clocks that order them across nodes.
 //!
-//! The rules are those of Fidge (1988) and Mattern (1989), see [`crate::clock::vector`]: every
-//! event counts, a message carries the clock of its sending, and the clock of its receipt includes
-//! that one. So an event's own component is its number among its node's events, and with the node
-//! it is the event's name, such as `n1:57`.
+//! The rules are those of Fidge (1988) and Mattern (1989); see [`crate::clock::vector`]. Every
+//! event increments the clock, a message carries the clock of its send event, and the receive event
+//! merges that clock. The node's own component is thus the event's sequence number, and together
+//! with the node ID it identifies the event, as in `n1:57`.
 //!
-//! **Restarts.** A node's component continues through all its incarnations, because events before a
-//! crash happened before those after it. The host of a live node reads the last clock from the
-//! trace, and writes each event before its messages and replies leave the node. So no number is
-//! used twice, even when the process is killed. Traces are not fsynced: they do not survive a power
-//! failure, which [`Tracer::resume`] cannot detect.
+//! **Restarts.** A node's component keeps increasing across incarnations, because events before a
+//! crash happened before those after it. The host of a live node restores the last clock from the
+//! trace, and writes each event before sending its messages and replies. No number is thus reused,
+//! even if the process is killed. Traces are not fsynced, so they do not survive a power loss,
+//! which [`Tracer::resume`] cannot detect.
 //!
-//! A trace is a file of JSON, an event a line. A crash may have cut the last line off.
+//! A trace is a JSON Lines file with one event per line. A crash may truncate the last line.
 
 use std::fmt::{self, Debug, Write};
 
@@ -21,24 +20,24 @@ use serde::{Deserialize, Serialize};
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, RequestId, Ticket, Time};
 
-/// The longest text of an event, in bytes; a longer one is cut and ends in `...`.
+/// Maximum length of an event's text in bytes. Longer text is truncated, and `...` is appended.
 pub const TEXT_MAX: usize = 120;
 
-/// One event of a node; a line of its trace.
+/// One event of a node, stored as one line of its trace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// The node.
     pub node: NodeId,
     /// The node's incarnation.
     pub incarnation: u64,
-    /// Nanoseconds on the node's own clock, which cannot be compared with those of other nodes.
+    /// Local clock time in nanoseconds; not comparable across nodes.
     pub at_ns: u64,
-    /// The node's vector clock, this event included.
+    /// The node's vector clock, including this event.
     pub clock: Vector,
     /// The kind of the event.
     #[serde(flatten)]
     pub kind: Kind,
-    /// Details, for people.
+    /// Human-readable details.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub text: String,
 }
@@ -47,24 +46,24 @@ pub struct Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Kind {
-    /// An incarnation begins.
+    /// The node starts or restarts.
     Start,
-    /// An incarnation ends. A live node that is killed does not write this event.
+    /// The node crashes. A live node that is killed does not write this event.
     Crash,
-    /// A message leaves.
+    /// The node sends a message.
     Send {
         /// The receiver.
         to: NodeId,
-        /// Its number among the messages of this incarnation on that link.
+        /// The message's sequence number on the link, counted per incarnation.
         number: u64,
     },
-    /// A message arrives, perhaps not for the first time.
+    /// The node receives a message, possibly a duplicate.
     Receive {
         /// The sender.
         from: NodeId,
         /// The sender's incarnation; 0 if unknown.
         sent_in: u64,
-        /// Its number on the link; 0 if unknown.
+        /// The message's sequence number on the link; 0 if unknown.
         number: u64,
     },
     /// The core reported an event.
@@ -74,17 +73,17 @@ pub enum Kind {
         /// The host's id of the request.
         id: RequestId,
     },
-    /// The reply to a client leaves.
+    /// The node replies to a client.
     Reply {
         /// The id of the request.
         to: RequestId,
     },
     /// The node records its part of a snapshot.
     Snapshot {
-        /// The number of the snapshot.
+        /// Snapshot number.
         number: u64,
     },
-    /// Writes are durable.
+    /// Writes have become durable.
     Persisted {
         /// The last durable batch.
         ticket: Ticket,
@@ -92,12 +91,12 @@ pub enum Kind {
 }
 
 impl Event {
-    /// The number of the event among those of its node, from 1.
+    /// Returns the event's sequence number on its node, starting at 1.
     pub fn number(&self) -> u64 {
         self.clock.get(self.node)
     }
 
-    /// Whether this event could have influenced another: it happened before it.
+    /// Returns `true` if this event happened before `other`, and so could have influenced it.
     pub fn happened_before(&self, other: &Event) -> bool {
         let own = self.number();
         other.clock.get(self.node) >= own && (self.node, own) != (other.node, other.number())
@@ -107,21 +106,23 @@ impl Event {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {
-            Kind::Start => write!(f, "starts for the {}. time", self.incarnation)?,
+            Kind::Start => write!(f, "starts (incarnation {})", self.incarnation)?,
             Kind::Crash => write!(f, "crashes")?,
             Kind::Send { to, number } => write!(f, "sends #{number} to {to}")?,
-            Kind::Receive { from, number, .. } => write!(f, "receives #{number} of {from}")?,
+            Kind::Receive { from, number, .. } => write!(f, "receives #{number} from {from}")?,
             Kind::Note => write!(f, "notes")?,
-            Kind::Request { id } => write!(f, "is asked #{}", id.0)?,
-            Kind::Reply { to } => write!(f, "answers #{}", to.0)?,
+            Kind::Request { id } => write!(f, "receives request #{}", id.0)?,
+            Kind::Reply { to } => write!(f, "replies to request #{}", to.0)?,
             Kind::Snapshot { number } => write!(f, "records its part of snapshot {number}")?,
-            Kind::Persisted { ticket } => write!(f, "has stored all up to batch {}", ticket.0)?,
+            Kind::Persisted { ticket } => {
+                write!(f, "has synced all writes up to batch {}", ticket.0)?
+            }
         }
         if self.text.is_empty() { Ok(()) } else { write!(f, ": {}", self.text) }
     }
 }
 
-/// Traces one node.
+/// Records the trace of one node.
 #[derive(Clone, Debug)]
 pub struct Tracer {
     node: NodeId,
@@ -130,28 +131,28 @@ pub struct Tracer {
 }
 
 impl Tracer {
-    /// A tracer that begins a new trace.
+    /// Creates a tracer for a new trace.
     pub fn new(node: NodeId) -> Self {
         Tracer { node, clock: Vector::new(), lines: Vec::new() }
     }
 
-    /// A tracer that continues an earlier trace of the node.
+    /// Creates a tracer that continues from the last event of `trace`.
     pub fn resume(node: NodeId, trace: &[Event]) -> Self {
         let clock = trace.last().map(|last| last.clock.clone()).unwrap_or_default();
         Tracer { node, clock, lines: Vec::new() }
     }
 
-    /// The clock of the latest event.
+    /// Returns the vector clock of the latest event.
     pub(super) fn clock(&self) -> &Vector {
         &self.clock
     }
 
-    /// Merges the clock of a message.
+    /// Merges the vector clock of a received message.
     pub(super) fn learn(&mut self, clock: &Vector) {
         self.clock.merge(clock);
     }
 
-    /// Adds an event.
+    /// Increments the clock and appends an event.
     pub(super) fn log(&mut self, now: Time, incarnation: u64, kind: Kind, text: &impl Debug) {
         self.clock.tick(self.node);
         let event = Event {
@@ -160,23 +161,23 @@ impl Tracer {
             at_ns: u64::try_from(now.as_nanos()).unwrap_or(u64::MAX),
             clock: self.clock.clone(),
             kind,
-            text: shortened(text),
+            text: truncated_debug(text),
         };
         serde_json::to_writer(&mut self.lines, &event).expect("an event has a JSON form");
         self.lines.push(b'\n');
     }
 
-    /// The lines since the last time.
+    /// Removes and returns the lines buffered since the last call.
     pub(super) fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.lines)
     }
 }
 
-/// A writer that keeps only the beginning of a text.
+/// A writer that keeps only the first [`TEXT_MAX`] bytes.
 #[derive(Default)]
-struct Short(String);
+struct TruncatingWriter(String);
 
-impl Write for Short {
+impl Write for TruncatingWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let room = TEXT_MAX - self.0.len();
         if text.len() <= room {
@@ -189,47 +190,48 @@ impl Write for Short {
     }
 }
 
-/// The debug form of a value, on one line and cut to [`TEXT_MAX`].
-fn shortened(what: &impl Debug) -> String {
-    let mut short = Short::default();
-    let whole = write!(short, "{what:?}").is_ok();
-    let mut text = short.0.replace('\n', " ");
-    if !whole {
+/// Formats `value` with `Debug` on one line, truncated to [`TEXT_MAX`] bytes.
+fn truncated_debug(value: &impl Debug) -> String {
+    let mut writer = TruncatingWriter::default();
+    let is_complete = write!(writer, "{value:?}").is_ok();
+    let mut text = writer.0.replace('\n', " ");
+    if !is_complete {
         text.push_str("...");
     }
     text
 }
 
-/// A trace that was read from a file.
+/// A parsed trace file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Read {
-    /// Its events.
+    /// The events, in file order.
     pub events: Vec<Event>,
-    /// The length of these events in bytes: less than the file's, if the last line was cut off.
+    /// Length of the complete lines in bytes; less than the file size if the last line is
+    /// truncated.
     pub whole: usize,
 }
 
-/// A line of a trace is not an event.
+/// Error for a trace line that is not a valid event.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line} is not an event of a node trace: {why}")]
 pub struct NoEvent {
-    /// The number of the line, from 1.
+    /// Line number, starting at 1.
     pub line: usize,
-    /// What is wrong with it.
+    /// The JSON parse error.
     pub why: serde_json::Error,
 }
 
-/// Reads a trace. A last line without a newline is left out: its event had no effect outside the
-/// node.
+/// Parses a trace. A final line without a newline is ignored, because its event had no effect
+/// outside the node.
 ///
 /// # Errors
-/// When any other line is not an event.
+/// Fails if any other line is not a valid event.
 pub fn read(bytes: &[u8]) -> Result<Read, NoEvent> {
     let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
     let lines = bytes[..whole].split(|byte| *byte == b'\n').enumerate();
     let lines = lines.filter(|(_, line)| !line.is_empty());
-    let event = |(place, line): (usize, &[u8])| {
-        serde_json::from_slice(line).map_err(|why| NoEvent { line: place + 1, why })
+    let event = |(index, line): (usize, &[u8])| {
+        serde_json::from_slice(line).map_err(|why| NoEvent { line: index + 1, why })
     };
     Ok(Read { events: lines.map(event).collect::<Result<_, _>>()?, whole })
 }
@@ -239,11 +241,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_texts_are_cut_between_characters_and_wrong_lines_named() {
-        assert_eq!(shortened(&format_args!("one\ntwo")), "one two");
-        let long = shortened(&"ä".repeat(1000));
+    fn long_text_is_truncated_at_a_char_boundary_and_errors_name_the_line() {
+        assert_eq!(truncated_debug(&format_args!("one\ntwo")), "one two");
+        let long = truncated_debug(&"ä".repeat(1000));
         assert!(long.ends_with("ä...") && long.len() <= TEXT_MAX + 3, "{long}");
-        let error = read(b"\n{}\n").expect_err("no event");
+        let error = read(b"\n{}\n").expect_err("line 2 is invalid");
         assert!(error.to_string().starts_with("line 2 is not an event"), "{error}");
     }
 }
