@@ -30,7 +30,7 @@ enum Strategy {
 }
 
 /// The repair strategies, cheapest first, with their step limits. These settings found the most
-/// orders in the least time for registers, lists and queues (`bench/models`).
+/// orders in the least time for registers, lists and queues (`benches/peers/models`).
 const STRATEGIES: [Strategy; 6] = [
     Strategy::Permute { before: 8, changes: 4, steps: 200 },
     Strategy::Permute { before: 16, changes: 2, steps: 1_000 },

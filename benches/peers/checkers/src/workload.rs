@@ -1,8 +1,8 @@
 //! The histories that all checkers are given.
 
-#[path = "../../../checker/benches/workload/registers.rs"]
+#[path = "../../../../checker/benches/workload/registers.rs"]
 mod registers;
-#[path = "../../../checker/benches/workload/structures.rs"]
+#[path = "../../../../checker/benches/workload/structures.rs"]
 mod structures;
 
 use std::fs::File;

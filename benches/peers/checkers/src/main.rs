@@ -7,7 +7,7 @@ mod compare;
 mod measure;
 mod peers;
 mod plot;
-#[path = "../../../checker/benches/workload/simulation.rs"]
+#[path = "../../../../checker/benches/workload/simulation.rs"]
 mod simulation;
 mod table;
 mod whole;

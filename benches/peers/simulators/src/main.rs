@@ -5,7 +5,7 @@
 //! elections, disks, a client that reads and writes now and then, and all invariants checked at
 //! every step, so it does more for a message, not less.
 //!
-//! `cd bench && cargo run --release -p bench-simulators`
+//! `cd benches/peers && cargo run --release -p bench-simulators`
 
 mod ours;
 mod theirs_turmoil;
@@ -77,7 +77,7 @@ fn simulate_in_madsim(time: Duration) -> Result<u64, Box<dyn Error>> {
     return bench_madsim::simulate(time, NODES, HEARTBEAT, LATENCY);
     #[cfg(not(madsim))]
     Err(format!(
-        "no {time:?} in madsim: run cargo in bench/, where .cargo/config.toml sets its flag"
+        "no {time:?} in madsim: run cargo in benches/peers/, where .cargo/config.toml sets its flag"
     )
     .into())
 }

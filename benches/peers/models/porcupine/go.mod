@@ -1,4 +1,4 @@
-module rashomon/bench/porcupine
+module rashomon/benches/peers/porcupine
 
 go 1.21
 
