@@ -1,8 +1,9 @@
-//! What a live run costs by itself: `cargo bench --bench pipeline`.
+//! Measures the overhead of a live run: `cargo bench --bench pipeline`.
 //!
-//! The system under test answers at once, in this process, so all that is left is the harness: operations are
-//! drawn, handed to clients, recorded at both ends, and written to the history. It prints how many operations a
-//! second that makes, what the harness adds to the latency that a client records, and the time to judge the run.
+//! The system under test is an in-process stub that responds immediately, so only the harness is
+//! measured: generating operations, dispatching them to clients, and recording invocations and
+//! completions in the history. Prints the throughput, the latency that the harness adds, and the
+//! time to check the run.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -22,25 +23,26 @@ use rashomon_harness::system::{
 };
 use rashomon_nemesis::{Action, FaultKinds, Node};
 
-/// Measures the harness without a system
+/// Measures the harness against a stub system
 #[derive(Parser)]
 struct Arguments {
-    /// How long clients work.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Numbers of clients.
+    /// Client counts to measure.
     #[arg(long, value_delimiter = ',', default_value = "1,10,100")]
     clients: Vec<u16>,
-    /// Given by `cargo bench`. Without it (`cargo test --benches`) everything is tried for a moment.
+    /// Passed by `cargo bench`. Without it (`cargo test --benches`), only a short smoke test runs.
     #[arg(long, hide = true)]
     bench: bool,
 }
 
-/// Answers everything at once: reads with nothing, so that every history is one of writes that nobody saw.
+/// A stub system that completes every operation immediately. Reads return nil, so no write is ever
+/// observed.
 #[derive(Clone, Copy)]
-struct Idle;
+struct Stub;
 
-impl System for Idle {
+impl System for Stub {
     fn name(&self) -> String {
         "idle".into()
     }
@@ -69,13 +71,13 @@ impl System for Idle {
         _plan: &'a Plan,
         _directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(async { Ok(Box::new(Idle) as Box<dyn Cluster>) })
+        Box::pin(async { Ok(Box::new(Stub) as Box<dyn Cluster>) })
     }
 }
 
-impl Cluster for Idle {
+impl Cluster for Stub {
     fn client(&self, _number: u16, _process: u64) -> Result<Box<dyn Client>, SystemError> {
-        Ok(Box::new(Idle))
+        Ok(Box::new(Stub))
     }
 
     fn apply<'a>(
@@ -100,7 +102,7 @@ impl Cluster for Idle {
     }
 }
 
-impl Client for Idle {
+impl Client for Stub {
     fn home(&self) -> Node {
         Node(1)
     }
@@ -119,34 +121,33 @@ async fn main() -> Result<(), Box<dyn Error>> {
     if !arguments.bench {
         (arguments.seconds, arguments.clients) = (0.1, vec![2]);
     }
-    println!(
-        "| clients | operations/s | added latency, median | 99 % | judged, of the time it took |"
-    );
+    println!("| clients | operations/s | added latency, median | 99 % | check time / run time |");
     println!("|---:|---:|---:|---:|---:|");
     for clients in arguments.clients {
         let time = Duration::from_secs_f64(arguments.seconds);
-        // More than anybody can do.
+        // The rate is unreachable, so clients never wait.
         let plan =
-            Plan { concurrency: clients, rate: 1e6, ..Plan::new(Idle.profile(1)?, 1, 7, time) };
-        let folder = tempfile::tempdir()?;
-        let directory = RunDir::create(folder.path(), "idle", SystemTime::now())?;
-        let recovery = run_to_end(&Idle, &plan, &directory).await?;
+            Plan { concurrency: clients, rate: 1e6, ..Plan::new(Stub.profile(1)?, 1, 7, time) };
+        let temporary = tempfile::tempdir()?;
+        let directory = RunDir::create(temporary.path(), "idle", SystemTime::now())?;
+        let recovery = run_to_end(&Stub, &plan, &directory).await?;
         let history = load_file(&directory.history(), ReadOptions::default())?.history;
         let mut latencies: Vec<u64> = history
             .operations()
             .filter_map(|operation| Some(operation.return_time()? - operation.call_time()?))
             .collect();
         latencies.sort_unstable();
-        let at =
-            |share: f64| latencies[((latencies.len() - 1) as f64 * share) as usize] as f64 / 1e3;
-        let begun = Instant::now();
+        let percentile = |fraction: f64| {
+            latencies[((latencies.len() - 1) as f64 * fraction) as usize] as f64 / 1e3
+        };
+        let started = Instant::now();
         judge(&plan, &directory, recovery, None)?;
         println!(
             "| {clients} | {:.0} | {:.1} µs | {:.1} µs | {:.2} |",
             latencies.len() as f64 / arguments.seconds,
-            at(0.5),
-            at(0.99),
-            begun.elapsed().as_secs_f64() / arguments.seconds,
+            percentile(0.5),
+            percentile(0.99),
+            started.elapsed().as_secs_f64() / arguments.seconds,
         );
     }
     Ok(())

@@ -1,15 +1,19 @@
-//! How fast the stores are, and databases of others beside them: `cargo bench --bench stores`.
+//! Measures the throughput and latency of the built-in stores and of real databases:
+//! `cargo bench --bench stores`.
 //!
-//! Clusters of real processes on this machine, each node with a disk that is synced, behind the same
-//! link proxies as in a test. Clients work in a closed loop: each asks again when it has its answer.
-//! Half of the operations read a register and half write one, if not asked otherwise, drawn from a few keys, for
-//! which clients meet, or from many. Clients of a store with a leader ask it; others spread over the nodes.
+//! Each cluster consists of real processes on this machine, which sync to disk and sit behind the
+//! same link proxies as in a test. Clients run in a closed loop. By default, half of the operations
+//! read a register and half write one. Keys are chosen at random from a small set (high contention)
+//! or a large one. If the store has a leader, all clients connect to it; otherwise they are spread
+//! over the nodes.
 //!
-//! For each store, number of keys and number of clients: operations a second, their latencies, and
-//! what an operation takes: processor time of the nodes, and of the clients with the proxies; messages
-//! between nodes; transactions on disks. Answers that are no success are counted, and fail the run if
-//! they are more than one in a hundred. Databases run on hosts of their own inside a sandbox, as in a test, and tell
-//! nothing of messages and disks. Their data are on the same disk.
+//! For each store, key count and client count, the table shows throughput, latency and the cost per
+//! operation: CPU time of the nodes, CPU time of the clients and proxies, messages between nodes,
+//! and disk commits. The benchmark fails if more than 1 % of the operations are failed or
+//! indeterminate.
+//!
+//! Real databases run in a sandbox with one network namespace per node, as in a test, and keep
+//! their data on the same disk. They report no message or commit counts.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -32,43 +36,44 @@ use rashomon_stores::node::server::StatusBody;
 use rashomon_systems::builtin::address_file;
 use tokio::runtime::Runtime;
 
-/// Measures the stores beside each other.
+/// Compares the throughput and latency of stores.
 #[derive(Parser)]
 struct Arguments {
-    /// The stores and databases, with their settings after a colon.
+    /// Stores and databases to measure, each with optional settings after a colon.
     #[arg(long, num_args = 1.., default_values = ["raft", "paxos", "eventual", "eventual:r=3,w=3", "single"])]
     stores: Vec<String>,
-    /// Numbers of keys.
+    /// Key counts to measure.
     #[arg(long, value_delimiter = ',', default_value = "4,1000")]
     keys: Vec<u32>,
-    /// Numbers of clients.
+    /// Client counts to measure.
     #[arg(long, value_delimiter = ',', default_value = "1,10,50")]
     clients: Vec<u16>,
-    /// The share of reads, from 0 to 1.
+    /// Fraction of operations that are reads, from 0 to 1.
     #[arg(long, default_value_t = 0.5)]
     reads: f64,
-    /// The size of values in bytes; numbers if it is not given.
+    /// Size of each value in bytes. By default, values are integers.
     #[arg(long)]
     bytes: Option<usize>,
-    /// The nodes of each store that can have so many.
+    /// Number of nodes, capped at each store's maximum.
     #[arg(long, default_value_t = 5)]
     nodes: u16,
-    /// How long is measured, after a fifth of that to warm up.
+    /// Duration of each measurement in seconds. A warm-up of a fifth of that comes first.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Writes the tables into this page, in place of what is between its lines `<!-- measured -->`.
+    /// Markdown file in which to replace the text between two `<!-- measured -->` lines with the
+    /// tables.
     #[arg(long)]
     docs: Option<PathBuf>,
-    /// Given by `cargo bench`. Without it (`cargo test --benches`) everything is tried for a moment.
+    /// Passed by `cargo bench`. Without it (`cargo test --benches`), only a short smoke test runs.
     #[arg(long, hide = true)]
     bench: bool,
 }
 
-/// Where the tables stand in a page.
-const MARK: &str = "<!-- measured -->";
+/// Marker line before and after the tables in the Markdown file.
+const MARKER: &str = "<!-- measured -->";
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
-    // The nodes are processes of this same program.
+    // Built-in nodes are started by running this binary with the `node` subcommand.
     if std::env::args().nth(1).is_some_and(|first| first == "node") {
         return Ok(rashomon::cli::run().into());
     }
@@ -80,21 +85,21 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         arguments.stores.iter().map(|name| rashomon_systems::find(name)).collect();
     let stores = stores?;
     if stores.iter().any(|store| store.needs_hosts())
-        && let Some(ended) = sandboxed()?
+        && let Some(exit_code) = rerun_in_sandbox()?
     {
-        return Ok(ended);
+        return Ok(exit_code);
     }
     let runtime = Runtime::new()?;
     let mut tables = String::new();
     for keys in &arguments.keys {
-        writeln!(tables, "\n### {keys} keys\n\n{HEAD}")?;
+        writeln!(tables, "\n### {keys} keys\n\n{TABLE_HEADER}")?;
         for store in &stores {
             for clients in &arguments.clients {
                 let Arguments { reads, bytes, .. } = arguments;
-                let mixture = Mixture { keys: *keys, reads, bytes };
-                let setting = Setting { store, mixture, clients: *clients };
+                let mix = OperationMix { keys: *keys, reads, bytes };
+                let case = Case { store, mix, clients: *clients };
                 eprintln!("{}, {keys} keys, {clients} clients", store.name());
-                let row = setting.measure(&arguments, &runtime)?;
+                let row = case.measure(&arguments, &runtime)?;
                 writeln!(tables, "{row}")?;
             }
         }
@@ -102,70 +107,74 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     println!("{tables}");
     if let Some(page) = &arguments.docs {
         let text = fs::read_to_string(page)?;
-        let parts: Vec<&str> = text.split(MARK).collect();
+        let parts: Vec<&str> = text.split(MARKER).collect();
         let [before, _, after] = parts[..] else {
-            return Err(format!("{} needs two lines {MARK}", page.display()).into());
+            return Err(
+                format!("{} must contain exactly two {MARKER} lines", page.display()).into()
+            );
         };
-        fs::write(page, format!("{before}{MARK}\n{tables}\n{MARK}{after}"))?;
+        fs::write(page, format!("{before}{MARKER}\n{tables}\n{MARKER}{after}"))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-const HEAD: &str = "\
+const TABLE_HEADER: &str = "\
 | store | clients | op/s | p50 | p99 | max | nodes' CPU | clients' CPU | messages | commits |
 |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|";
 
-/// Where nodes have their data: beside what was compiled, because directories for temporary files are often in memory.
-fn on_disk() -> PathBuf {
+/// Returns the directory for node data. It is under `target/`, because temporary directories are
+/// often in memory.
+fn data_directory() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join("bench")
 }
 
-/// Set for this program inside the sandbox.
+/// Environment variable that is set inside the sandbox.
 #[cfg(target_os = "linux")]
-const INSIDE: &str = "RASHOMON_SANDBOX";
+const SANDBOX_VARIABLE: &str = "RASHOMON_SANDBOX";
 
-/// Runs everything again in a sandbox, where nodes can have hosts. `None` if this is inside.
+/// Re-runs the benchmark in a sandbox, where nodes can have network namespaces, and returns its
+/// exit code. Returns `None` if already inside the sandbox.
 #[cfg(target_os = "linux")]
-fn sandboxed() -> Result<Option<ExitCode>, Box<dyn Error>> {
-    if std::env::var_os(INSIDE).is_some() {
-        // In a test databases have their data in memory, where a sync costs nothing.
-        let data = on_disk().join("databases");
+fn rerun_in_sandbox() -> Result<Option<ExitCode>, Box<dyn Error>> {
+    if std::env::var_os(SANDBOX_VARIABLE).is_some() {
+        // Redirect the data to disk. Tests keep it in memory, where fsync is free.
+        let data = data_directory().join("databases");
         fs::create_dir_all(&data)?;
         std::os::unix::fs::symlink(data, "/run/rashomon")?;
         return Ok(None);
     }
     let mut command = rashomon_nemesis::hosts::sandbox(&std::env::current_exe()?)?;
-    let status = command.args(std::env::args_os().skip(1)).env(INSIDE, "1").status()?;
+    let status = command.args(std::env::args_os().skip(1)).env(SANDBOX_VARIABLE, "1").status()?;
     Ok(Some(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE }))
 }
 
-/// There are no sandboxes, and no databases to measure.
+/// Does nothing: the sandbox and the real databases need Linux.
 #[cfg(not(target_os = "linux"))]
-fn sandboxed() -> Result<Option<ExitCode>, Box<dyn Error>> {
+fn rerun_in_sandbox() -> Result<Option<ExitCode>, Box<dyn Error>> {
     Ok(None)
 }
 
-/// What is measured by itself.
+/// Parameters of one measurement, which is one row of the table.
 #[derive(Clone, Copy)]
-struct Setting<'a> {
+struct Case<'a> {
     store: &'a Arc<dyn System>,
-    mixture: Mixture,
+    mix: OperationMix,
     clients: u16,
 }
 
-/// The operations of every client.
+/// The mix of operations that every client performs.
 #[derive(Clone, Copy)]
-struct Mixture {
+struct OperationMix {
     keys: u32,
-    /// The share of reads.
+    /// Fraction of operations that are reads.
     reads: f64,
-    /// The size of values that are texts.
+    /// Size of string values; `None` for integer values.
     bytes: Option<usize>,
 }
 
-impl Mixture {
-    /// The next operation; `unique` is a number that no other one has.
-    fn draw(self, unique: i64, rng: &mut ChaCha8Rng) -> Operation {
+impl OperationMix {
+    /// Generates the next operation. `unique` must differ between operations.
+    fn generate(self, unique: i64, rng: &mut ChaCha8Rng) -> Operation {
         let key = Value::text(format!("x{}", rng.random_range(0..self.keys)));
         match self.bytes {
             _ if rng.random_bool(self.reads) => Operation::read("read", key),
@@ -175,64 +184,68 @@ impl Mixture {
     }
 }
 
-/// What a client, or all of them, have seen.
+/// Latencies and errors observed by one or more clients.
 #[derive(Default)]
-struct Seen {
+struct Samples {
     latencies: Vec<Duration>,
     failures: Vec<String>,
 }
 
-/// What nodes count.
+/// Counters summed over all nodes.
 #[derive(Clone, Copy, Default)]
-struct Counted {
+struct Counters {
     messages: u64,
     commits: u64,
 }
 
-impl Setting<'_> {
-    /// Starts a cluster, measures, stops it, and writes a row of the table.
+impl Case<'_> {
+    /// Starts a cluster, measures it, stops it, and returns a table row.
     fn measure(self, arguments: &Arguments, runtime: &Runtime) -> Result<String, Box<dyn Error>> {
-        let Setting { store, clients, .. } = self;
+        let Case { store, clients, .. } = self;
         let nodes = arguments.nodes.min(*store.nodes().0.end());
-        let directory = RunDir::create(&on_disk(), "stores", SystemTime::now())?;
-        let before = processor_time();
+        let directory = RunDir::create(&data_directory(), "stores", SystemTime::now())?;
+        let before = cpu_time();
         let measured = runtime.block_on(async {
             let plan = self.plan(nodes)?;
             let cluster = store.start(&plan, &directory).await?;
-            let measured = self.work(&*cluster, nodes, &directory, arguments.seconds).await;
+            let measured = self.run_clients(&*cluster, nodes, &directory, arguments.seconds).await;
             cluster.stop().await;
             measured
         });
         fs::remove_dir_all(directory.path())?;
-        let (mut seen, counted, all) = measured?;
-        let ok = seen.latencies.len();
-        if let Some(why) = seen.failures.first().filter(|_| seen.failures.len() * 100 > ok) {
-            let count = seen.failures.len();
+        let (mut samples, counters, total) = measured?;
+        let ok = samples.latencies.len();
+        if let Some(error) = samples.failures.first().filter(|_| samples.failures.len() * 100 > ok)
+        {
+            let count = samples.failures.len();
             let store = store.name();
-            return Err(format!("{store}: {count} failures and {ok} successes: {why}").into());
+            return Err(format!("{store}: {count} failures and {ok} successes: {error}").into());
         }
-        seen.latencies.sort_unstable();
-        let at = |share: f64| seen.latencies[((ok - 1) as f64 * share).ceil() as usize];
-        // What the nodes used is known when they have ended, so the warm-up is in it.
-        let cpu = |of: fn((Duration, Duration)) -> Duration| match (before, processor_time()) {
-            (Some(before), Some(after)) => micros((of(after) - of(before)) / all.max(1)),
+        samples.latencies.sort_unstable();
+        let percentile =
+            |fraction: f64| samples.latencies[((ok - 1) as f64 * fraction).ceil() as usize];
+        // The nodes' CPU time is available only after they exit, so it includes the warm-up.
+        let cpu = |select: fn((Duration, Duration)) -> Duration| match (before, cpu_time()) {
+            (Some(before), Some(after)) => {
+                format_duration((select(after) - select(before)) / total.max(1))
+            }
             _ => "–".to_owned(),
         };
-        let each = |count: fn(Counted) -> u64| match counted {
-            Some(counted) => format!("{:.1}", count(counted) as f64 / f64::from(all.max(1))),
+        let per_operation = |count: fn(Counters) -> u64| match counters {
+            Some(counters) => format!("{:.1}", count(counters) as f64 / f64::from(total.max(1))),
             None => "–".to_owned(),
         };
         Ok(format!(
             "| {} | {clients} | {:.0} | {} | {} | {} | {} | {} | {} | {} |",
             store.name(),
             ok as f64 / arguments.seconds,
-            micros(at(0.5)),
-            micros(at(0.99)),
-            micros(at(1.0)),
+            format_duration(percentile(0.5)),
+            format_duration(percentile(0.99)),
+            format_duration(percentile(1.0)),
             cpu(|(_, nodes)| nodes),
             cpu(|(own, _)| own),
-            each(|counted| counted.messages),
-            each(|counted| counted.commits),
+            per_operation(|counters| counters.messages),
+            per_operation(|counters| counters.commits),
         ))
     }
 
@@ -245,79 +258,80 @@ impl Setting<'_> {
         })
     }
 
-    /// Lets the clients work; says what they saw while it was measured, what the nodes counted, and
-    /// how many operations there were with those of the warm-up.
-    async fn work(
+    /// Runs the clients. Returns their samples from the measured period, the increase in the nodes'
+    /// counters, and the number of operations including the warm-up.
+    async fn run_clients(
         self,
         cluster: &dyn Cluster,
         nodes: u16,
         directory: &RunDir,
         seconds: f64,
-    ) -> Result<(Seen, Option<Counted>, u32), Box<dyn Error>> {
+    ) -> Result<(Samples, Option<Counters>, u32), Box<dyn Error>> {
         let leader = cluster.leader().await;
         let begin = Instant::now() + Duration::from_secs_f64(seconds / 5.0);
         let end = begin + Duration::from_secs_f64(seconds);
-        let before = counted(nodes, directory).await?;
+        let before = read_counters(nodes, directory).await?;
         let mut clients = Vec::new();
         let name = self.store.name();
         for number in 0..self.clients {
             let home = leader.map_or(number, |leader| leader.node.0 - 1);
             let client = cluster.client(home, u64::from(number) + 1)?;
-            clients.push(tokio::spawn(work(client, number, self.mixture, begin, end)));
+            clients.push(tokio::spawn(run_client(client, number, self.mix, begin, end)));
         }
-        let (mut all, mut total) = (Seen::default(), 0);
+        let (mut combined, mut total) = (Samples::default(), 0);
         for client in clients {
-            let (seen, count) = client.await?;
-            all.latencies.extend(seen.latencies);
-            all.failures.extend(seen.failures);
+            let (samples, count) = client.await?;
+            combined.latencies.extend(samples.latencies);
+            combined.failures.extend(samples.failures);
             total += count;
         }
-        let after = counted(nodes, directory).await?;
-        let counted = before.zip(after).map(|(before, after)| Counted {
+        let after = read_counters(nodes, directory).await?;
+        let counters = before.zip(after).map(|(before, after)| Counters {
             messages: after.messages - before.messages,
             commits: after.commits - before.commits,
         });
-        if all.latencies.is_empty() {
-            return Err(format!("{name}: no operation succeeded: {:?}", all.failures).into());
+        if combined.latencies.is_empty() {
+            return Err(format!("{name}: no operation succeeded: {:?}", combined.failures).into());
         }
-        Ok((all, counted, total))
+        Ok((combined, counters, total))
     }
 }
 
-/// One client's work: what it saw while it was measured, and how many operations it did in all.
-async fn work(
+/// Runs one client. Returns its samples from the measured period, and its number of operations
+/// including the warm-up.
+async fn run_client(
     mut client: Box<dyn Client>,
     number: u16,
-    mixture: Mixture,
+    mix: OperationMix,
     begin: Instant,
     end: Instant,
-) -> (Seen, u32) {
+) -> (Samples, u32) {
     let mut rng = ChaCha8Rng::seed_from_u64(u64::from(number));
-    let (mut seen, mut count) = (Seen::default(), 0);
+    let (mut samples, mut count) = (Samples::default(), 0);
     loop {
-        let operation = mixture.draw((i64::from(number) << 32) | i64::from(count), &mut rng);
-        let asked = Instant::now();
+        let operation = mix.generate((i64::from(number) << 32) | i64::from(count), &mut rng);
+        let invoked = Instant::now();
         let answer = client.perform(&operation).await;
         let now = Instant::now();
         if now >= end {
-            return (seen, count);
+            return (samples, count);
         }
         count += 1;
         match answer.outcome {
             _ if now < begin => {}
-            Outcome::Ok(_) => seen.latencies.push(now - asked),
-            Outcome::Fail(why) | Outcome::Info(why) => seen.failures.push(why),
+            Outcome::Ok(_) => samples.latencies.push(now - invoked),
+            Outcome::Fail(error) | Outcome::Info(error) => samples.failures.push(error),
         }
     }
 }
 
-/// What all nodes have counted so far, if they count.
-async fn counted(nodes: u16, directory: &RunDir) -> Result<Option<Counted>, Box<dyn Error>> {
+/// Sums the counters of all nodes. Returns `None` if the store has none.
+async fn read_counters(nodes: u16, directory: &RunDir) -> Result<Option<Counters>, Box<dyn Error>> {
     let http = reqwest::Client::builder().no_proxy().build()?;
-    let mut sum = Counted::default();
+    let mut sum = Counters::default();
     for node in 1..=nodes {
         let file = address_file(&directory.node(&format!("n{node}")));
-        // Only the built-in stores have one.
+        // Only the built-in stores write an address file.
         let Ok(address) = fs::read_to_string(file) else { return Ok(None) };
         let url = format!("http://{}/status", address.trim());
         let status: StatusBody = http.get(url).send().await?.json().await?;
@@ -327,11 +341,11 @@ async fn counted(nodes: u16, directory: &RunDir) -> Result<Option<Counted>, Box<
     Ok(Some(sum))
 }
 
-/// The processor time of this process, and of its children that have ended, where `/proc` says it: in
-/// hundredths of a second.
-fn processor_time() -> Option<(Duration, Duration)> {
+/// Returns the CPU time of this process and of its exited children, with a resolution of 10 ms.
+/// Returns `None` if `/proc` is unavailable.
+fn cpu_time() -> Option<(Duration, Duration)> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The name of the program may have anything in it, but ends with the last bracket.
+    // The process name may contain any character, but ends at the last parenthesis.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let sum = |user: usize| -> Option<Duration> {
         let ticks =
@@ -341,8 +355,8 @@ fn processor_time() -> Option<(Duration, Duration)> {
     Some((sum(11)?, sum(13)?))
 }
 
-/// A duration for people.
-fn micros(duration: Duration) -> String {
+/// Formats a duration in microseconds or milliseconds.
+fn format_duration(duration: Duration) -> String {
     let micros = duration.as_secs_f64() * 1e6;
     if micros < 1e3 { format!("{micros:.0} µs") } else { format!("{:.1} ms", micros / 1e3) }
 }

@@ -1,8 +1,8 @@
-//! What a check of a data structure costs, with 16 clients and what is put in different each time.
+//! Measures the checking of data structure histories with 16 clients and unique elements.
 //!
-//! `cargo bench -p rashomon-checker --bench elements` goes to a hundred thousand operations;
-//! `RASHOMON_BENCH_MAX=1000000` goes on to a million. Loading is not measured; decoding, the
-//! verdict and its witness are.
+//! `cargo bench -p rashomon-checker --bench elements` measures up to 100,000 operations; set
+//! `RASHOMON_BENCH_MAX=1000000` for a million. The time covers decoding, checking and building the
+//! witness, but not loading.
 
 #[path = "workload/simulation.rs"]
 mod simulation;
@@ -37,18 +37,18 @@ const MODELS: [&str; 9] = [
     "fencing-token",
 ];
 
-/// The largest history, if nobody asks for another.
-const LIMIT: usize = 100_000;
+/// Default size of the largest history, in operations.
+const MAX_OPERATIONS: usize = 100_000;
 
 fn main() {
     divan::main();
 }
 
-/// Every model in every size.
+/// Returns every combination of model and history size.
 fn cases() -> impl Iterator<Item = Case> {
     MODELS
         .into_iter()
-        .flat_map(|model| sizes(LIMIT).map(move |operations| Case { model, operations }))
+        .flat_map(|model| sizes(MAX_OPERATIONS).map(move |operations| Case { model, operations }))
 }
 
 struct Case {
@@ -65,11 +65,13 @@ impl fmt::Display for Case {
 #[divan::bench(args = cases(), sample_count = 3, sample_size = 1)]
 fn structures(bencher: Bencher<'_, '_>, case: &Case) {
     let events = simulate(Structure::new(case.model), case.operations, CLIENTS);
-    let file = write(Vec::new(), events, Format::Rash).expect("a vector takes everything");
-    let history =
-        load_reader(&*file, "history", ReadOptions::default()).expect("a history").history;
-    let model: Model = case.model.parse().expect("a model");
-    let examined = examine(&history, &model, &Options::default()).expect("decodes");
+    let file = write(Vec::new(), events, Format::Rash).expect("writing to a Vec cannot fail");
+    let history = load_reader(&*file, "history", ReadOptions::default())
+        .expect("the generated history is well formed")
+        .history;
+    let model: Model = case.model.parse().expect("the model name is valid");
+    let examined =
+        examine(&history, &model, &Options::default()).expect("the history matches the model");
     assert!(matches!(examined.verdict, Verdict::Valid(_)), "{case}");
     assert!(examined.engines.keys().all(|&engine| engine == Engine::Elements), "{case}");
     bencher

@@ -1,4 +1,4 @@
-//! Reading histories, beside what serde_json takes to parse the same lines.
+//! Measures the loading of histories, with serde_json on the same lines as a baseline.
 //!
 //! `cargo bench -p rashomon-checker --bench reading`
 
@@ -14,7 +14,7 @@ use rashomon_checker::history::{Event, Format, History, ReadOptions, load_reader
 use registers::Registers;
 use simulation::{Simulation, simulate};
 
-/// How many operations; their cost should not depend on it.
+/// History sizes. The cost per operation should be the same for both.
 const OPERATIONS: [usize; 2] = [2_000, 50_000];
 const CLIENTS: usize = 20;
 
@@ -22,13 +22,13 @@ fn main() {
     divan::main();
 }
 
-/// Reads and writes of one register.
+/// Generates reads and writes of one register.
 fn events(operations: usize) -> Simulation<Registers> {
     simulate(Registers::new(1, None, 0), operations, CLIENTS)
 }
 
 fn file(operations: usize, format: Format) -> Vec<u8> {
-    simulation::write(Vec::new(), events(operations), format).expect("a vector takes everything")
+    simulation::write(Vec::new(), events(operations), format).expect("writing to a Vec cannot fail")
 }
 
 fn load(bencher: Bencher<'_, '_>, operations: usize, format: Format) {
@@ -36,7 +36,9 @@ fn load(bencher: Bencher<'_, '_>, operations: usize, format: Format) {
 }
 
 fn load_file(bencher: Bencher<'_, '_>, operations: usize, file: &[u8]) {
-    let load = || load_reader(file, "history", ReadOptions::default()).expect("a good history");
+    let load = || {
+        load_reader(file, "history", ReadOptions::default()).expect("the generated history loads")
+    };
     assert_eq!(load().history.len(), operations);
     bencher
         .counter(ItemsCount::new(operations))
@@ -44,11 +46,12 @@ fn load_file(bencher: Bencher<'_, '_>, operations: usize, file: &[u8]) {
         .bench(|| black_box(load()));
 }
 
-/// Lines as Python writes them, with blanks after colons and commas, and the fields in elle-cli's order.
+/// Loads JSON lines as Python formats them, with spaces after colons and commas, and with the
+/// fields in elle-cli's order.
 #[divan::bench(args = [2_000, 50_000, 1_000_000], sample_count = 10)]
 fn load_jsonl_in_another_order(bencher: Bencher<'_, '_>, operations: usize) {
     let line = |event: Event| {
-        let value = serde_json::to_string(&event.value).expect("a value has a text");
+        let value = serde_json::to_string(&event.value).expect("values serialize to JSON");
         let time = event.time.unwrap_or(0);
         let (kind, f, process) = (event.kind.as_str(), &event.f, &event.process);
         format!(
@@ -93,7 +96,7 @@ fn pair_events(bencher: Bencher<'_, '_>, operations: usize) {
         .bench(|| black_box(History::from_events(black_box(&events))));
 }
 
-/// What others would do first: each line as a document, without a thought of what it means.
+/// Baseline: parses each line into a generic JSON value without interpreting it.
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn serde_json_of_jsonl(bencher: Bencher<'_, '_>, operations: usize) {
     let file = file(operations, Format::Jsonl);
@@ -103,7 +106,7 @@ fn serde_json_of_jsonl(bencher: Bencher<'_, '_>, operations: usize) {
             .map(serde_json::from_slice)
             .collect()
     };
-    assert_eq!(parse().expect("good lines").len(), 2 * operations);
+    assert_eq!(parse().expect("the lines are valid JSON").len(), 2 * operations);
     bencher
         .counter(ItemsCount::new(operations))
         .counter(BytesCount::of_slice(&file))

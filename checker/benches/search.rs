@@ -1,8 +1,8 @@
-//! What the searches cost: registers whose values repeat, and stores whose keys are kept together.
+//! Measures the search engines, on registers with repeated values and on key-value stores.
 //!
-//! `cargo bench -p rashomon-checker --bench search`. Loading is not measured; decoding, the verdict
-//! and its witness are, the explanation of a violation is not. `RASHOMON_HISTORIES` names a folder
-//! of recorded histories, as for the tests; with it, Porcupine's logs are measured as well.
+//! `cargo bench -p rashomon-checker --bench search`. The time covers decoding, checking and
+//! building the witness, but not loading or explaining a violation. If `RASHOMON_HISTORIES` names a
+//! directory of recorded histories, as for the tests, Porcupine's logs are measured too.
 
 #[path = "workload/registers.rs"]
 mod registers;
@@ -29,22 +29,22 @@ fn main() {
     divan::main();
 }
 
-/// A history to generate, and what is changed in it.
+/// Parameters of a generated history.
 #[derive(Clone, Copy)]
-struct Shape {
+struct Case {
     operations: usize,
     clients: usize,
-    /// How many values a register takes; `None` for a store of ten keys.
+    /// Number of distinct register values; `None` selects a key-value store with ten keys.
     values: Option<i64>,
-    /// Of a hundred operations that do not read, how many never return.
+    /// Percentage of non-read operations that never complete.
     crashed: u32,
-    /// Whether one read in the middle finds what was there in the beginning.
+    /// Whether one read in the middle of the history returns the initial value.
     is_stale: bool,
 }
 
-impl fmt::Display for Shape {
+impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shape { operations, clients, values, crashed, is_stale } = self;
+        let Case { operations, clients, values, crashed, is_stale } = self;
         write!(f, "{operations} operations, {clients} clients, ")?;
         match values {
             Some(values) => write!(f, "{values} values, {crashed} % crashed")?,
@@ -54,34 +54,36 @@ impl fmt::Display for Shape {
     }
 }
 
-impl Shape {
+impl Case {
     fn history(self) -> History {
-        let Shape { operations, clients, .. } = self;
+        let Case { operations, clients, .. } = self;
         let events: Vec<Event> = match self.values {
             None => simulate(Store::default(), operations, clients).collect(),
             Some(values) => {
-                // Of the 70 % that do not compare and set, half are reads.
+                // 30 % of the operations are compare-and-set; half of the rest are reads.
                 simulate(Registers::new(1, Some(values), 30), operations, clients).collect()
             }
         };
-        let file = write(Vec::new(), self.spoil(events).into_iter(), Format::Rash);
-        let file = file.expect("a vector takes everything");
-        load_reader(&*file, "history", ReadOptions::default()).expect("a history").history
+        let file = write(Vec::new(), self.add_faults(events).into_iter(), Format::Rash);
+        let file = file.expect("writing to a Vec cannot fail");
+        load_reader(&*file, "history", ReadOptions::default())
+            .expect("the generated history is well formed")
+            .history
     }
 
-    /// Lets operations crash, and a read be stale.
-    fn spoil(self, mut events: Vec<Event>) -> Vec<Event> {
+    /// Adds the crashed operations and the stale read to `events`.
+    fn add_faults(self, mut events: Vec<Event>) -> Vec<Event> {
         let (mut rng, middle) = (ChaCha8Rng::seed_from_u64(2), events.len() / 2);
         let is_read = |event: &Event| ["read", "get"].contains(&&*event.f);
-        let is_answer = |event: &Event| event.kind == EventType::Ok && is_read(event);
+        let is_ok_read = |event: &Event| event.kind == EventType::Ok && is_read(event);
         if self.is_stale
-            && let Some(read) = events[middle..].iter_mut().find(|event| is_answer(event))
+            && let Some(read) = events[middle..].iter_mut().find(|event| is_ok_read(event))
         {
             read.value = if self.values.is_some() { Value::Int(-1) } else { Value::from("") };
         }
         let mut processes: Vec<u64> = (0..self.clients as u64).collect();
         let mut next = self.clients as u64;
-        let mut kept = self.beginning();
+        let mut kept = self.initial_writes();
         for mut event in events {
             let Process::Client(client) = event.process else { continue };
             let process = &mut processes[client as usize];
@@ -89,7 +91,7 @@ impl Shape {
                 && !is_read(&event)
                 && rng.random_ratio(self.crashed, 100)
             {
-                // Nobody hears of it, and the client goes on under another name.
+                // Drop the completion. The client continues as a new process.
                 (*process, next) = (next, next + 1);
             } else {
                 event.process = Process::Client(*process);
@@ -99,8 +101,8 @@ impl Shape {
         kept
     }
 
-    /// A register holds -1 before all else, and then 0.
-    fn beginning(self) -> Vec<Event> {
+    /// Returns the events that start a register history: writes of -1 and then 0.
+    fn initial_writes(self) -> Vec<Event> {
         let event = |number: u64| Event {
             index: number,
             time: Some(10 * number),
@@ -117,78 +119,79 @@ impl Shape {
     }
 }
 
-/// Ten keys with text, of which half of the clients append some, as in Porcupine's logs.
+/// A key-value store with ten string values, as in Porcupine's logs. Half of the operations are
+/// appends.
 #[derive(Debug, Default)]
 struct Store {
-    held: [String; 10],
+    values: [String; 10],
 }
 
 impl Object for Store {
     fn request(&mut self, client: usize, fresh: i64, rng: &mut ChaCha8Rng) -> Request {
         let key = Some(Value::Int(rng.random_range(0..10)));
-        let more = Value::text(format!("x {client} {fresh} y"));
+        let text = Value::text(format!("x {client} {fresh} y"));
         match rng.random_range(0..20) {
-            0 => Request { f: "put", key, value: more },
-            1..11 => Request { f: "append", key, value: more },
+            0 => Request { f: "put", key, value: text },
+            1..11 => Request { f: "append", key, value: text },
             _ => Request { f: "get", key, value: Value::Nil },
         }
     }
 
-    fn carry_out(&mut self, _: usize, request: &Request) -> Option<Value> {
+    fn apply(&mut self, _: usize, request: &Request) -> Option<Value> {
         let key = request.key.as_ref().and_then(Value::as_int).unwrap_or_default();
-        let held = &mut self.held[key as usize];
-        let Some(more) = request.value.as_text() else { return Some(Value::text(held.as_str())) };
+        let values = &mut self.values[key as usize];
+        let Some(text) = request.value.as_text() else { return Some(Value::text(values.as_str())) };
         if request.f == "put" {
-            held.clear();
+            values.clear();
         }
-        held.push_str(more);
+        values.push_str(text);
         Some(request.value.clone())
     }
 }
 
-/// Registers of few values: every write could stand nearly anywhere.
-const REGISTERS: [Shape; 8] = {
+/// Register histories with repeated values, in which a write can be linearized at many positions.
+const REGISTERS: [Case; 8] = {
     let small =
-        Shape { operations: 10_000, clients: 60, values: Some(5), crashed: 0, is_stale: false };
-    let large = Shape { operations: 100_000, clients: 30, ..small };
-    let crashed = Shape { clients: 20, crashed: 5, ..small };
-    let many = Shape { values: Some(100), ..crashed };
+        Case { operations: 10_000, clients: 60, values: Some(5), crashed: 0, is_stale: false };
+    let large = Case { operations: 100_000, clients: 30, ..small };
+    let crashed = Case { clients: 20, crashed: 5, ..small };
+    let many = Case { values: Some(100), ..crashed };
     [
         small,
-        Shape { is_stale: true, ..small },
+        Case { is_stale: true, ..small },
         large,
-        Shape { is_stale: true, ..large },
+        Case { is_stale: true, ..large },
         crashed,
-        Shape { is_stale: true, ..crashed },
+        Case { is_stale: true, ..crashed },
         many,
-        Shape { is_stale: true, ..many },
+        Case { is_stale: true, ..many },
     ]
 };
 
 #[divan::bench(args = REGISTERS, sample_count = 5, sample_size = 1)]
-fn register(bencher: Bencher<'_, '_>, shape: Shape) {
-    measure(bencher, &shape.history(), "cas-register(0)", !shape.is_stale, true);
+fn register(bencher: Bencher<'_, '_>, case: Case) {
+    measure(bencher, &case.history(), "cas-register(0)", !case.is_stale, true);
 }
 
-const STORES: [Shape; 4] = {
-    let small = Shape { operations: 340, clients: 10, values: None, ..REGISTERS[0] };
-    let large = Shape { operations: 2_000, clients: 50, ..small };
-    [small, Shape { is_stale: true, ..small }, large, Shape { is_stale: true, ..large }]
+const STORES: [Case; 4] = {
+    let small = Case { operations: 340, clients: 10, values: None, ..REGISTERS[0] };
+    let large = Case { operations: 2_000, clients: 50, ..small };
+    [small, Case { is_stale: true, ..small }, large, Case { is_stale: true, ..large }]
 };
 
-/// Ten keys as one object, which the general engine decides.
+/// Checks the ten keys as one object, which needs the general engine.
 #[divan::bench(args = STORES, sample_count = 5, sample_size = 1)]
-fn keys_together(bencher: Bencher<'_, '_>, shape: Shape) {
-    measure(bencher, &shape.history(), "kv", !shape.is_stale, false);
+fn keys_as_one_object(bencher: Bencher<'_, '_>, case: Case) {
+    measure(bencher, &case.history(), "kv", !case.is_stale, false);
 }
 
-/// Ten keys one by one.
+/// Checks the ten keys separately.
 #[divan::bench(args = STORES, sample_count = 5, sample_size = 1)]
-fn keys_apart(bencher: Bencher<'_, '_>, shape: Shape) {
-    measure(bencher, &shape.history(), "kv", !shape.is_stale, true);
+fn keys_separately(bencher: Bencher<'_, '_>, case: Case) {
+    measure(bencher, &case.history(), "kv", !case.is_stale, true);
 }
 
-/// Porcupine's logs of ten clients, where there are any.
+/// Returns Porcupine's ten-client logs, if `RASHOMON_HISTORIES` is set.
 fn logs() -> Vec<Log> {
     let folder = std::env::var_os("RASHOMON_HISTORIES").map(PathBuf::from);
     let log = |folder: &PathBuf| {
@@ -197,7 +200,7 @@ fn logs() -> Vec<Log> {
     folder.iter().flat_map(log).collect()
 }
 
-/// A file, shown by its name.
+/// Path of a log, displayed as its file name.
 #[derive(Clone)]
 struct Log(PathBuf);
 
@@ -207,10 +210,10 @@ impl fmt::Display for Log {
     }
 }
 
-/// The keys of a log as one object.
+/// Checks all keys of a log as one object.
 #[divan::bench(args = logs(), sample_count = 5, sample_size = 1)]
-fn porcupine_together(bencher: Bencher<'_, '_>, log: &Log) {
-    let history = load_file(&log.0, ReadOptions::default()).expect("a log").history;
+fn porcupine_log_as_one_object(bencher: Bencher<'_, '_>, log: &Log) {
+    let history = load_file(&log.0, ReadOptions::default()).expect("the log loads").history;
     measure(bencher, &history, "kv", log.to_string().contains("ok"), false);
 }
 
@@ -221,9 +224,9 @@ fn measure(
     is_valid: bool,
     partition: bool,
 ) {
-    let model: Model = model.parse().expect("a model");
+    let model: Model = model.parse().expect("the model name is valid");
     let options = Options { partition, explanation_limit: Limit::Steps(0), ..Options::default() };
-    let decide = || check(history, &model, &options).expect("decodes");
+    let decide = || check(history, &model, &options).expect("the history matches the model");
     match decide() {
         Verdict::Valid(_) => assert!(is_valid),
         Verdict::Invalid(_) => assert!(!is_valid),

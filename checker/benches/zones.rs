@@ -1,7 +1,8 @@
-//! What a check of registers with unique values costs, from ten thousand operations up.
+//! Measures the checking of registers with unique values.
 //!
-//! `cargo bench -p rashomon-checker --bench zones` goes to a million; `RASHOMON_BENCH_MAX=10000000`
-//! goes on to ten million. Loading is not measured; decoding, the verdict and its witness are.
+//! `cargo bench -p rashomon-checker --bench zones` measures 10,000 to a million operations; set
+//! `RASHOMON_BENCH_MAX=10000000` for ten million. The time covers decoding, checking and building
+//! the witness, but not loading.
 
 #[path = "workload/registers.rs"]
 mod registers;
@@ -22,30 +23,32 @@ use sizes::sizes;
 
 const CLIENTS: usize = 20;
 
-/// The largest history, if nobody asks for another.
-const LIMIT: usize = 1_000_000;
+/// Default size of the largest history, in operations.
+const MAX_OPERATIONS: usize = 1_000_000;
 
 fn main() {
     divan::main();
 }
 
-#[divan::bench(args = sizes(LIMIT), sample_count = 3, sample_size = 1)]
+#[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn one_register(bencher: Bencher<'_, '_>, operations: usize) {
     measure(bencher, operations, 1);
 }
 
-#[divan::bench(args = sizes(LIMIT), sample_count = 3, sample_size = 1)]
+#[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn thousand_registers(bencher: Bencher<'_, '_>, operations: usize) {
     measure(bencher, operations, 1000);
 }
 
 fn measure(bencher: Bencher<'_, '_>, operations: usize, keys: usize) {
     let events = simulate(Registers::new(keys, None, 0), operations, CLIENTS);
-    let file = write(Vec::new(), events, Format::Rash).expect("a vector takes everything");
-    let history =
-        load_reader(&*file, "history", ReadOptions::default()).expect("a history").history;
-    let model: Model = "register(0)".parse().expect("a model");
-    let examined = examine(&history, &model, &Options::default()).expect("decodes");
+    let file = write(Vec::new(), events, Format::Rash).expect("writing to a Vec cannot fail");
+    let history = load_reader(&*file, "history", ReadOptions::default())
+        .expect("the generated history is well formed")
+        .history;
+    let model: Model = "register(0)".parse().expect("the model name is valid");
+    let examined =
+        examine(&history, &model, &Options::default()).expect("the history matches the model");
     assert!(matches!(examined.verdict, Verdict::Valid(_)));
     assert!(examined.engines.keys().all(|&engine| engine == Engine::Zones));
     bencher

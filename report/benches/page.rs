@@ -1,8 +1,9 @@
-//! What a page about a history of transactions costs beside its check.
+//! Compares the cost of rendering the HTML report for a history of transactions with the cost of
+//! checking it.
 //!
-//! `cargo bench -p rashomon-report --bench page` does the work of `rashomon check` and of `rashomon report` on the
-//! same files, and prints the CPU time of each, the best of three rounds. `RASHOMON_BENCH_MAX` sets the larger of
-//! the two sizes, by default 500,000 transactions.
+//! `cargo bench -p rashomon-report --bench page` does the work of `rashomon check` and of
+//! `rashomon report` on the same files, and prints the CPU time of each, best of three rounds.
+//! `RASHOMON_BENCH_MAX` sets the larger of the two sizes (default 500,000 transactions).
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -20,18 +21,20 @@ fn main() {
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }
-    let largest =
-        std::env::var("RASHOMON_BENCH_MAX").map_or(500_000, |it| it.parse().expect("a number"));
+    let largest = std::env::var("RASHOMON_BENCH_MAX")
+        .map_or(500_000, |it| it.parse().expect("RASHOMON_BENCH_MAX is a number"));
     println!(
         "{:12} {:>12} {:>8} {:>8} {:>6} {:>8}",
         "", "transactions", "check", "report", "ratio", "page"
     );
     for (name, is_list) in [("rw-register", false), ("list-append", true)] {
         for count in [largest / 10, largest] {
-            let file = tempfile::NamedTempFile::new().expect("a temporary file");
-            std::fs::write(&file, history(count, is_list)).expect("room for the history");
+            let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
+            std::fs::write(&file, history(count, is_list)).expect("the history can be written");
             let check = best_of_three(|| {
-                let report = Spec::new().check_file(file.path()).expect("a history");
+                let report = Spec::new()
+                    .check_file(file.path())
+                    .expect("the generated history is well formed");
                 assert_eq!(report.verdict(), VerdictWord::Valid);
             });
             let mut bytes = 0;
@@ -50,16 +53,19 @@ fn best_of_three(mut work: impl FnMut()) -> f64 {
         time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
     };
     let round = |_| {
-        let began = now();
+        let started = now();
         work();
-        now() - began
+        now() - started
     };
     (0..3).map(round).fold(f64::INFINITY, f64::min)
 }
 
 /// Checks `file` and renders its page, as `rashomon report` does.
 fn page(file: &Path) -> String {
-    let report = Spec::new().keep_operations().check_file(file).expect("a history");
+    let report = Spec::new()
+        .keep_operations()
+        .check_file(file)
+        .expect("the generated history is well formed");
     assert_eq!(report.verdict(), VerdictWord::Valid);
     let history = &report.history;
     let page = Page {
@@ -81,8 +87,8 @@ fn page(file: &Path) -> String {
     render_page(&page, &Operations::of(history, None))
 }
 
-/// Returns `count` transactions of 1 to 4 operations by 5 clients, two at a time. They use 5 keys, one of which is
-/// replaced after every 50 transactions.
+/// Generates `count` transactions of 1 to 4 operations by 5 clients, with two pending at a time.
+/// They use 5 keys, one of which is replaced after every 50 transactions.
 fn history(count: usize, is_list: bool) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut state: HashMap<usize, Vec<usize>> = HashMap::new();

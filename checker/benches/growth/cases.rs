@@ -1,4 +1,4 @@
-//! The list of cases: every model, every weaker guarantee and every isolation level.
+//! The benchmark cases, which cover every model, weaker guarantee and isolation level.
 
 use std::rc::Rc;
 
@@ -13,21 +13,23 @@ use crate::script::{Plant, Script};
 use crate::transactions::{self, Anomaly};
 use crate::txn_store;
 
-/// A workload with its violations, and how it is checked.
+/// A workload, its planted violations, and the specification to check it against.
 pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) spec: Spec,
     pub(crate) is_valid: bool,
     /// For transactions, the weakest level that is violated.
-    pub(crate) breaks: Option<&'static str>,
-    /// Returns a history of about this many operations.
+    pub(crate) violated_level: Option<&'static str>,
+    /// Generates a history with roughly the given number of operations.
     pub(crate) generate: Box<dyn Fn(usize) -> String>,
 }
 
 type Workload = Rc<dyn Fn(&mut Script)>;
 
+/// Placements for workloads whose valid history another case covers.
 const VIOLATIONS: &[Plant] = &[Plant::Early, Plant::Late, Plant::Many];
-const RECENT: &[Plant] = &[Plant::Valid, Plant::Early, Plant::Late, Plant::Many];
+/// All placements except stale reads of values from the start of the history.
+const WITHOUT_OLD: &[Plant] = &[Plant::Valid, Plant::Early, Plant::Late, Plant::Many];
 const ALL: &[Plant] =
     &[Plant::Valid, Plant::Early, Plant::Late, Plant::Many, Plant::LateOld, Plant::ManyOld];
 
@@ -45,7 +47,7 @@ impl Cases {
     fn add(
         &mut self,
         name: &str,
-        (spec, breaks): (&Spec, Option<&'static str>),
+        (spec, violated_level): (&Spec, Option<&'static str>),
         plants: &[Plant],
         workload: &Workload,
     ) {
@@ -60,16 +62,16 @@ impl Cases {
                 name: format!("{name}/{}", plant.name()),
                 spec: spec.clone(),
                 is_valid: plant == Plant::Valid,
-                breaks: breaks.filter(|_| plant != Plant::Valid),
+                violated_level: violated_level.filter(|_| plant != Plant::Valid),
                 generate: Box::new(generate),
             });
         }
     }
 
     fn models(&mut self) {
-        // A variant follows the name of the model after `+`.
+        // A case name is the model's name, optionally followed by `+` and a variant.
         let mut add = |name: &str, plants, workload: fn(&mut Script)| {
-            let model: ModelChoice = before_plus(name).parse().expect("a model");
+            let model: ModelChoice = base_name(name).parse().expect("the model name is valid");
             let spec = Spec::new().model(model);
             self.add(
                 &format!("model/{name}"),
@@ -84,34 +86,35 @@ impl Cases {
         add("cas-register+crashes", ALL, |it| models::register(it, true));
         add("multi-register", ALL, models::multi_register);
         add("kv", ALL, models::kv);
-        add("mutex", RECENT, models::lock);
-        add("owner-lock", RECENT, models::lock);
-        add("set", RECENT, models::set);
-        add("grow-only-set", RECENT, |it| models::growing_set(it, "add"));
+        add("mutex", WITHOUT_OLD, models::lock);
+        add("owner-lock", WITHOUT_OLD, models::lock);
+        add("set", WITHOUT_OLD, models::set);
+        add("grow-only-set", WITHOUT_OLD, |it| models::growing_set(it, "add"));
         add("counter", ALL, |it| models::counter(it, false));
-        add("queue", RECENT, |it| models::container(it, ["enqueue", "dequeue"], Next::Oldest));
-        add("stack", RECENT, |it| models::container(it, ["push", "pop"], Next::Newest));
-        add("priority-queue", RECENT, |it| {
+        add("queue", WITHOUT_OLD, |it| models::container(it, ["enqueue", "dequeue"], Next::Oldest));
+        add("stack", WITHOUT_OLD, |it| models::container(it, ["push", "pop"], Next::Newest));
+        add("priority-queue", WITHOUT_OLD, |it| {
             models::container(it, ["insert", "poll"], Next::Smallest);
         });
         add("fencing-token", ALL, |it| models::tokens(it, "acquire"));
         add("etcd", ALL, models::etcd);
-        add("bank", RECENT, models::bank);
-        add("set-full", RECENT, |it| models::growing_set(it, "add"));
-        add("total-queue", RECENT, models::total_queue);
-        add("unique-ids", RECENT, |it| models::tokens(it, "generate"));
-        add("echo", RECENT, models::echo);
+        add("bank", WITHOUT_OLD, models::bank);
+        add("set-full", WITHOUT_OLD, |it| models::growing_set(it, "add"));
+        add("total-queue", WITHOUT_OLD, models::total_queue);
+        add("unique-ids", WITHOUT_OLD, |it| models::tokens(it, "generate"));
+        add("echo", WITHOUT_OLD, models::echo);
         add("monotonic", ALL, |it| models::tokens(it, "increment"));
-        add("log", RECENT, models::log);
-        add("watch", RECENT, models::watch);
-        add("lease-ttl", RECENT, models::lease);
-        add("comments", RECENT, |it| models::growing_set(it, "write"));
-        add("sequential", RECENT, models::subkeys);
+        add("log", WITHOUT_OLD, models::log);
+        add("watch", WITHOUT_OLD, models::watch);
+        add("lease-ttl", WITHOUT_OLD, models::lease);
+        add("comments", WITHOUT_OLD, |it| models::growing_set(it, "write"));
+        add("sequential", WITHOUT_OLD, models::subkeys);
     }
 
     fn guarantees(&mut self) {
         let mut add = |name: &str, plants, workload: fn(&mut Script)| {
-            let guarantees: Guarantees = before_plus(name).parse().expect("a guarantee");
+            let guarantees: Guarantees =
+                base_name(name).parse().expect("the guarantee name is valid");
             let spec = Spec::new().guarantees(guarantees);
             let workload = with_variant(name, workload);
             self.add(&format!("guarantee/{name}"), (&spec, None), plants, &workload);
@@ -130,8 +133,8 @@ impl Cases {
         ] {
             add(name, ALL, stale_read);
         }
-        // A process that has crashed cannot read its own old write.
-        add("pram+crashes", RECENT, stale_read);
+        // A crashed process never reads again, so it cannot see its own old write.
+        add("pram+crashes", WITHOUT_OLD, stale_read);
         add("sequential+store-buffer", VIOLATIONS, |it| guarantees::replicas(it, STORE_BUFFER));
         add("causal-memory+flip", VIOLATIONS, |it| guarantees::replicas(it, FLIP));
         add("causal-convergence+two-orders", VIOLATIONS, |it| guarantees::replicas(it, TWO_ORDERS));
@@ -142,19 +145,19 @@ impl Cases {
             add(name, &[Plant::Late], |it| models::register(it, true));
         }
         for name in ["no-lost-writes", "monotonic-writes", "writes-follow-reads"] {
-            add(name, RECENT, |it| guarantees::replicas(it, Bug::LostWrite));
+            add(name, WITHOUT_OLD, |it| guarantees::replicas(it, Bug::LostWrite));
         }
-        add("convergence", RECENT, |it| guarantees::replicas(it, Bug::Divergence));
-        add("no-resurrection", RECENT, |it| guarantees::replicas(it, Bug::Resurrection));
-        add("no-values-from-nowhere", RECENT, |it| guarantees::replicas(it, THIN_AIR));
-        add("no-values-from-nowhere+counter", RECENT, |it| models::counter(it, true));
+        add("convergence", WITHOUT_OLD, |it| guarantees::replicas(it, Bug::Divergence));
+        add("no-resurrection", WITHOUT_OLD, |it| guarantees::replicas(it, Bug::Resurrection));
+        add("no-values-from-nowhere", WITHOUT_OLD, |it| guarantees::replicas(it, THIN_AIR));
+        add("no-values-from-nowhere+counter", WITHOUT_OLD, |it| models::counter(it, true));
         for name in [
             "no-false-concurrency",
             "read-your-writes+siblings",
             "monotonic-reads+siblings",
             "no-lost-writes+siblings",
         ] {
-            add(name, RECENT, guarantees::siblings);
+            add(name, WITHOUT_OLD, guarantees::siblings);
         }
     }
 
@@ -175,13 +178,13 @@ impl Cases {
         ];
         for (data, is_list) in [("lists", true), ("registers", false), ("registers+crashes", false)]
         {
-            // Registers do not show a dirty write.
+            // A dirty write cannot be observed on registers.
             for (level, plants, anomaly) in anomalies.into_iter().skip(usize::from(!is_list)) {
                 let workload =
                     with_variant(data, move |it| transactions::store(it, is_list, anomaly));
-                // A process that has crashed cannot read its own old write.
-                let is_own = data.ends_with("+crashes") && level.starts_with("session");
-                let plants = if is_own { VIOLATIONS } else { plants };
+                // A crashed process never reads again, so it cannot see its own old write.
+                let skips_old_reads = data.ends_with("+crashes") && level.starts_with("session");
+                let plants = if skips_old_reads { VIOLATIONS } else { plants };
                 let name = format!("txn/{data}/{level}");
                 self.add(&name, (&Spec::new(), Some(level)), plants, &workload);
             }
@@ -194,15 +197,15 @@ impl Cases {
         self.add("txn/registers/in-call-order", check, &[Plant::LateOld], &in_call_order);
         self.0.push(Case {
             name: "txn/registers/wide-without-times/valid".to_owned(),
-            spec: Spec::new().levels(["serializable".parse().expect("a level")]),
+            spec: Spec::new().levels(["serializable".parse().expect("the level name is valid")]),
             is_valid: true,
-            breaks: None,
+            violated_level: None,
             generate: Box::new(wide_transactions),
         });
     }
 }
 
-fn before_plus(name: &str) -> &str {
+fn base_name(name: &str) -> &str {
     name.split('+').next().unwrap_or(name)
 }
 
@@ -223,6 +226,6 @@ fn wide_transactions(count: usize) -> String {
     );
     let mut text = Vec::new();
     txn_store::generate(txn_store::Arguments::parse_from(arguments.split_whitespace()), &mut text)
-        .expect("writing to memory");
-    String::from_utf8(text).expect("ASCII")
+        .expect("writing to a Vec cannot fail");
+    String::from_utf8(text).expect("the history is ASCII")
 }

@@ -1,9 +1,11 @@
-//! How the cost of a check grows, for valid histories and for violations.
+//! Measures how the cost of a check grows with history length, for valid histories and for
+//! violations.
 //!
-//! `cargo bench -p rashomon-checker --bench growth -- [FILTER]...` runs the cases whose names contain a filter.
-//! Each is checked at N and at 10 N operations; `RASHOMON_BENCH_MAX` sets 10 N, by default 100,000. A ratio near 10
-//! is linear growth. The figures are CPU time and peak memory of a process that reads a file, checks it and explains
-//! the violation. The run fails if a verdict is not the expected one.
+//! `cargo bench -p rashomon-checker --bench growth -- [FILTER]...` runs the cases whose names
+//! contain a filter. Each is checked at N and at 10 N operations; `RASHOMON_BENCH_MAX` sets 10 N
+//! (default 100,000). A ratio near 10 means linear growth. The figures are the CPU time and peak
+//! memory of a process that reads a file, checks it and explains the violation. The benchmark fails
+//! on an unexpected verdict.
 
 mod cases;
 mod guarantees;
@@ -27,16 +29,16 @@ use cases::Case;
 
 /// The time limit of `rashomon check`.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// If N operations take longer than this many seconds, 10 N are not tried.
+/// If checking N operations takes more seconds than this, the run with 10 N is skipped.
 const TOO_SLOW: f64 = 3.0;
 
 #[derive(Serialize, Deserialize)]
 struct Measurement {
     seconds: f64,
     mebibytes: f64,
-    /// How the result differs from the expected one.
-    wrong: Option<String>,
-    /// What was left undecided or not minimized.
+    /// Description of the unexpected result, if there was one.
+    mismatch: Option<String>,
+    /// Note about undecided levels or a counterexample that is not minimal.
     remark: String,
 }
 
@@ -46,7 +48,7 @@ fn main() -> ExitCode {
     if let [flag, name, file] = &arguments[..]
         && flag == "--measure"
     {
-        let case = cases.iter().find(|case| case.name == *name).expect("the name of a case");
+        let case = cases.iter().find(|case| case.name == *name).expect("the case name is valid");
         println!("{}", serde_json::json!(measure(case, file.as_ref())));
         return ExitCode::SUCCESS;
     }
@@ -55,8 +57,8 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let filters: Vec<&String> = arguments.iter().filter(|it| !it.starts_with('-')).collect();
-    let largest =
-        env::var("RASHOMON_BENCH_MAX").map_or(100_000, |it| it.parse().expect("a number"));
+    let largest = env::var("RASHOMON_BENCH_MAX")
+        .map_or(100_000, |it| it.parse().expect("RASHOMON_BENCH_MAX is a number"));
     println!("{:56} {:>25} {:>25}", format!("N = {}", largest / 10), "CPU seconds", "peak MiB");
     let mut failures = 0;
     for case in &cases {
@@ -79,7 +81,7 @@ fn run(case: &Case, largest: usize) -> bool {
         return false;
     }
     let large = spawn(case, largest);
-    let wrong = small.wrong.or(large.wrong);
+    let mismatch = small.mismatch.or(large.mismatch);
     println!(
         "{:56} {:8.3} {:8.3} {:6.1}x {:8.0} {:8.0} {:6.1}x  {}",
         case.name,
@@ -89,36 +91,36 @@ fn run(case: &Case, largest: usize) -> bool {
         small.mebibytes,
         large.mebibytes,
         large.mebibytes / small.mebibytes,
-        wrong.as_ref().unwrap_or(&large.remark),
+        mismatch.as_ref().unwrap_or(&large.remark),
     );
-    wrong.is_none()
+    mismatch.is_none()
 }
 
 /// Measures `case` in a new process, so that the peak memory is that of the check alone.
 fn spawn(case: &Case, operations: usize) -> Measurement {
-    let file = tempfile::NamedTempFile::new().expect("a temporary file");
-    fs::write(&file, (case.generate)(operations)).expect("room for the history");
-    let mut command = Command::new(env::current_exe().expect("the path of this program"));
+    let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
+    fs::write(&file, (case.generate)(operations)).expect("the history can be written");
+    let mut command = Command::new(env::current_exe().expect("the path of this binary is known"));
     let output = command.args(["--measure", &case.name]).arg(file.path()).output();
-    let output = output.expect("a child process");
+    let output = output.expect("the child process runs");
     serde_json::from_slice(&output.stdout).unwrap_or_else(|_| Measurement {
         seconds: f64::NAN,
         mebibytes: f64::NAN,
-        wrong: Some(format!("FAILED: {}", String::from_utf8_lossy(&output.stderr))),
+        mismatch: Some(format!("FAILED: {}", String::from_utf8_lossy(&output.stderr))),
         remark: String::new(),
     })
 }
 
 fn measure(case: &Case, file: &Path) -> Measurement {
-    let began = cpu_seconds();
+    let started = cpu_seconds();
     let spec = case.spec.clone().limits(Options::within(TIME_LIMIT));
     let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));
-    let seconds = cpu_seconds() - began;
+    let seconds = cpu_seconds() - started;
     let verdict = if case.is_valid { VerdictWord::Valid } else { VerdictWord::Violation };
-    let is_named = |level: &str| report.proof.contains(&format!("breaks {level}\n"));
-    let is_right = report.verdict() == verdict && case.breaks.is_none_or(is_named);
-    let wrong =
-        (!is_right).then(|| format!("UNEXPECTED {:?}: {:.200}", report.verdict(), report.why()));
+    let is_reported = |level: &str| report.proof.contains(&format!("breaks {level}\n"));
+    let is_expected = report.verdict() == verdict && case.violated_level.is_none_or(is_reported);
+    let mismatch =
+        (!is_expected).then(|| format!("UNEXPECTED {:?}: {:.200}", report.verdict(), report.why()));
     let undecided = report.proof.split_whitespace().filter(|it| matches!(*it, "-" | "unknown"));
     let remark = match (undecided.count(), &report.counterexample) {
         (0, Some(found)) if !found.explanation.is_minimal => {
@@ -127,7 +129,7 @@ fn measure(case: &Case, file: &Path) -> Measurement {
         (0, _) => String::new(),
         (levels, _) => format!("{levels} levels undecided"),
     };
-    Measurement { seconds, mebibytes: peak_mebibytes().unwrap_or(f64::NAN), wrong, remark }
+    Measurement { seconds, mebibytes: peak_mebibytes().unwrap_or(f64::NAN), mismatch, remark }
 }
 
 fn cpu_seconds() -> f64 {

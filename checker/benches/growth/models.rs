@@ -4,26 +4,27 @@ use std::collections::VecDeque;
 
 use crate::script::{Op, Script, list, nullable};
 
-/// Reads and writes of two registers. With `repeats`, five values recur and some writes are `cas`.
+/// Generates reads and writes of two registers. With `repeats`, values come from a set of five and
+/// some writes are `cas`.
 pub(crate) fn register(script: &mut Script, repeats: bool) {
     const FIRST: u64 = 1 << 30;
     let mut state = [None; 2];
-    script.alone(0, Op::update("write", FIRST).key(0));
+    script.isolated(0, Op::update("write", FIRST).key(0));
     state[0] = Some(FIRST);
-    while let Some(is_bad) = script.advance() {
-        let (key, fresh) = (script.below(2), script.fresh());
-        if is_bad {
-            let (old, new) = (FIRST + 2 * fresh, FIRST + 2 * fresh + 1);
-            script.alone(0, Op::update("write", old).key(0));
-            script.alone(0, Op::update("write", new).key(0));
-            script.alone(0, Op::query("read", new).key(0));
-            script.alone(0, Op::query("read", script.stale(FIRST, old)).key(0));
+    while let Some(is_violation) = script.advance() {
+        let (key, fresh_value) = (script.random_below(2), script.fresh_value());
+        if is_violation {
+            let (old, new) = (FIRST + 2 * fresh_value, FIRST + 2 * fresh_value + 1);
+            script.isolated(0, Op::update("write", old).key(0));
+            script.isolated(0, Op::update("write", new).key(0));
+            script.isolated(0, Op::query("read", new).key(0));
+            script.isolated(0, Op::query("read", script.stale(FIRST, old)).key(0));
             state[0] = Some(new);
-        } else if script.below(2) == 0 {
+        } else if script.random_below(2) == 0 {
             script.any(Op::query("read", nullable(state[key])).key(key));
         } else {
-            let new = if repeats { script.below(5) as u64 } else { fresh };
-            let op = match state[key].replace(new).filter(|_| repeats && fresh % 2 == 0) {
+            let new = if repeats { script.random_below(5) as u64 } else { fresh_value };
+            let op = match state[key].replace(new).filter(|_| repeats && fresh_value % 2 == 0) {
                 Some(old) => Op::update("cas", list([old, new])),
                 None => Op::update("write", new),
             };
@@ -36,17 +37,18 @@ pub(crate) fn multi_register(script: &mut Script) {
     let mut state = [0; 3];
     let write = |key, value| format!(r#"["write",{key},{value}]"#);
     let read = |key, value: String| format!(r#"["read",{key},{value}]"#);
-    script.alone(0, Op::update("txn", list((0..3).map(|key| write(key, 0)))));
-    while let Some(is_bad) = script.advance() {
-        let (from, to, new) = (script.below(3), script.below(3), script.fresh());
+    script.isolated(0, Op::update("txn", list((0..3).map(|key| write(key, 0)))));
+    while let Some(is_violation) = script.advance() {
+        let (from, to, new) =
+            (script.random_below(3), script.random_below(3), script.fresh_value());
         let txn = |seen: u64| {
             let steps = |seen| list([read(from, seen), write(to, new)]);
             Op::new("txn", steps("null".to_owned()), steps(seen.to_string()))
         };
-        if is_bad {
-            let (old, newer) = (state[from], script.fresh());
-            script.alone(0, Op::update("txn", list([write(from, newer)])));
-            script.alone(0, txn(script.stale(0, old)));
+        if is_violation {
+            let (old, newer) = (state[from], script.fresh_value());
+            script.isolated(0, Op::update("txn", list([write(from, newer)])));
+            script.isolated(0, txn(script.stale(0, old)));
             state[from] = newer;
         } else {
             script.any(txn(state[from]));
@@ -58,16 +60,16 @@ pub(crate) fn multi_register(script: &mut Script) {
 pub(crate) fn kv(script: &mut Script) {
     let quoted = |text: &str| format!("\"{text}\"");
     let mut state = "first;".to_owned();
-    script.alone(0, Op::update("put", quoted(&state)).key(0));
-    while let Some(is_bad) = script.advance() {
-        let new = format!("x{};", script.fresh());
-        if is_bad {
-            script.alone(0, Op::update("put", quoted(&new)).key(0));
-            script.alone(0, Op::query("get", quoted(script.stale("first;", &state))).key(0));
+    script.isolated(0, Op::update("put", quoted(&state)).key(0));
+    while let Some(is_violation) = script.advance() {
+        let new = format!("x{};", script.fresh_value());
+        if is_violation {
+            script.isolated(0, Op::update("put", quoted(&new)).key(0));
+            script.isolated(0, Op::query("get", quoted(script.stale("first;", &state))).key(0));
             state = new;
             continue;
         }
-        let op = match script.below(8) {
+        let op = match script.random_below(8) {
             0 => {
                 state = new;
                 Op::update("put", quoted(&state))
@@ -83,11 +85,11 @@ pub(crate) fn kv(script: &mut Script) {
 }
 
 pub(crate) fn lock(script: &mut Script) {
-    while let Some(is_bad) = script.advance() {
-        if is_bad {
-            script.alone(0, Op::query("acquire", "null"));
-            script.alone(1, Op::query("acquire", "null"));
-            script.alone(1, Op::query("release", "null"));
+    while let Some(is_violation) = script.advance() {
+        if is_violation {
+            script.isolated(0, Op::query("acquire", "null"));
+            script.isolated(1, Op::query("acquire", "null"));
+            script.isolated(1, Op::query("release", "null"));
         } else if script.step.is_multiple_of(2) {
             let client = script.client();
             script.by(client, Op::query("acquire", "null"));
@@ -98,45 +100,47 @@ pub(crate) fn lock(script: &mut Script) {
 
 pub(crate) fn set(script: &mut Script) {
     let mut state = [false; 4];
-    while let Some(is_bad) = script.advance() {
-        let element = script.below(state.len());
+    while let Some(is_violation) = script.advance() {
+        let element = script.random_below(state.len());
         let has = state[element];
-        if is_bad {
-            script.alone(0, Op::new("contains", element, !has));
+        if is_violation {
+            script.isolated(0, Op::new("contains", element, !has));
             continue;
         }
         let (f, result, after) =
-            [("add", !has, true), ("remove", has, false), ("contains", has, has)][script.below(3)];
+            [("add", !has, true), ("remove", has, false), ("contains", has, has)]
+                [script.random_below(3)];
         script.any(Op::new(f, element, result));
         state[element] = after;
     }
 }
 
-/// Additions to a set, which is read 20 times. A violation loses an element.
+/// Generates additions to a set, and 20 reads. A violation loses an element.
 pub(crate) fn growing_set(script: &mut Script, add: &str) {
     let mut elements = Vec::new();
-    while let Some(is_bad) = script.advance() {
-        let element = script.fresh();
-        if is_bad {
-            script.alone(0, Op::update(add, element));
+    while let Some(is_violation) = script.advance() {
+        let element = script.fresh_value();
+        if is_violation {
+            script.isolated(0, Op::update(add, element));
         } else {
             script.any(Op::update(add, element));
             elements.push(element);
         }
         if script.step.is_multiple_of(script.steps / 20) {
-            script.alone(0, Op::query("read", list(&elements)));
+            script.isolated(0, Op::query("read", list(&elements)));
         }
     }
 }
 
-/// Additions and reads. A violation reads an earlier sum, or with `too_high` one that was never reached.
+/// Generates increments and reads. A violation reads an earlier sum or, with `too_high`, a sum that
+/// has not been reached.
 pub(crate) fn counter(script: &mut Script, too_high: bool) {
     let mut sum = 0;
-    while let Some(is_bad) = script.advance() {
-        if is_bad {
+    while let Some(is_violation) = script.advance() {
+        if is_violation {
             let wrong = if too_high { sum + 1 } else { script.stale(1, sum - 1) };
-            script.alone(0, Op::query("read", wrong));
-        } else if script.below(2) == 0 {
+            script.isolated(0, Op::query("read", wrong));
+        } else if script.random_below(2) == 0 {
             script.any(Op::query("read", sum));
         } else {
             script.any(Op::update("add", 1));
@@ -145,7 +149,7 @@ pub(crate) fn counter(script: &mut Script, too_high: bool) {
     }
 }
 
-/// Which element of a container comes out next.
+/// The order in which a container returns its elements.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Next {
     Oldest,
@@ -153,12 +157,12 @@ pub(crate) enum Next {
     Smallest,
 }
 
-/// Insertions and removals. A violation removes two elements in the wrong order.
+/// Generates insertions and removals. A violation removes two elements in the wrong order.
 pub(crate) fn container(script: &mut Script, [put, take]: [&str; 2], next: Next) {
-    // The element to come out is at the front.
+    // The next element to remove is at the front.
     let mut items = VecDeque::new();
     let insert = |script: &mut Script, items: &mut VecDeque<u64>| {
-        let item = (script.below(64) as u64) << 24 | script.fresh();
+        let item = (script.random_below(64) as u64) << 24 | script.fresh_value();
         let position = match next {
             Next::Oldest => items.len(),
             Next::Newest => 0,
@@ -167,13 +171,13 @@ pub(crate) fn container(script: &mut Script, [put, take]: [&str; 2], next: Next)
         items.insert(position, item);
         item
     };
-    while let Some(is_bad) = script.advance() {
-        if is_bad {
+    while let Some(is_violation) = script.advance() {
+        if is_violation {
             let pair = [(); 2].map(|()| insert(script, &mut items));
-            pair.into_iter().for_each(|item| script.alone(0, Op::update(put, item)));
+            pair.into_iter().for_each(|item| script.isolated(0, Op::update(put, item)));
             let second = items.iter().rposition(|item| pair.contains(item)).unwrap_or(0);
-            script.alone(0, Op::query(take, nullable(items.remove(second))));
-        } else if script.below(2) == 0 {
+            script.isolated(0, Op::query(take, nullable(items.remove(second))));
+        } else if script.random_below(2) == 0 {
             let item = insert(script, &mut items);
             script.any(Op::update(put, item));
         } else {
@@ -182,16 +186,16 @@ pub(crate) fn container(script: &mut Script, [put, take]: [&str; 2], next: Next)
     }
 }
 
-/// Calls of `f`, which returns growing numbers. A violation repeats an earlier one.
+/// Generates calls of `f`, which returns increasing numbers. A violation repeats an earlier number.
 pub(crate) fn tokens(script: &mut Script, f: &str) {
-    while let Some(is_bad) = script.advance() {
-        if is_bad {
-            let (old, new) = (script.fresh(), script.fresh());
+    while let Some(is_violation) = script.advance() {
+        if is_violation {
+            let (old, new) = (script.fresh_value(), script.fresh_value());
             for token in [old, new, script.stale(1, old)] {
-                script.alone(0, Op::query(f, token));
+                script.isolated(0, Op::query(f, token));
             }
         } else {
-            let token = script.fresh();
+            let token = script.fresh_value();
             script.any(Op::query(f, token));
         }
     }
@@ -216,11 +220,11 @@ pub(crate) fn etcd(script: &mut Script) {
         )
     };
     let mut revision = 2;
-    script.alone(0, put(revision));
-    while let Some(is_bad) = script.advance() {
-        if is_bad {
-            script.alone(0, range(script.stale(2, revision - 1)));
-        } else if script.below(2) == 0 {
+    script.isolated(0, put(revision));
+    while let Some(is_violation) = script.advance() {
+        if is_violation {
+            script.isolated(0, range(script.stale(2, revision - 1)));
+        } else if script.random_below(2) == 0 {
             script.any(range(revision));
         } else {
             revision += 1;
@@ -231,11 +235,11 @@ pub(crate) fn etcd(script: &mut Script) {
 
 pub(crate) fn bank(script: &mut Script) {
     let mut balances = [20; 5];
-    while let Some(is_bad) = script.advance() {
-        let (from, to) = (script.below(5), script.below(5));
-        if is_bad {
-            script.alone(0, Op::query("read", list([1; 5])));
-        } else if script.below(2) == 0 && balances[from] > 0 {
+    while let Some(is_violation) = script.advance() {
+        let (from, to) = (script.random_below(5), script.random_below(5));
+        if is_violation {
+            script.isolated(0, Op::query("read", list([1; 5])));
+        } else if script.random_below(2) == 0 && balances[from] > 0 {
             balances[from] -= 1;
             balances[to] += 1;
             script
@@ -249,25 +253,26 @@ pub(crate) fn bank(script: &mut Script) {
 pub(crate) fn total_queue(script: &mut Script) {
     let mut messages = VecDeque::new();
     while let Some(is_lost) = script.advance() {
-        if is_lost || script.below(2) == 0 {
-            let message = script.fresh();
+        if is_lost || script.random_below(2) == 0 {
+            let message = script.fresh_value();
             script.any(Op::update("enqueue", message));
             messages.extend((!is_lost).then_some(message));
         } else {
             script.any(Op::query("dequeue", nullable(messages.pop_front())));
         }
     }
-    script.alone(0, Op::query("drain", list(messages)));
+    script.isolated(0, Op::query("drain", list(messages)));
 }
 
 pub(crate) fn echo(script: &mut Script) {
-    while let Some(is_bad) = script.advance() {
-        let message = script.fresh();
-        script.any(Op::new("echo", message, message + u64::from(is_bad)));
+    while let Some(is_violation) = script.advance() {
+        let message = script.fresh_value();
+        script.any(Op::new("echo", message, message + u64::from(is_violation)));
     }
 }
 
-/// One partition with two consumers. A violation loses a message.
+/// Generates sends and polls on a log with one partition and two consumers. A violation loses a
+/// message.
 pub(crate) fn log(script: &mut Script) {
     let (mut messages, mut polled) = (Vec::new(), [0; 2]);
     let mut poll = |consumer: usize, messages: &[String]| {
@@ -279,22 +284,22 @@ pub(crate) fn log(script: &mut Script) {
         if client < 2 && !is_lost {
             script.by(client, poll(client, &messages));
         } else {
-            let offset = script.fresh();
+            let offset = script.fresh_value();
             script.by(client, Op::new("send", offset, list([offset, offset])).key(0));
             messages.extend((!is_lost).then(|| list([offset, offset])));
         }
     }
-    let last = script.fresh();
-    script.alone(2, Op::new("send", last, list([last, last])).key(0));
+    let last = script.fresh_value();
+    script.isolated(2, Op::new("send", last, list([last, last])).key(0));
     messages.push(list([last, last]));
-    (0..2).for_each(|consumer| script.alone(consumer, poll(consumer, &messages)));
+    (0..2).for_each(|consumer| script.isolated(consumer, poll(consumer, &messages)));
 }
 
-/// Puts, and a watch for every 50 of them. A violation is an event that the watch skips.
+/// Generates puts, and one watch per 50 puts. In a violation, the watch skips an event.
 pub(crate) fn watch(script: &mut Script) {
     let (mut events, mut start) = (Vec::new(), 1);
     while let Some(is_skipped) = script.advance() {
-        let (revision, key) = (script.fresh(), format!("\"k{}\"", script.below(5)));
+        let (revision, key) = (script.fresh_value(), format!("\"k{}\"", script.random_below(5)));
         script.any(Op::new("put", revision, list([revision, revision])).key(&key));
         events.extend((!is_skipped).then(|| format!("[{revision},{key},{revision}]")));
         if script.step.is_multiple_of(50) {
@@ -306,22 +311,27 @@ pub(crate) fn watch(script: &mut Script) {
     }
 }
 
-/// Renewals of one long lease. A violation finds it expired.
+/// Generates renewals of one long lease. A violation reports the lease as expired.
 pub(crate) fn lease(script: &mut Script) {
     const TTL_MS: u64 = 1_000_000;
-    script.alone(0, Op::update("grant", TTL_MS).key(0));
-    while let Some(is_bad) = script.advance() {
-        let is_query = is_bad || script.below(2) == 0;
-        let op = if is_query { Op::query("alive", !is_bad) } else { Op::update("renew", TTL_MS) };
+    script.isolated(0, Op::update("grant", TTL_MS).key(0));
+    while let Some(is_violation) = script.advance() {
+        let is_query = is_violation || script.random_below(2) == 0;
+        let op =
+            if is_query { Op::query("alive", !is_violation) } else { Op::update("renew", TTL_MS) };
         script.any(op.key(0));
     }
 }
 
-/// Jepsen's `sequential` workload. A violation reads a subkey without the one before it.
+/// Generates Jepsen's `sequential` workload. A violation reads a subkey but misses the preceding
+/// one.
 pub(crate) fn subkeys(script: &mut Script) {
-    while let Some(is_bad) = script.advance() {
-        let key = script.fresh();
+    while let Some(is_violation) = script.advance() {
+        let key = script.fresh_value();
         script.any(Op::update("write", key));
-        script.any(Op::query("read", format!("[{key},[2,{}]]", nullable((!is_bad).then_some(1)))));
+        script.any(Op::query(
+            "read",
+            format!("[{key},[2,{}]]", nullable((!is_violation).then_some(1))),
+        ));
     }
 }

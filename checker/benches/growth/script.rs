@@ -1,4 +1,4 @@
-//! Records operations that took effect in program order as a history of concurrent clients.
+//! Builds a history of concurrent clients from operations listed in linearization order.
 
 use std::fmt::{Display, Write};
 
@@ -8,10 +8,11 @@ use rand_chacha::ChaCha8Rng;
 const CLIENTS: usize = 10;
 /// Nanoseconds between two operations taking effect.
 const TICK: u64 = 1_000;
-/// The distance between violations, and of a single violation from either end, in steps.
+/// Number of steps between violations, and between a single violation and the start or end of the
+/// history.
 const SPACING: usize = 100;
 
-/// Where violations are planted.
+/// Positions at which violations are planted in a history.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Plant {
     Valid,
@@ -35,12 +36,13 @@ pub(crate) struct Script {
     pub(crate) steps: usize,
     pub(crate) step: usize,
     pub(crate) plant: Plant,
-    /// Whether 1% of the concurrent operations are indeterminate. Each ends its process.
+    /// Whether 1% of the concurrent operations are indeterminate. The client then continues as a
+    /// new process.
     pub(crate) crashes: bool,
-    /// How long an operation may be pending before and after it takes effect, in nanoseconds.
+    /// Maximum time that an operation is pending before and after it takes effect, in nanoseconds.
     pub(crate) overlap: (u64, u64),
     rng: ChaCha8Rng,
-    /// The time, whether it is a completion, and the line.
+    /// Events as `(time, is_completion, JSON fields)`.
     events: Vec<(u64, bool, String)>,
     now: u64,
     /// For each client, its process and the earliest time of its next invocation.
@@ -64,7 +66,8 @@ impl Script {
         }
     }
 
-    /// Starts the next step, and returns whether it is to be a violation. `None` at the end.
+    /// Starts the next step, and returns whether it should plant a violation. Returns `None` after
+    /// the last step.
     pub(crate) fn advance(&mut self) -> Option<bool> {
         self.step += 1;
         (self.step <= self.steps).then_some(match self.plant {
@@ -75,57 +78,57 @@ impl Script {
         })
     }
 
-    /// Returns what a stale read sees: the `first` value or a `recent` one.
+    /// Returns the value for a stale read: `first` for `LateOld` and `ManyOld`, otherwise `recent`.
     pub(crate) fn stale<T>(&self, first: T, recent: T) -> T {
         if matches!(self.plant, Plant::LateOld | Plant::ManyOld) { first } else { recent }
     }
 
-    pub(crate) fn below(&mut self, end: usize) -> usize {
+    pub(crate) fn random_below(&mut self, end: usize) -> usize {
         self.rng.random_range(0..end)
     }
 
-    /// Returns a value greater than all before it.
-    pub(crate) fn fresh(&mut self) -> u64 {
+    /// Returns a value greater than any returned before.
+    pub(crate) fn fresh_value(&mut self) -> u64 {
         self.last_value += 1;
         self.last_value
     }
 
     /// Returns a random idle client, or else the one that is idle soonest.
     pub(crate) fn client(&mut self) -> usize {
-        let first = self.below(CLIENTS);
+        let first = self.random_below(CLIENTS);
         let clients = (0..CLIENTS).map(|offset| (first + offset) % CLIENTS);
         clients.min_by_key(|client| self.clients[*client].1.max(self.now)).unwrap_or(first)
     }
 
-    /// Records an operation of any client. Arguments and results are JSON.
+    /// Records an operation by a random client. Arguments and results are JSON.
     pub(crate) fn any(&mut self, op: Op) {
         let client = self.client();
         self.by(client, op);
     }
 
-    /// Records an operation that may overlap with others.
+    /// Records an operation by `client` that may overlap with others.
     pub(crate) fn by(&mut self, client: usize, op: Op) {
-        let crashes = self.crashes && self.below(100) == 0;
+        let crashes = self.crashes && self.random_below(100) == 0;
         self.record(client, op, crashes);
     }
 
     /// Records an operation that overlaps with no other, so that a violation is certain.
-    pub(crate) fn alone(&mut self, client: usize, op: Op) {
-        self.wait();
+    pub(crate) fn isolated(&mut self, client: usize, op: Op) {
+        self.wait_for_all_clients();
         self.record(client, op, false);
-        self.wait();
+        self.wait_for_all_clients();
     }
 
-    /// Like [`alone`](Self::alone), by a process that does nothing else.
-    pub(crate) fn stranger(&mut self, op: Op) {
+    /// Like [`isolated`](Self::isolated), but uses a new process that performs no other operation.
+    pub(crate) fn by_new_process(&mut self, op: Op) {
         let process = std::mem::replace(&mut self.clients[0].0, 100_000_000 + self.step);
-        self.alone(0, op);
+        self.isolated(0, op);
         self.clients[0].0 = process;
     }
 
     /// Marks the start of the final reads.
     pub(crate) fn final_reads(&mut self) {
-        self.wait();
+        self.wait_for_all_clients();
         let fields = r#""process":"monitor","type":"info","f":"final-reads""#;
         self.events.push((self.now, false, fields.to_owned()));
     }
@@ -139,7 +142,7 @@ impl Script {
         text
     }
 
-    fn wait(&mut self) {
+    fn wait_for_all_clients(&mut self) {
         self.now = self.clients.iter().map(|(_, idle)| *idle).fold(self.now, u64::max);
         self.clients.iter_mut().for_each(|(_, idle)| *idle = self.now);
     }
@@ -161,7 +164,7 @@ impl Script {
     }
 }
 
-/// An operation, as parts of its two lines of JSON.
+/// An operation, as JSON fragments of its invocation and completion lines.
 pub(crate) struct Op {
     head: String,
     input: String,

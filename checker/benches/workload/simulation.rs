@@ -1,8 +1,8 @@
-//! Histories of clients that work on one object at once, as a recorder would write them down.
+//! Generates histories of concurrent clients that share one object.
 //!
-//! Every operation takes effect at an instant of its own between its two events, so each history is
-//! linearizable; who comes next is drawn at random, so about two thirds of the clients are always
-//! busy. The same seed gives the same history.
+//! Every operation takes effect at one instant between its invocation and its completion, so every
+//! history is linearizable. The next client to act is chosen at random, which keeps about two
+//! thirds of the clients busy. The seed is fixed, so histories are reproducible.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::{Event, EventType, Format, Process, Value, Writer};
 
-/// What a client asks for.
+/// An operation that a client invokes.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) f: &'static str,
@@ -19,44 +19,45 @@ pub(crate) struct Request {
     pub(crate) value: Value,
 }
 
-/// What clients work on.
+/// A sequential object, together with the generator of its operations.
 pub(crate) trait Object {
-    /// What a client asks for next; `fresh` is a number that nobody got before.
+    /// Generates the next request of `client`. `fresh` is unique to this request.
     fn request(&mut self, client: usize, fresh: i64, rng: &mut ChaCha8Rng) -> Request;
 
-    /// Carries it out and says what came of it; `None` if the client has to wait.
-    fn carry_out(&mut self, client: usize, request: &Request) -> Option<Value>;
+    /// Applies `request` and returns its result, or `None` if the client must wait.
+    fn apply(&mut self, client: usize, request: &Request) -> Option<Value>;
 }
 
-/// What a client is doing.
+/// State of a simulated client.
 #[derive(Debug)]
 enum Client {
     Idle,
-    Begun(Request),
-    Effective(Request),
-    /// Nobody is left for whom to wait.
-    Gone,
+    Invoked(Request),
+    Applied(Request),
+    /// The client has finished, or is blocked with no operations left to unblock it.
+    Finished,
 }
 
-/// The events of a history, one after the other.
+/// Iterator over the events of a generated history.
 #[derive(Debug)]
 pub(crate) struct Simulation<O> {
     object: O,
     clients: Vec<Client>,
     nodes: Vec<Arc<str>>,
-    /// Names of functions, shared by all events.
+    /// Interned function names, shared by all events.
     names: Vec<Arc<str>>,
     rng: ChaCha8Rng,
-    /// How many operations are to begin, and how many have.
+    /// Number of operations to invoke in total.
     operations: usize,
-    begun: usize,
-    /// Clients that are doing something, or will.
+    /// Number of operations invoked so far.
+    invoked: usize,
+    /// Number of clients that have not finished.
     active: usize,
     index: u64,
     time: u64,
 }
 
-/// So many operations of so many clients on an object.
+/// Returns the events of `operations` operations on `object` by `clients` concurrent clients.
 pub(crate) fn simulate<O: Object>(object: O, operations: usize, clients: usize) -> Simulation<O> {
     Simulation {
         object,
@@ -65,7 +66,7 @@ pub(crate) fn simulate<O: Object>(object: O, operations: usize, clients: usize) 
         names: Vec::new(),
         rng: ChaCha8Rng::seed_from_u64(1),
         operations,
-        begun: 0,
+        invoked: 0,
         active: clients,
         index: 0,
         time: 0,
@@ -99,28 +100,28 @@ impl<O: Object> Simulation<O> {
         }
     }
 
-    /// The next thing that a client does, and its event if it makes one.
+    /// Advances `client` by one state, and returns the resulting event, if any.
     fn step(&mut self, client: usize) -> Option<Event> {
-        match std::mem::replace(&mut self.clients[client], Client::Gone) {
-            Client::Idle if self.begun < self.operations => {
-                self.begun += 1;
-                let request = self.object.request(client, self.begun as i64, &mut self.rng);
-                self.clients[client] = Client::Begun(request.clone());
+        match std::mem::replace(&mut self.clients[client], Client::Finished) {
+            Client::Idle if self.invoked < self.operations => {
+                self.invoked += 1;
+                let request = self.object.request(client, self.invoked as i64, &mut self.rng);
+                self.clients[client] = Client::Invoked(request.clone());
                 Some(self.event(client, EventType::Invoke, request))
             }
-            Client::Begun(request) => {
-                match self.object.carry_out(client, &request) {
+            Client::Invoked(request) => {
+                match self.object.apply(client, &request) {
                     Some(value) => {
-                        self.clients[client] = Client::Effective(Request { value, ..request });
+                        self.clients[client] = Client::Applied(Request { value, ..request });
                     }
-                    None if self.begun < self.operations => {
-                        self.clients[client] = Client::Begun(request);
+                    None if self.invoked < self.operations => {
+                        self.clients[client] = Client::Invoked(request);
                     }
                     None => self.active -= 1,
                 }
                 None
             }
-            Client::Effective(request) => {
+            Client::Applied(request) => {
                 self.clients[client] = Client::Idle;
                 Some(self.event(client, EventType::Ok, request))
             }
@@ -128,7 +129,7 @@ impl<O: Object> Simulation<O> {
                 self.active -= 1;
                 None
             }
-            Client::Gone => None,
+            Client::Finished => None,
         }
     }
 }
@@ -147,7 +148,7 @@ impl<O: Object> Iterator for Simulation<O> {
     }
 }
 
-/// Writes events, and gives the writer back.
+/// Writes `events` to `out` and returns `out`.
 pub(crate) fn write<W: Write>(
     out: W,
     events: impl Iterator<Item = Event>,

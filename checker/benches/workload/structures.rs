@@ -1,4 +1,4 @@
-//! Data structures that clients put things into and take them out of.
+//! Workloads for data structures: queues, stacks, sets, counters and locks.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,7 +8,8 @@ use rashomon_checker::history::Value;
 
 use crate::simulation::{Object, Request};
 
-/// Any of the data structures, by the name of its model. What is put in is new each time.
+/// A data structure, selected by the name of its model. Inserted elements are unique, except in
+/// `set`.
 #[derive(Clone, Debug)]
 pub(crate) struct Structure {
     model: &'static str,
@@ -19,7 +20,7 @@ pub(crate) struct Structure {
 }
 
 impl Structure {
-    /// What the model with this name promises; it has nothing in it.
+    /// Creates an empty data structure that implements `model`.
     pub(crate) fn new(model: &'static str) -> Self {
         Structure {
             model,
@@ -33,14 +34,14 @@ impl Structure {
 
 impl Object for Structure {
     fn request(&mut self, client: usize, fresh: i64, rng: &mut ChaCha8Rng) -> Request {
-        let (number, first) = (Value::Int(fresh), rng.random_bool(0.5));
+        let (number, is_update) = (Value::Int(fresh), rng.random_bool(0.5));
         let (f, value) = match self.model {
-            "queue" if first => ("enqueue", number),
+            "queue" if is_update => ("enqueue", number),
             "queue" => ("dequeue", Value::Nil),
-            "stack" if first => ("push", number),
+            "stack" if is_update => ("push", number),
             "stack" => ("pop", Value::Nil),
-            // The fresh number in its low digits keeps a random priority unique.
-            "priority-queue" if first => {
+            // Adding `fresh` in the low bits makes the random priority unique.
+            "priority-queue" if is_update => {
                 ("insert", Value::Int((i64::from(rng.random::<u32>()) << 24) + fresh))
             }
             "priority-queue" => ("poll", Value::Nil),
@@ -50,7 +51,7 @@ impl Object for Structure {
             }
             "grow-only-set" if rng.random_ratio(1, 5_000) => ("read", Value::Nil),
             "grow-only-set" => ("add", number),
-            "counter" if first => ("add", Value::Int(1)),
+            "counter" if is_update => ("add", Value::Int(1)),
             "counter" => ("read", Value::Nil),
             _ if self.holder == Some(client) => ("release", Value::Nil),
             _ => ("acquire", Value::Nil),
@@ -58,7 +59,7 @@ impl Object for Structure {
         Request { f, key: None, value }
     }
 
-    fn carry_out(&mut self, client: usize, request: &Request) -> Option<Value> {
+    fn apply(&mut self, client: usize, request: &Request) -> Option<Value> {
         let argument = request.value.as_int().unwrap_or_default();
         let taken = |item: Option<i64>| item.map_or(Value::Nil, Value::Int);
         Some(match (request.f, self.model) {

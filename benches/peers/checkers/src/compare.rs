@@ -1,4 +1,4 @@
-//! Every checker on every workload, in growing sizes, each up to where it ends.
+//! Runs every checker on every workload at increasing sizes, until the checker exceeds a limit.
 
 use std::env;
 use std::fmt;
@@ -10,52 +10,52 @@ use std::time::Duration;
 use rashomon_checker::history::Format;
 use wait_timeout::ChildExt;
 
-use crate::measure::{Cost, PEER_BYTES};
+use crate::measure::{Cost, PEER_MEMORY_LIMIT};
 use crate::peers::Peer;
 use crate::workload::Workload;
 
-/// Whom to measure: Rashomon, which is none of its peers, first.
+/// The checkers to measure. The first entry, `None`, stands for Rashomon.
 pub(crate) const TOOLS: [Option<Peer>; 4] =
     [None, Some(Peer::Porcupine), Some(Peer::Todc), Some(Peer::Stateright)];
 
-/// The name of a checker.
+/// Returns the display name of a checker.
 pub(crate) fn name(tool: Option<Peer>) -> &'static str {
     tool.map_or("rashomon", Peer::name)
 }
 
-/// What came of one measurement.
+/// Outcome of one measurement.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Result {
+pub(crate) enum Outcome {
     Done(Cost),
-    /// Not done by this time.
+    /// The checker did not finish within this time limit.
     TooSlow(Duration),
-    /// Not done within [`PEER_BYTES`].
+    /// The checker needed more than [`PEER_MEMORY_LIMIT`].
     TooLarge,
-    /// Not tried, since less was too much already.
-    Untried,
+    /// Not run, because the checker exceeded a limit on a smaller history.
+    Skipped,
 }
 
-impl Result {
+impl Outcome {
     pub(crate) fn cost(&self) -> Option<&Cost> {
         match self {
-            Result::Done(cost) => Some(cost),
+            Outcome::Done(cost) => Some(cost),
             _ => None,
         }
     }
 }
 
-impl fmt::Display for Result {
+impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Result::Done(cost) => f.write_str(&seconds(cost.checking)),
-            Result::TooSlow(limit) => write!(f, "> {} s", limit.as_secs_f64()),
-            Result::TooLarge => write!(f, "> {} GiB", PEER_BYTES >> 30),
-            Result::Untried => f.write_str("–"),
+            Outcome::Done(cost) => f.write_str(&seconds(cost.checking)),
+            Outcome::TooSlow(limit) => write!(f, "> {} s", limit.as_secs_f64()),
+            Outcome::TooLarge => write!(f, "> {} GiB", PEER_MEMORY_LIMIT >> 30),
+            Outcome::Skipped => f.write_str("–"),
         }
     }
 }
 
-/// A time to read, in three digits.
+/// Formats a time with three significant digits.
 pub(crate) fn seconds(seconds: f64) -> String {
     let (number, unit) = match seconds {
         ..1e-3 => (seconds * 1e6, "µs"),
@@ -66,37 +66,38 @@ pub(crate) fn seconds(seconds: f64) -> String {
     format!("{number:.digits$} {unit}")
 }
 
-/// All checkers on one history.
+/// Results of all checkers on one history.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
     pub(crate) operations: usize,
-    /// In the order of [`TOOLS`].
-    pub(crate) results: [Result; 4],
+    /// One result per checker, in the order of [`TOOLS`].
+    pub(crate) results: [Outcome; 4],
 }
 
-/// Measures all checkers on a workload.
+/// Measures all checkers on `workload`, with histories of up to `max_operations` operations.
 pub(crate) fn compare(
     workload: Workload,
-    most: usize,
+    max_operations: usize,
     limit: Duration,
-    folder: &Path,
-) -> std::result::Result<Vec<Row>, Box<dyn std::error::Error>> {
+    directory: &Path,
+) -> Result<Vec<Row>, Box<dyn std::error::Error>> {
     let mut rows: Vec<Row> = Vec::new();
-    let sizes = sizes().take_while(|&size| size <= workload.most().min(most));
+    let sizes = sizes().take_while(|&size| size <= workload.max_operations().min(max_operations));
     for operations in sizes {
-        let has_ended = |tool: usize| {
-            rows.last().is_some_and(|row| !matches!(row.results[tool], Result::Done(_)))
+        let has_dropped_out = |tool: usize| {
+            rows.last().is_some_and(|row| !matches!(row.results[tool], Outcome::Done(_)))
         };
-        let ended: [bool; 4] = std::array::from_fn(has_ended);
-        // Where only Rashomon is left, powers of ten are enough.
+        let dropped_out: [bool; 4] = std::array::from_fn(has_dropped_out);
+        // Once all other checkers have dropped out, measure only powers of ten.
         let is_power = operations.to_string().trim_end_matches('0') == "1";
-        if ended[0] || (ended[1..].iter().all(|&ended| ended) && !is_power) {
+        if dropped_out[0] || (dropped_out[1..].iter().all(|&is_out| is_out) && !is_power) {
             continue;
         }
-        let file = folder.join("history.rash");
+        let file = directory.join("history.rash");
         workload.write(operations, &file, Format::Rash)?;
-        let mut results = [Result::Untried; 4];
-        for (tool, result) in results.iter_mut().enumerate().filter(|&(tool, _)| !ended[tool]) {
+        let mut results = [Outcome::Skipped; 4];
+        for (tool, result) in results.iter_mut().enumerate().filter(|&(tool, _)| !dropped_out[tool])
+        {
             *result = run(TOOLS[tool], workload, operations, &file, limit)?;
             eprintln!(
                 "{}, {operations} operations, {}: {result}",
@@ -109,19 +110,19 @@ pub(crate) fn compare(
     Ok(rows)
 }
 
-/// 10, 30, 100, 300, …
+/// Returns the history sizes: 10, 30, 100, 300, …
 fn sizes() -> impl Iterator<Item = usize> {
     (1..8).flat_map(|power| [10usize.pow(power), 3 * 10usize.pow(power)])
 }
 
-/// Measures one checker in a process of its own.
+/// Measures one checker in a child process.
 fn run(
     tool: Option<Peer>,
     workload: Workload,
     operations: usize,
     file: &Path,
     limit: Duration,
-) -> std::result::Result<Result, Box<dyn std::error::Error>> {
+) -> Result<Outcome, Box<dyn std::error::Error>> {
     let number = Workload::ALL.iter().position(|&other| other == workload).unwrap_or_default();
     let mut command = Command::new(env::current_exe()?);
     command.args(["--limit", &limit.as_secs_f64().to_string(), "measure"]);
@@ -129,30 +130,30 @@ fn run(
     if let Some(peer) = tool {
         command.args(["--peer", &format!("{peer:?}").to_lowercase()]);
     }
-    // One core for each checker, whatever there is.
+    // Give each checker one core, however many the machine has.
     command.env("RAYON_NUM_THREADS", "1").stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn()?;
     let loading = Duration::from_micros(2 * operations as u64);
     let Some(status) = child.wait_timeout(limit + loading)? else {
         child.kill()?;
         child.wait()?;
-        return Ok(Result::TooSlow(limit));
+        return Ok(Outcome::TooSlow(limit));
     };
     if !status.success() {
         if tool.is_some() && status.code().is_none() {
-            // Killed by a signal: neither stack nor heap are to be had.
-            return Ok(Result::TooLarge);
+            // Killed by a signal, which is taken to mean that it ran out of stack or heap.
+            return Ok(Outcome::TooLarge);
         }
-        return Err(format!("{} ended with {status}", name(tool)).into());
+        return Err(format!("{} failed with {status}", name(tool)).into());
     }
-    let mut told = String::new();
-    child.stdout.take().ok_or("no output")?.read_to_string(&mut told)?;
-    let cost: Cost = serde_json::from_str(&told)?;
+    let mut output = String::new();
+    child.stdout.take().ok_or("no output")?.read_to_string(&mut output)?;
+    let cost: Cost = serde_json::from_str(&output)?;
     match cost.is_valid {
-        Some(true) => Ok(Result::Done(cost)),
-        None => Ok(Result::TooSlow(limit)),
+        Some(true) => Ok(Outcome::Done(cost)),
+        None => Ok(Outcome::TooSlow(limit)),
         Some(false) => {
-            Err(format!("{} rejects {}, which is valid", name(tool), workload.title()).into())
+            Err(format!("{} rejected a valid history ({})", name(tool), workload.title()).into())
         }
     }
 }

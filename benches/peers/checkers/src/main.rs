@@ -1,16 +1,17 @@
-//! Rashomon's checker beside others, on the same histories in the same run.
+//! Compares Rashomon's checker with other linearizability checkers, on the same histories in the
+//! same run.
 //!
-//! Prints tables of times and ratios; with `--docs`, puts them into `performance.md` and draws
+//! Prints tables of times and ratios. With `--docs`, also writes them to `performance.md` and plots
 //! `growth.svg`.
 
 mod compare;
+mod end_to_end;
 mod measure;
 mod peers;
 mod plot;
 #[path = "../../../../checker/benches/workload/simulation.rs"]
 mod simulation;
 mod table;
-mod whole;
 mod workload;
 
 use std::error::Error;
@@ -28,45 +29,45 @@ use plot::{Curve, Plot};
 use table::Report;
 use workload::Workload;
 
-/// Measure Rashomon's checker beside others
+/// Compare Rashomon's checker with other linearizability checkers
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Seconds after which a checker is given up
+    /// Time limit for each check, in seconds
     #[arg(long, default_value_t = 5.0, value_name = "SECONDS")]
     limit: f64,
-    /// The most operations of a history
+    /// Maximum number of operations in a history
     #[arg(long, default_value_t = 10_000_000, value_name = "OPERATIONS")]
     most: usize,
-    /// The built `rashomon`, to measure whole runs of it
+    /// Path to the `rashomon` binary, to measure `rashomon check` end to end
     #[arg(long, value_name = "FILE")]
     cli: Option<PathBuf>,
-    /// A folder of recorded histories with an index.tsv, to measure those that etcd's tests left
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory of recorded histories with an index.tsv; its etcd histories are measured
+    #[arg(long, value_name = "DIR")]
     histories: Option<PathBuf>,
-    /// Where performance.md is whose tables are to be replaced, and growth.svg
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to update performance.md and growth.svg
+    #[arg(long, value_name = "DIR")]
     docs: Option<PathBuf>,
     #[command(subcommand)]
-    part: Option<Part>,
+    measurement: Option<Measurement>,
 }
 
-/// A measurement in a process of its own; a run starts these itself.
+/// Internal subcommands, which run one measurement in a child process.
 #[derive(Debug, Subcommand)]
-enum Part {
+enum Measurement {
     /// Check one file
     Measure {
-        /// The number of the workload
+        /// Index of the workload
         workload: usize,
-        /// Its history
+        /// History file
         file: PathBuf,
-        /// The checker; Rashomon if not given
+        /// Checker to measure (default: Rashomon)
         #[arg(long)]
         peer: Option<Peer>,
     },
-    /// Check a folder of recorded histories
+    /// Check a directory of recorded histories
     Recorded {
-        /// The folder
-        folder: PathBuf,
+        /// Directory that contains index.tsv
+        directory: PathBuf,
     },
 }
 
@@ -82,31 +83,33 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let limit = Duration::try_from_secs_f64(arguments.limit)?;
-    let told = match &arguments.part {
-        Some(Part::Measure { workload, file, peer }) => {
-            let workload = *Workload::ALL.get(*workload).ok_or("no such workload")?;
+    let output = match &arguments.measurement {
+        Some(Measurement::Measure { workload, file, peer }) => {
+            let workload = *Workload::ALL.get(*workload).ok_or("workload index out of range")?;
             serde_json::to_string(&measure::measure(*peer, workload, file, limit)?)?
         }
-        Some(Part::Recorded { folder }) => serde_json::to_string(&whole::recorded(folder)?)?,
+        Some(Measurement::Recorded { directory }) => {
+            serde_json::to_string(&end_to_end::recorded(directory)?)?
+        }
         None => {
             let report = report(arguments, limit)?;
             if let Some(docs) = &arguments.docs {
-                renew(&docs.join("performance.md"), &report.markdown())?;
-                fs::write(docs.join("growth.svg"), growth(&report.compared))?;
+                replace_tables(&docs.join("performance.md"), &report.markdown())?;
+                fs::write(docs.join("growth.svg"), growth_svg(&report.compared))?;
             }
             report.markdown()
         }
     };
-    // Not `println!`: whoever reads may have seen enough.
-    Ok(writeln!(std::io::stdout(), "{told}")?)
+    // `println!` would panic if the reader has closed the pipe.
+    Ok(writeln!(std::io::stdout(), "{output}")?)
 }
 
 fn report(arguments: &Arguments, limit: Duration) -> Result<Report, Box<dyn Error>> {
-    Workload::ALL.into_iter().try_for_each(measure::try_all)?;
-    let folder = tempfile::tempdir()?;
-    let folder = folder.path();
+    Workload::ALL.into_iter().try_for_each(measure::verify_checkers)?;
+    let directory = tempfile::tempdir()?;
+    let directory = directory.path();
     let runs = match &arguments.cli {
-        Some(cli) => whole::runs(cli, folder)?,
+        Some(cli) => end_to_end::runs(cli, directory)?,
         None => Vec::new(),
     };
     let recorded = match &arguments.histories {
@@ -119,35 +122,36 @@ fn report(arguments: &Arguments, limit: Duration) -> Result<Report, Box<dyn Erro
     };
     let mut compared = Vec::new();
     for workload in Workload::ALL {
-        compared.push((workload, compare(workload, arguments.most, limit, folder)?));
+        compared.push((workload, compare(workload, arguments.most, limit, directory)?));
     }
     Ok(Report { compared, runs, recorded })
 }
 
-/// Puts tables between the two marks of a page.
-fn renew(page: &Path, tables: &str) -> Result<(), Box<dyn Error>> {
-    const MARKS: [&str; 2] = ["<!-- measured -->", "<!-- end of what was measured -->"];
+/// Replaces the text between the two markers in `page` with `tables`.
+fn replace_tables(page: &Path, tables: &str) -> Result<(), Box<dyn Error>> {
+    const MARKERS: [&str; 2] = ["<!-- measured -->", "<!-- end of what was measured -->"];
     let text = fs::read_to_string(page)?;
-    let missing = || format!("{} has no {}", page.display(), MARKS.join(" … "));
-    let (before, rest) = text.split_once(MARKS[0]).ok_or_else(missing)?;
-    let (_, after) = rest.split_once(MARKS[1]).ok_or_else(missing)?;
-    Ok(fs::write(page, format!("{before}{}\n\n{tables}\n{}{after}", MARKS[0], MARKS[1]))?)
+    let missing = || format!("{} lacks the markers {}", page.display(), MARKERS.join(" … "));
+    let (before, rest) = text.split_once(MARKERS[0]).ok_or_else(missing)?;
+    let (_, after) = rest.split_once(MARKERS[1]).ok_or_else(missing)?;
+    Ok(fs::write(page, format!("{before}{}\n\n{tables}\n{}{after}", MARKERS[0], MARKERS[1]))?)
 }
 
-/// The curves: all checkers on some workloads, and Rashomon on all of them.
-fn growth(compared: &[(Workload, Vec<Row>)]) -> String {
-    let points = |rows: &[Row], tool: usize, each: bool| -> Vec<(f64, f64)> {
+/// Renders the growth curves as SVG: all checkers on three workloads, and Rashomon on all
+/// workloads.
+fn growth_svg(compared: &[(Workload, Vec<Row>)]) -> String {
+    let points = |rows: &[Row], tool: usize, per_operation: bool| -> Vec<(f64, f64)> {
         let point = |row: &Row| {
             let operations = row.operations as f64;
             let seconds = row.results[tool].cost()?.checking;
-            Some((operations, if each { seconds / operations * 1e9 } else { seconds }))
+            Some((operations, if per_operation { seconds / operations * 1e9 } else { seconds }))
         };
         rows.iter().filter_map(point).collect()
     };
-    let beside = |(workload, rows): &(Workload, Vec<Row>)| Plot {
+    let comparison = |(workload, rows): &(Workload, Vec<Row>)| Plot {
         title: workload.title(),
         x: "operations",
-        y: "processor time",
+        y: "CPU time",
         per_second: 1.0,
         curves: (0..TOOLS.len())
             .map(|tool| Curve {
@@ -156,18 +160,18 @@ fn growth(compared: &[(Workload, Vec<Row>)]) -> String {
             })
             .collect(),
     };
-    let ours = |(workload, rows): &(Workload, Vec<Row>)| Curve {
+    let rashomon_curve = |(workload, rows): &(Workload, Vec<Row>)| Curve {
         name: workload.title(),
         points: points(rows, 0, true),
     };
-    // Queue and stack look alike: others end at some tens of operations.
-    let mut plots: Vec<Plot> = compared.iter().take(3).map(beside).collect();
+    // Queue and stack get no plot: the other checkers time out after a few dozen operations.
+    let mut plots: Vec<Plot> = compared.iter().take(3).map(comparison).collect();
     plots.push(Plot {
         title: "rashomon".to_owned(),
         x: "operations",
-        y: "processor time for each operation",
+        y: "CPU time per operation",
         per_second: 1e9,
-        curves: compared.iter().map(ours).collect(),
+        curves: compared.iter().map(rashomon_curve).collect(),
     });
     plot::svg(&plots)
 }

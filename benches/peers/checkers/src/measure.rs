@@ -1,7 +1,7 @@
-//! One measurement in a process of its own, so that it can be bounded and leaves nothing behind.
+//! Takes one measurement. It runs in a child process, so that its time and memory can be limited
+//! and it cannot affect later measurements.
 //!
-//! The clock is that of the process, with all its threads: what others do on the machine at the
-//! same time hardly shows.
+//! Times are CPU time summed over all threads, so other load on the machine has little effect.
 
 use std::error::Error;
 use std::fs;
@@ -18,55 +18,56 @@ use crate::compare::{TOOLS, name};
 use crate::peers::Peer;
 use crate::workload::Workload;
 
-/// What one check cost.
+/// Time and memory used by one check.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Cost {
-    /// Seconds of processor time to load the file.
+    /// CPU seconds spent loading the file.
     pub(crate) loading: f64,
-    /// Seconds of processor time for the check.
+    /// CPU seconds spent checking.
     pub(crate) checking: f64,
-    /// The most bytes that the process ever held, beyond those that it held at first.
+    /// Peak resident memory in bytes, minus the resident memory at startup.
     pub(crate) memory: Option<u64>,
-    /// Whether the history is linearizable; `None` if the checker does not know.
+    /// Whether the history is linearizable; `None` if the check is undecided.
     pub(crate) is_valid: Option<bool>,
 }
 
-/// What a peer may hold; a machine that swaps measures nothing.
-pub(crate) const PEER_BYTES: u64 = 4 << 30;
-/// Peers call themselves once for each operation.
-const PEER_STACK: usize = 1 << 30;
+/// Address space limit for the other checkers, in bytes. Swapping would distort the measurements.
+pub(crate) const PEER_MEMORY_LIMIT: u64 = 4 << 30;
+/// Stack size for the other checkers, which recurse once per operation.
+const PEER_STACK_SIZE: usize = 1 << 30;
 
-/// Measures Rashomon, or a peer, on a file.
+/// Measures `peer` on a history file, or Rashomon if `peer` is `None`.
 pub(crate) fn measure(
     peer: Option<Peer>,
     workload: Workload,
     file: &Path,
     limit: Duration,
 ) -> Result<Cost, Box<dyn Error>> {
-    let before = resident("VmRSS:");
+    let before = memory_status("VmRSS:");
     let started = ProcessTime::now();
     let history = load_file(file, ReadOptions::default())?.history;
     let loading = started.elapsed().as_secs_f64();
     let (checking, is_valid) = match peer {
         None => {
             let model: Model = workload.model().parse()?;
-            time(|| judge(&history, &model, limit))
+            best_time(|| is_linearizable(&history, &model, limit))
         }
         Some(peer) => {
             let check = workload.for_peer(peer, &history);
             drop(history);
-            rlimit::setrlimit(rlimit::Resource::AS, PEER_BYTES, PEER_BYTES)?;
-            let run = std::thread::Builder::new().stack_size(PEER_STACK);
-            let run = run.spawn(move || time(|| Some(check())))?;
+            rlimit::setrlimit(rlimit::Resource::AS, PEER_MEMORY_LIMIT, PEER_MEMORY_LIMIT)?;
+            let run = std::thread::Builder::new().stack_size(PEER_STACK_SIZE);
+            let run = run.spawn(move || best_time(|| Some(check())))?;
             run.join().map_err(|_| "the peer panicked")?
         }
     };
-    let memory = resident("VmHWM:").zip(before).map(|(most, before)| most.saturating_sub(before));
+    let memory =
+        memory_status("VmHWM:").zip(before).map(|(peak, before)| peak.saturating_sub(before));
     Ok(Cost { loading, checking, memory, is_valid })
 }
 
-/// What Rashomon says of a history.
-fn judge(history: &History, model: &Model, limit: Duration) -> Option<bool> {
+/// Returns whether Rashomon finds `history` linearizable, or `None` if the check is undecided.
+fn is_linearizable(history: &History, model: &Model, limit: Duration) -> Option<bool> {
     match check(history, model, &Options::within(limit)) {
         Ok(Verdict::Valid(_)) => Some(true),
         Ok(Verdict::Invalid(_)) => Some(false),
@@ -74,24 +75,27 @@ fn judge(history: &History, model: &Model, limit: Duration) -> Option<bool> {
     }
 }
 
-/// Fails unless every checker refuses a history that is wrong: the others could not be compared if
-/// they were asked the wrong question.
-pub(crate) fn try_all(workload: Workload) -> Result<(), Box<dyn Error>> {
-    let history = workload.wrong()?;
+/// Verifies that every checker rejects a non-linearizable history. This guards against adapters
+/// that accept everything, which would make the comparison meaningless.
+pub(crate) fn verify_checkers(workload: Workload) -> Result<(), Box<dyn Error>> {
+    let history = workload.invalid_history()?;
     for tool in TOOLS {
-        let is_refused = match tool {
-            None => judge(&history, &workload.model().parse()?, Duration::MAX) == Some(false),
+        let is_rejected = match tool {
+            None => {
+                is_linearizable(&history, &workload.model().parse()?, Duration::MAX) == Some(false)
+            }
             Some(peer) => !workload.for_peer(peer, &history)(),
         };
-        if !is_refused {
-            return Err(format!("{} accepts a wrong history: {workload:?}", name(tool)).into());
+        if !is_rejected {
+            return Err(format!("{} accepted an invalid history: {workload:?}", name(tool)).into());
         }
     }
     Ok(())
 }
 
-/// The shortest time of several, fewer if they take long.
-fn time<T>(mut run: impl FnMut() -> T) -> (f64, T) {
+/// Calls `run` repeatedly and returns the shortest CPU time in seconds, with the last result. Slow
+/// functions get fewer rounds.
+fn best_time<T>(mut run: impl FnMut() -> T) -> (f64, T) {
     let (mut best, mut total) = (f64::INFINITY, 0.0);
     let mut rounds = 0;
     loop {
@@ -107,8 +111,8 @@ fn time<T>(mut run: impl FnMut() -> T) -> (f64, T) {
     }
 }
 
-/// Bytes by a name in what Linux says of this process.
-fn resident(name: &str) -> Option<u64> {
+/// Reads the memory field `name` from `/proc/self/status`, in bytes.
+fn memory_status(name: &str) -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     let kilobytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;

@@ -1,8 +1,8 @@
-//! Other checkers, and what they have to know of a history to check it.
+//! Adapters for the other checkers.
 //!
-//! All of them search for an order with a sequential object of the user's, after Wing & Gong (JPDC
-//! 1993); so there is one object for each workload, and one adapter for each checker. What it takes
-//! to bring a history into a checker's own form is not measured.
+//! All of them search for a linearization against a user-supplied sequential specification,
+//! following Wing & Gong (JPDC 1993). So there is one specification per workload and one adapter
+//! per checker. Converting a history to a checker's input format is not measured.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -19,22 +19,22 @@ use todc_utils::{Action, WGLChecker};
 pub(crate) enum Operation {
     Read(i64),
     Write(i64),
-    Cas { old: i64, new: i64, is_done: bool },
+    Cas { old: i64, new: i64, swapped: bool },
     Put(i64),
     Take(Option<i64>),
 }
 
 use Operation::{Cas, Put, Read, Take, Write};
 
-/// What operations work on.
+/// Sequential specification of a shared object.
 pub(crate) trait Object:
     Clone + Debug + Default + Eq + Hash + Send + Sync + 'static
 {
-    /// Whether the operation is possible now; if so, it takes place.
+    /// Applies `operation` if it is legal in the current state, and returns whether it was.
     fn step(&mut self, operation: &Operation) -> bool;
 }
 
-/// A register, 0 at first.
+/// A register whose initial value is 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Register(i64);
 
@@ -46,19 +46,19 @@ impl Object for Register {
                 self.0 = value;
                 true
             }
-            Cas { old, new, is_done } => {
-                let is_right = (self.0 == old) == is_done;
-                if is_right && is_done {
+            Cas { old, new, swapped } => {
+                let is_legal = (self.0 == old) == swapped;
+                if is_legal && swapped {
                     self.0 = new;
                 }
-                is_right
+                is_legal
             }
             Put(_) | Take(_) => false,
         }
     }
 }
 
-/// First in, first out.
+/// A FIFO queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Queue(VecDeque<i64>);
 
@@ -73,7 +73,7 @@ impl Object for Queue {
     }
 }
 
-/// Last in, first out.
+/// A LIFO stack.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Stack(Vec<i64>);
 
@@ -88,33 +88,33 @@ impl Object for Stack {
     }
 }
 
-/// What an operation of a history did; all of them happened.
-fn operation(of: rashomon_checker::history::Operation<'_>) -> Operation {
-    let (input, output) = (of.input(), of.output());
-    let int = |value: &Value| value.as_int().expect("an integer");
-    match of.f() {
+/// Converts an operation from Rashomon's history. The workloads contain only ok operations.
+fn operation(recorded: rashomon_checker::history::Operation<'_>) -> Operation {
+    let (input, output) = (recorded.input(), recorded.output());
+    let int = |value: &Value| value.as_int().expect("values are integers");
+    match recorded.f() {
         "read" => Read(int(&output)),
         "write" => Write(int(&input)),
         "cas" => match input.as_list() {
             Some([old, new]) => {
-                Cas { old: int(old), new: int(new), is_done: output == Value::Bool(true) }
+                Cas { old: int(old), new: int(new), swapped: output == Value::Bool(true) }
             }
-            _ => panic!("cas of {input}"),
+            _ => panic!("invalid cas argument {input}"),
         },
         "enqueue" | "push" => Put(int(&input)),
         "dequeue" | "pop" => Take(output.as_int()),
-        other => panic!("no workload has {other}"),
+        other => panic!("unknown function {other}"),
     }
 }
 
-/// An object as a model of `porcupine-rs` and as a specification of `todc-utils`.
+/// Adapts an [`Object`] to the model traits of `porcupine-rs` and `todc-utils`.
 #[derive(Clone, Debug)]
 struct Sequential<O>(PhantomData<O>);
 
-fn stepped<O: Object>(state: &O, operation: &Operation) -> (bool, O) {
+fn try_step<O: Object>(state: &O, operation: &Operation) -> (bool, O) {
     let mut next = state.clone();
-    let is_possible = next.step(operation);
-    (is_possible, next)
+    let is_legal = next.step(operation);
+    (is_legal, next)
 }
 
 impl<O: Object> porcupine_rs::Model for Sequential<O> {
@@ -127,7 +127,7 @@ impl<O: Object> porcupine_rs::Model for Sequential<O> {
     }
 
     fn step(state: &O, operation: &Operation) -> (bool, O) {
-        stepped(state, operation)
+        try_step(state, operation)
     }
 }
 
@@ -140,11 +140,11 @@ impl<O: Object> todc_utils::Specification for Sequential<O> {
     }
 
     fn apply(operation: &Operation, state: &O) -> (bool, O) {
-        stepped(state, operation)
+        try_step(state, operation)
     }
 }
 
-/// An object as a specification of `stateright`.
+/// Adapts an [`Object`] to the specification trait of `stateright`.
 #[derive(Clone, Debug, Default)]
 struct Reference<O>(O);
 
@@ -162,22 +162,22 @@ impl<O: Object> SequentialSpec for Reference<O> {
     }
 }
 
-/// Says whether a history is linearizable.
+/// A prepared check, which returns whether its history is linearizable.
 pub(crate) type Check = Box<dyn Fn() -> bool + Send>;
 
-/// Another checker.
+/// A checker that Rashomon is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Peer {
-    /// Wing & Gong's search with Lowe's cache, as Porcupine for Go.
+    /// Wing & Gong's search with Lowe's cache; a port of Porcupine.
     Porcupine,
-    /// The same search, for teaching.
+    /// An educational implementation of Wing & Gong's search.
     Todc,
-    /// A search through all orders, for the small histories of a model checker.
+    /// Exhaustive search over all orders, intended for a model checker's small histories.
     Stateright,
 }
 
 impl Peer {
-    /// The name of its crate.
+    /// Returns the name of the checker's crate.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Peer::Porcupine => "porcupine-rs",
@@ -186,7 +186,7 @@ impl Peer {
         }
     }
 
-    /// Brings a history into its form.
+    /// Converts `history` to this checker's input format.
     pub(crate) fn prepare<O: Object>(self, history: &History) -> Check {
         match self {
             Peer::Porcupine => porcupine::<O>(history),
@@ -199,11 +199,11 @@ impl Peer {
 fn porcupine<O: Object>(history: &History) -> Check {
     let operations: Vec<porcupine_rs::Operation<Sequential<O>>> = history
         .operations()
-        .map(|of| porcupine_rs::Operation {
-            client_id: u32::try_from(of.process()).ok(),
-            call_time: i64::from(of.call()),
-            return_time: i64::from(of.ret()),
-            op: operation(of),
+        .map(|recorded| porcupine_rs::Operation {
+            client_id: u32::try_from(recorded.process()).ok(),
+            call_time: i64::from(recorded.call()),
+            return_time: i64::from(recorded.ret()),
+            op: operation(recorded),
             metadata: None,
         })
         .collect();
@@ -211,7 +211,7 @@ fn porcupine<O: Object>(history: &History) -> Check {
 }
 
 fn todc<O: Object>(history: &History) -> Check {
-    let actions = each_end(history).map(|(process, operation, is_call)| {
+    let actions = events(history).map(|(process, operation, is_call)| {
         let action = if is_call { Action::Call(operation) } else { Action::Response(operation) };
         (process as usize, action)
     });
@@ -221,22 +221,22 @@ fn todc<O: Object>(history: &History) -> Check {
 
 fn stateright<O: Object>(history: &History) -> Check {
     let mut tester = LinearizabilityTester::new(Reference::<O>::default());
-    for (process, operation, is_call) in each_end(history) {
-        let told = match is_call {
+    for (process, operation, is_call) in events(history) {
+        let result = match is_call {
             true => tester.on_invoke(process, operation).map(drop),
             false => tester.on_return(process, ()).map(drop),
         };
-        told.expect("processes do one thing at a time");
+        result.expect("a process has at most one pending operation");
     }
     Box::new(move || tester.is_consistent())
 }
 
-/// Invocations and completions in their order: the process, the operation, and whether it begins.
-fn each_end(history: &History) -> impl Iterator<Item = (u64, Operation, bool)> {
-    let mut ends = vec![None; history.ranks() as usize];
-    for of in history.operations() {
-        ends[of.call() as usize] = Some((of.process(), operation(of), true));
-        ends[of.ret() as usize] = Some((of.process(), operation(of), false));
+/// Returns the invocations and completions in history order, as `(process, operation, is_call)`.
+fn events(history: &History) -> impl Iterator<Item = (u64, Operation, bool)> {
+    let mut by_rank = vec![None; history.ranks() as usize];
+    for recorded in history.operations() {
+        by_rank[recorded.call() as usize] = Some((recorded.process(), operation(recorded), true));
+        by_rank[recorded.ret() as usize] = Some((recorded.process(), operation(recorded), false));
     }
-    ends.into_iter().flatten()
+    by_rank.into_iter().flatten()
 }

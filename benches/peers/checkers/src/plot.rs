@@ -1,39 +1,39 @@
-//! Growth curves as an SVG that can be read on a light ground and on a dark one.
+//! Plots growth curves as an SVG that is legible on light and dark backgrounds.
 
 use std::fmt::Write;
 
-/// One curve: points from left to right.
+/// A named series of points, in increasing order of x.
 #[derive(Clone, Debug)]
 pub(crate) struct Curve {
     pub(crate) name: String,
     pub(crate) points: Vec<(f64, f64)>,
 }
 
-/// Curves on axes that are both logarithmic.
+/// A log-log plot.
 #[derive(Clone, Debug)]
 pub(crate) struct Plot {
     pub(crate) title: String,
     pub(crate) x: &'static str,
     pub(crate) y: &'static str,
-    /// How many of the second axis' units make a second.
+    /// Number of y-axis units per second.
     pub(crate) per_second: f64,
     pub(crate) curves: Vec<Curve>,
 }
 
 const WIDTH: f64 = 560.0;
 const HEIGHT: f64 = 500.0;
-/// How many plots stand side by side.
+/// Number of plots per row.
 const COLUMNS: usize = 2;
-/// Around the axes: left, top, right, bottom, where the names of the curves are.
+/// Margins around the axes: left, top, right and bottom. The bottom margin holds the legend.
 const MARGIN: [f64; 4] = [70.0, 46.0, 20.0, 140.0];
-/// Told apart by who cannot tell red from green, and on both grounds (after Okabe & Ito, "Color
-/// Universal Design", 2008).
+/// Colours that readers with red-green colour blindness can distinguish, on both backgrounds (after
+/// Okabe & Ito, "Color Universal Design", 2008).
 const COLOURS: [&str; 5] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#b58900"];
 const STYLE: &str = "text{font:13px system-ui,sans-serif;fill:#24292f}.title{font-weight:600}\
     .grid{stroke:#8884;stroke-width:1}.axis{stroke:#888;stroke-width:1}\
     .curve{fill:none;stroke-width:2.2}@media(prefers-color-scheme:dark){text{fill:#d7dde4}}";
 
-/// Plots in rows, as a file.
+/// Renders `plots` in a grid, as an SVG document.
 pub(crate) fn svg(plots: &[Plot]) -> String {
     let width = WIDTH * COLUMNS as f64;
     let height = HEIGHT * plots.len().div_ceil(COLUMNS) as f64;
@@ -54,12 +54,12 @@ pub(crate) fn svg(plots: &[Plot]) -> String {
 impl Plot {
     fn draw(&self, out: &mut String) {
         let points = || self.curves.iter().flat_map(|curve| &curve.points);
-        let x = Axis::around(points().map(|point| point.0), MARGIN[0], WIDTH - MARGIN[2]);
-        let y = Axis::around(points().map(|point| point.1), HEIGHT - MARGIN[3], MARGIN[1]);
+        let x = Axis::covering(points().map(|point| point.0), MARGIN[0], WIDTH - MARGIN[2]);
+        let y = Axis::covering(points().map(|point| point.1), HEIGHT - MARGIN[3], MARGIN[1]);
         text(out, "title", [MARGIN[0], 20.0], "start", &self.title);
         for power in x.powers() {
             line(out, "grid", [x.at(power), y.from], [x.at(power), y.to]);
-            text(out, "tick", [x.at(power), y.from + 18.0], "middle", &short(power));
+            text(out, "tick", [x.at(power), y.from + 18.0], "middle", &abbreviated(power));
         }
         for power in y.powers() {
             line(out, "grid", [x.from, y.at(power)], [x.to, y.at(power)]);
@@ -109,36 +109,37 @@ impl Curve {
     }
 }
 
-/// A logarithmic axis, from one place of the picture to another.
+/// A logarithmic axis between the image coordinates `from` and `to`.
 struct Axis {
     from: f64,
     to: f64,
-    /// Powers of ten at both ends.
-    ends: [i32; 2],
+    /// Base-10 exponents of the first and last tick.
+    exponents: [i32; 2],
 }
 
 impl Axis {
-    /// The axis with whole powers of ten around some numbers.
-    fn around(numbers: impl Iterator<Item = f64>, from: f64, to: f64) -> Self {
-        let (least, most) = numbers.fold((f64::INFINITY, 0f64), |(least, most), number| {
-            (least.min(number), most.max(number))
-        });
-        let first = least.min(most).max(f64::MIN_POSITIVE).log10().floor() as i32;
-        let last = most.max(f64::MIN_POSITIVE).log10().ceil() as i32;
-        Axis { from, to, ends: [first, last.max(first + 1)] }
+    /// Returns the smallest axis that covers `numbers` and ends on powers of ten.
+    fn covering(numbers: impl Iterator<Item = f64>, from: f64, to: f64) -> Self {
+        let (smallest, largest) = numbers
+            .fold((f64::INFINITY, 0f64), |(smallest, largest), number| {
+                (smallest.min(number), largest.max(number))
+            });
+        let first = smallest.min(largest).max(f64::MIN_POSITIVE).log10().floor() as i32;
+        let last = largest.max(f64::MIN_POSITIVE).log10().ceil() as i32;
+        Axis { from, to, exponents: [first, last.max(first + 1)] }
     }
 
     fn at(&self, number: f64) -> f64 {
-        let [first, last] = self.ends.map(f64::from);
+        let [first, last] = self.exponents.map(f64::from);
         self.from + (number.log10() - first) / (last - first) * (self.to - self.from)
     }
 
     fn powers(&self) -> impl Iterator<Item = f64> {
-        (self.ends[0]..=self.ends[1]).map(|power| 10f64.powi(power))
+        (self.exponents[0]..=self.exponents[1]).map(|power| 10f64.powi(power))
     }
 }
 
-/// A power of ten of seconds.
+/// Formats a time as a tick label.
 fn duration(seconds: f64) -> String {
     let (number, unit) = match seconds {
         0.9.. => (seconds, "s"),
@@ -146,12 +147,12 @@ fn duration(seconds: f64) -> String {
         0.9e-6.. => (seconds * 1e6, "µs"),
         _ => (seconds * 1e9, "ns"),
     };
-    // In short, without what a power of ten loses in the arithmetic.
+    // Round away floating-point error.
     format!("{} {unit}", (number * 1e3).round() / 1e3)
 }
 
-/// A power of ten in few characters.
-fn short(number: f64) -> String {
+/// Formats a count as a tick label, such as "10 k".
+fn abbreviated(number: f64) -> String {
     match number {
         1e6.. => format!("{} M", number / 1e6),
         1e3.. => format!("{} k", number / 1e3),

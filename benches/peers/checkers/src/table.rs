@@ -1,12 +1,12 @@
-//! What was measured, as tables in Markdown.
+//! Formats the measurements as Markdown tables.
 
 use std::fmt::Write;
 
-use crate::compare::{Result, Row, TOOLS, name, seconds};
-use crate::whole::{Recorded, Run};
+use crate::compare::{Outcome, Row, TOOLS, name, seconds};
+use crate::end_to_end::{Recorded, Run};
 use crate::workload::Workload;
 
-/// Everything that was measured.
+/// All measurements of one benchmark run.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) compared: Vec<(Workload, Vec<Row>)>,
@@ -15,21 +15,21 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// All tables.
+    /// Renders all tables.
     pub(crate) fn markdown(&self) -> String {
         let mut text = String::new();
         for (workload, rows) in &self.compared {
-            let _ = writeln!(text, "### {}\n\n{}", workload.title(), beside_peers(rows));
+            let _ = writeln!(text, "### {}\n\n{}", workload.title(), comparison_table(rows));
         }
-        text += "### What an operation costs\n\n";
+        text += "### Cost per operation\n\n";
         text += &self.per_operation();
         if !self.runs.is_empty() || self.recorded.is_some() {
-            text += "\n### Whole runs\n\n| what | time |\n|---|---:|\n";
+            text += "\n### End-to-end runs\n\n| run | time |\n|---|---:|\n";
         }
         for run in &self.runs {
             let _ = writeln!(
                 text,
-                "| `rashomon check` of {} operations, {} ({} MB), on the wall | {} |",
+                "| `rashomon check` of {} operations, {} ({} MB), wall-clock time | {} |",
                 thousands(run.operations),
                 run.format,
                 run.bytes / 1_000_000,
@@ -38,20 +38,21 @@ impl Report {
         }
         if let Some(recorded) = self.recorded {
             let (files, operations) = (recorded.files, thousands(recorded.operations));
-            let each =
-                [("decided", recorded.decided), ("decided and explained", recorded.explained)];
-            for (what, time) in each {
+            let timings =
+                [("checked", recorded.decided), ("checked and explained", recorded.explained)];
+            for (label, time) in timings {
                 let time = seconds(time);
                 let _ = writeln!(
                     text,
-                    "| all {files} recorded etcd logs ({operations} operations) {what}, one core | {time} |"
+                    "| all {files} recorded etcd logs ({operations} operations) {label}, one core | {time} |"
                 );
             }
         }
         text
     }
 
-    /// What Rashomon needs for an operation, in powers of ten from ten thousand up.
+    /// Renders Rashomon's time and memory per operation, for histories of at least 10,000
+    /// operations.
     fn per_operation(&self) -> String {
         let mut text = String::from(
             "| workload | operations | checking | loading `.rash` | memory |\n|---|---:|---:|---:|---:|\n",
@@ -60,8 +61,8 @@ impl Report {
             for row in rows.iter().filter(|row| row.operations >= 10_000) {
                 let Some(cost) = row.results[0].cost() else { continue };
                 let operations = row.operations as f64;
-                let each = |seconds: f64| format!("{:.1} ns", seconds * 1e9 / operations);
-                // Of small histories, most of the memory is the program's own.
+                let per_op = |seconds: f64| format!("{:.1} ns", seconds * 1e9 / operations);
+                // For small histories, the process's fixed overhead dominates memory use.
                 let memory = cost.memory.filter(|_| row.operations >= 100_000);
                 let memory = memory.map_or("–".to_owned(), |bytes| {
                     format!("{:.0} B", bytes as f64 / operations)
@@ -71,8 +72,8 @@ impl Report {
                     "| {} | {} | {} | {} | {memory} |",
                     workload.title(),
                     thousands(row.operations),
-                    each(cost.checking),
-                    each(cost.loading),
+                    per_op(cost.checking),
+                    per_op(cost.loading),
                 );
             }
         }
@@ -80,20 +81,20 @@ impl Report {
     }
 }
 
-/// Times of all checkers, and how many times as long as Rashomon each took.
-fn beside_peers(rows: &[Row]) -> String {
+/// Renders each checker's time and its ratio to Rashomon's.
+fn comparison_table(rows: &[Row]) -> String {
     let names = TOOLS.map(name).join(" | ");
     let mut text = format!("| operations | {names} |\n|---:{}|\n", "|---:".repeat(TOOLS.len()));
     for row in rows {
         let [ours, peers @ ..] = &row.results;
-        let cells: Vec<String> = peers.iter().map(|peer| beside(ours, peer)).collect();
+        let cells: Vec<String> = peers.iter().map(|peer| cell_with_ratio(ours, peer)).collect();
         let _ =
             writeln!(text, "| {} | {ours} | {} |", thousands(row.operations), cells.join(" | "));
     }
     text
 }
 
-fn beside(ours: &Result, peer: &Result) -> String {
+fn cell_with_ratio(ours: &Outcome, peer: &Outcome) -> String {
     match (ours.cost(), peer.cost()) {
         (Some(ours), Some(cost)) => {
             let ratio = cost.checking / ours.checking;
@@ -105,12 +106,12 @@ fn beside(ours: &Result, peer: &Result) -> String {
     }
 }
 
-/// A number with a space between thousands.
+/// Formats a number with a narrow space as the thousands separator.
 pub(crate) fn thousands(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push('\u{202F}');
         }
         text.push(digit);

@@ -1,4 +1,4 @@
-//! The histories that all checkers are given.
+//! Generates the histories that all checkers receive.
 
 #[path = "../../../../checker/benches/workload/registers.rs"]
 mod registers;
@@ -17,18 +17,19 @@ use crate::simulation::{simulate, write};
 use registers::Registers;
 use structures::Structure;
 
-/// What clients do, and to what.
+/// An object type and the mix of operations on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Workload {
-    /// Reads, and writes of new values.
+    /// Reads and writes of a register, with unique values.
     Unique {
         clients: usize,
     },
-    /// Reads, writes and failing or successful cas of five values.
+    /// Reads, writes and compare-and-set operations over five values. A compare-and-set may return
+    /// false.
     Repeated {
         clients: usize,
     },
-    /// Putting in new values, and taking out.
+    /// Enqueues of unique values, and dequeues.
     Queue,
     Stack,
 }
@@ -36,7 +37,7 @@ pub(crate) enum Workload {
 use Workload::{Repeated, Unique};
 
 impl Workload {
-    /// All that are compared.
+    /// The workloads in the comparison.
     pub(crate) const ALL: [Workload; 5] = [
         Unique { clients: 5 },
         Unique { clients: 20 },
@@ -45,18 +46,18 @@ impl Workload {
         Workload::Stack,
     ];
 
-    /// In a few words.
+    /// Returns the heading used in tables and plots.
     pub(crate) fn title(self) -> String {
         match self {
-            Unique { clients } => format!("One register, new values, {clients} clients"),
+            Unique { clients } => format!("One register, unique values, {clients} clients"),
             Repeated { clients } => format!("One register, 5 values, 30 % cas, {clients} clients"),
-            Workload::Queue => "A queue, new values, 16 clients".to_owned(),
-            Workload::Stack => "A stack, new values, 16 clients".to_owned(),
+            Workload::Queue => "A queue, unique values, 16 clients".to_owned(),
+            Workload::Stack => "A stack, unique values, 16 clients".to_owned(),
         }
     }
 
-    /// How many operations it goes up to.
-    pub(crate) fn most(self) -> usize {
+    /// Returns the size of the largest history to measure.
+    pub(crate) fn max_operations(self) -> usize {
         match self {
             Unique { clients: 20 } => 10_000_000,
             Repeated { .. } => 100_000,
@@ -64,7 +65,7 @@ impl Workload {
         }
     }
 
-    /// The model to check it by.
+    /// Returns the name of Rashomon's model for this workload.
     pub(crate) fn model(self) -> &'static str {
         match self {
             Unique { .. } => "register(0)",
@@ -87,26 +88,26 @@ impl Workload {
         }
     }
 
-    /// Writes a history of so many operations.
+    /// Writes a history with `operations` operations to `path`.
     pub(crate) fn write(self, operations: usize, path: &Path, format: Format) -> io::Result<()> {
         let out = io::BufWriter::new(File::create(path)?);
         write(out, self.events(operations), format)?.into_inner()?;
         Ok(())
     }
 
-    /// A few operations, one of which found what nobody had put there.
-    pub(crate) fn wrong(self) -> Result<History, HistoryError> {
+    /// Returns a short history in which one operation returns a value that was never written.
+    pub(crate) fn invalid_history(self) -> Result<History, HistoryError> {
         let mut events: Vec<Event> = self.events(8).collect();
-        let finds = |event: &&mut Event| {
+        let returns_value = |event: &&mut Event| {
             event.kind == EventType::Ok && ["read", "dequeue", "pop"].contains(&&*event.f)
         };
-        if let Some(event) = events.iter_mut().rev().find(finds) {
+        if let Some(event) = events.iter_mut().rev().find(returns_value) {
             event.value = Value::Int(-1);
         }
         History::from_events(&events)
     }
 
-    /// How a peer checks a history of this workload.
+    /// Prepares a check of `history` by `peer`.
     pub(crate) fn for_peer(self, peer: Peer, history: &History) -> Check {
         match self {
             Unique { .. } | Repeated { .. } => peer.prepare::<Register>(history),

@@ -1,4 +1,5 @@
-//! Heartbeats in madsim. A crate of its own, because everything that is built with madsim's flag is built anew.
+//! The heartbeat benchmark in madsim. This is a separate crate because `--cfg madsim` forces a
+//! rebuild of all dependencies.
 #![cfg(madsim)]
 
 use std::error::Error;
@@ -13,18 +14,19 @@ use madsim::net::Endpoint;
 use madsim::runtime::Runtime;
 use madsim::{Config, time};
 
-/// Where nodes listen.
+/// Port that every node listens on.
 const PORT: u16 = 7000;
-/// The tags of the two kinds of message.
-const BEAT: u64 = 1;
-const ANSWER: u64 = 2;
+/// Message tags for heartbeats and their responses.
+const HEARTBEAT: u64 = 1;
+const RESPONSE: u64 = 2;
 
-/// Simulates so much virtual time of so many nodes, and says how many messages were delivered. Heartbeats are sent
-/// once in `beat`, and messages take as long as `latency` says.
+/// Simulates `nodes` nodes for `duration` of virtual time, and returns the number of messages
+/// delivered. The leader sends heartbeats every `heartbeat_interval`; message delays are in the
+/// range `latency`.
 pub fn simulate(
     duration: Duration,
     nodes: u16,
-    beat: Duration,
+    heartbeat_interval: Duration,
     latency: Range<Duration>,
 ) -> Result<u64, Box<dyn Error>> {
     let delivered = Arc::new(AtomicU64::new(0));
@@ -35,12 +37,12 @@ pub fn simulate(
         let node = runtime.create_node().ip(address(number).ip()).build();
         let delivered = delivered.clone();
         if number == 1 {
-            node.spawn(lead(nodes, beat, delivered));
+            node.spawn(lead(nodes, heartbeat_interval, delivered));
         } else {
             node.spawn(follow(number, delivered));
         }
     }
-    // A timer needs the runtime around it already when it is made.
+    // The timer must be created inside the runtime.
     runtime.block_on(async move { time::sleep(duration).await });
     Ok(delivered.load(Ordering::Relaxed))
 }
@@ -53,26 +55,26 @@ async fn follow(node: u16, delivered: Arc<AtomicU64>) -> io::Result<()> {
     let endpoint = Endpoint::bind(address(node)).await?;
     let mut message = [0; 16];
     loop {
-        let (size, leader) = endpoint.recv_from(BEAT, &mut message).await?;
+        let (size, leader) = endpoint.recv_from(HEARTBEAT, &mut message).await?;
         delivered.fetch_add(1, Ordering::Relaxed);
-        endpoint.send_to(leader, ANSWER, &message[..size]).await?;
+        endpoint.send_to(leader, RESPONSE, &message[..size]).await?;
     }
 }
 
-async fn lead(nodes: u16, every: Duration, delivered: Arc<AtomicU64>) -> io::Result<()> {
+async fn lead(nodes: u16, period: Duration, delivered: Arc<AtomicU64>) -> io::Result<()> {
     let endpoint = Arc::new(Endpoint::bind(address(1)).await?);
-    let answers = endpoint.clone();
+    let responses = endpoint.clone();
     madsim::task::spawn(async move {
         let mut message = [0; 16];
-        while answers.recv_from(ANSWER, &mut message).await.is_ok() {
+        while responses.recv_from(RESPONSE, &mut message).await.is_ok() {
             delivered.fetch_add(1, Ordering::Relaxed);
         }
     });
-    let mut beat = time::interval(every);
+    let mut ticker = time::interval(period);
     loop {
-        beat.tick().await;
+        ticker.tick().await;
         for node in 2..=nodes {
-            endpoint.send_to(address(node), BEAT, &[0; 16]).await?;
+            endpoint.send_to(address(node), HEARTBEAT, &[0; 16]).await?;
         }
     }
 }

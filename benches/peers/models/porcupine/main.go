@@ -1,6 +1,6 @@
-// Measures Porcupine on a history, with the models of ../src/models.rs written for it.
+// Measures Porcupine on a history, using Go versions of the models in ../src/models.rs.
 //
-// Usage: porcupine WORKLOAD FILE. It prints the same JSON as the program beside it.
+// Usage: porcupine WORKLOAD FILE. Prints the same JSON as `bench-models --measure`.
 package main
 
 import (
@@ -27,7 +27,7 @@ type record struct {
 	Call   int64    `json:"call"`
 	Ret    int64    `json:"ret"`
 	Op     op       `json:"op"`
-	Out    []uint64 `json:"out"` // nil if nobody knows what came of it
+	Out    []uint64 `json:"out"` // nil if the operation is indeterminate
 }
 
 func check(err error) {
@@ -52,7 +52,7 @@ var register = porcupine.Model{
 
 func equal(a, b interface{}) bool { return slices.Equal(a.([]uint64), b.([]uint64)) }
 
-// FNV-1a, by numbers.
+// hash is FNV-1a over 64-bit words.
 func hash(state interface{}) uint64 {
 	h := uint64(14695981039346656037)
 	for _, value := range state.([]uint64) {
@@ -140,7 +140,7 @@ func load(path string) []porcupine.Operation {
 	return history
 }
 
-// Seconds of processor time, of all threads.
+// cpu returns the CPU time of all threads, in seconds.
 func cpu() float64 {
 	var usage syscall.Rusage
 	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))

@@ -1,8 +1,8 @@
-//! Rashomon's library beside Porcupine and `porcupine-rs`, each with the same models of a user's own, on the
-//! same histories, in one run.
+//! Compares Rashomon's library with Porcupine and `porcupine-rs` on user-defined models, with the
+//! same models and histories in one run.
 //!
-//! Each check runs in a process of its own. What is measured is the processor time of that process, with all
-//! its threads and collectors of garbage, from the loaded history to the verdict.
+//! Each check runs in a child process. The measurement is that process's CPU time from the loaded
+//! history to the verdict, including all threads and Go's garbage collector.
 
 mod models;
 mod workload;
@@ -17,54 +17,54 @@ use std::time::Duration;
 
 use clap::Parser;
 use cpu_time::ProcessTime;
-use models::{Kv, Object, Op, Ours, Queue, Register, Ret, Stream, Theirs};
+use models::{Kv, Object, Op, PorcupineModel, Queue, RashomonModel, Register, Ret, Stream};
 use rashomon_checker::linearizability::Limit;
 use rashomon_checker::{Options, Recorder, Verdict};
 use serde::{Deserialize, Serialize};
 use wait_timeout::ChildExt;
 use workload::{Record, Violations, Workload};
 
-/// Compares checkers on users' own models, and prints a table
+/// Compare checkers on user-defined models and print a table
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// The program in `porcupine/`, built by Go; left out if not given
+    /// Path to the Go binary built in `porcupine/`; without it, Porcupine is not measured
     #[arg(long)]
     porcupine: Option<PathBuf>,
-    /// The page whose table is to be replaced, docs/performance.md
+    /// Markdown file whose tables to replace (docs/performance.md)
     #[arg(long)]
     page: Option<PathBuf>,
-    /// Seconds after which a checker is given up
+    /// Time limit for each check, in seconds
     #[arg(long, default_value_t = 10.0)]
     limit: f64,
-    /// Histories of each size; times are those of all together
+    /// Number of histories of each size; their times are summed
     #[arg(long, default_value_t = 5)]
     histories: u64,
-    /// Only this workload
+    /// Measure only this workload
     #[arg(long)]
     workload: Option<Workload>,
     /// Plant violations; Rashomon's times then include the counterexample
     #[arg(long, conflicts_with = "page")]
     violations: Option<Violations>,
-    /// Operations in a history, a row for each
+    /// History sizes in operations, one table row each
     #[arg(long, value_delimiter = ',', default_values_t = SIZES)]
     sizes: Vec<usize>,
-    /// Leave out the other checkers
+    /// Measure only Rashomon
     #[arg(long, conflicts_with = "porcupine")]
     alone: bool,
-    /// Keep the histories in this folder, for a profiler
+    /// Keep the generated histories in this directory, for profiling
     #[arg(long)]
     keep: Option<PathBuf>,
-    /// Measure one checker on one file, and print what it cost
+    /// Measure one checker on one file, and print its time and memory
     #[arg(long, hide = true, num_args = 3, value_names = ["TOOL", "WORKLOAD", "FILE"])]
     measure: Option<Vec<String>>,
 }
 
-/// What one check cost.
+/// Time and memory used by one check.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Cost {
-    /// Of processor time.
+    /// CPU time.
     seconds: f64,
-    /// The most that was held beyond what was held before.
+    /// Peak resident memory, minus the resident memory before the check.
     bytes: u64,
     is_valid: Option<bool>,
 }
@@ -72,14 +72,14 @@ struct Cost {
 const SIZES: [usize; 9] = [100, 300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000];
 
 /// Rashomon with a model that implements `overwrites`, which only matters for violations.
-const HINTED: &str = "rashomon with `overwrites`";
+const WITH_OVERWRITES: &str = "rashomon with `overwrites`";
 
 impl Arguments {
     /// Returns the checkers to compare, Rashomon first.
     fn tools(&self) -> Vec<&'static str> {
         let tools = [
             ("rashomon", true),
-            (HINTED, self.violations.is_some()),
+            (WITH_OVERWRITES, self.violations.is_some()),
             ("porcupine", self.porcupine.is_some()),
             ("porcupine-rs", !self.alone),
         ];
@@ -103,8 +103,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("{table}");
     if let Some(page) = &arguments.page {
         let text = fs::read_to_string(page)?;
-        let (before, rest) = text.split_once(BEGIN).ok_or("the page has no place for the table")?;
-        let (_, after) = rest.split_once(END).ok_or("the place for the table has no end")?;
+        let (before, rest) = text.split_once(BEGIN).ok_or("the page lacks the start marker")?;
+        let (_, after) = rest.split_once(END).ok_or("the page lacks the end marker")?;
         fs::write(page, format!("{before}{BEGIN}\n{table}\n{END}{after}"))?;
     }
     Ok(())
@@ -113,37 +113,37 @@ fn main() -> Result<(), Box<dyn Error>> {
 const BEGIN: &str = "<!-- own models -->";
 const END: &str = "<!-- end of own models -->";
 
-/// A row for each size, until nobody is left.
+/// Renders a table with one row per history size, until every checker has timed out.
 fn compare(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn Error>> {
-    let folder = tempfile::tempdir()?;
-    let folder = arguments.keep.as_deref().unwrap_or(folder.path());
+    let directory = tempfile::tempdir()?;
+    let directory = arguments.keep.as_deref().unwrap_or(directory.path());
     let tools = arguments.tools();
     let rule = "|---:".repeat(1 + tools.len());
     let mut rows = format!("| operations | {} |\n{rule}|\n", tools.join(" | "));
-    let mut is_left = vec![true; tools.len()];
+    let mut is_active = vec![true; tools.len()];
     for &operations in &arguments.sizes {
-        if !is_left.contains(&true) {
+        if !is_active.contains(&true) {
             break;
         }
         let mut files = Vec::new();
         for seed in 0..arguments.histories {
-            let file = folder.join(format!("{}-{operations}-{seed}.jsonl", workload.name()));
+            let file = directory.join(format!("{}-{operations}-{seed}.jsonl", workload.name()));
             workload.write(operations, seed, arguments.violations, &file)?;
             files.push(file);
         }
         let mut ours = None;
         let mut cells = Vec::new();
-        for (place, tool) in tools.iter().enumerate() {
-            if !is_left[place] {
+        for (index, tool) in tools.iter().enumerate() {
+            if !is_active[index] {
                 cells.push("–".to_owned());
                 continue;
             }
             let cost = run_all(tool, workload, &files, arguments)?;
             eprintln!("{}, {operations}, {tool}: {cost:?}", workload.name());
-            is_left[place] = cost.is_some();
-            ours = if place == 0 { cost } else { ours };
+            is_active[index] = cost.is_some();
+            ours = if index == 0 { cost } else { ours };
             cells.push(cost.map_or(format!("> {} s", arguments.limit), |cost| {
-                let ratio = ours.filter(|_| place > 0).map(|ours| cost.seconds / ours.seconds);
+                let ratio = ours.filter(|_| index > 0).map(|ours| cost.seconds / ours.seconds);
                 let ratio = ratio.map_or(String::new(), |ratio| format!(" ({ratio:.1} ×)"));
                 format!("{}{ratio}, {:.1} MB", seconds(cost.seconds), cost.bytes as f64 / 1e6)
             }));
@@ -157,23 +157,23 @@ fn seconds(seconds: f64) -> String {
     if seconds < 1.0 { format!("{:.2} ms", seconds * 1e3) } else { format!("{seconds:.2} s") }
 }
 
-/// The time of all these histories, and the most memory that one took; nothing if one was given up.
+/// Returns the total time and the peak memory over all `files`, or `None` if any check timed out.
 fn run_all(
     tool: &str,
     workload: Workload,
     files: &[PathBuf],
     arguments: &Arguments,
 ) -> Result<Option<Cost>, Box<dyn Error>> {
-    let mut all = Cost { seconds: 0.0, bytes: 0, is_valid: Some(true) };
+    let mut total = Cost { seconds: 0.0, bytes: 0, is_valid: Some(true) };
     for file in files {
         let Some(cost) = run(tool, workload, file, arguments)? else { return Ok(None) };
-        all.seconds += cost.seconds;
-        all.bytes = all.bytes.max(cost.bytes);
+        total.seconds += cost.seconds;
+        total.bytes = total.bytes.max(cost.bytes);
     }
-    Ok(Some(all))
+    Ok(Some(total))
 }
 
-/// Measures a checker in a process of its own; nothing if it was given up.
+/// Measures a checker in a child process. Returns `None` if it timed out or was undecided.
 fn run(
     tool: &str,
     workload: Workload,
@@ -196,14 +196,14 @@ fn run(
         child.wait()?;
         return Ok(None);
     };
-    let mut told = String::new();
-    child.stdout.take().ok_or("no output")?.read_to_string(&mut told)?;
+    let mut output = String::new();
+    child.stdout.take().ok_or("no output")?.read_to_string(&mut output)?;
     if !status.success() {
-        return Err(format!("{tool} ended with {status} on {}", workload.name()).into());
+        return Err(format!("{tool} failed with {status} on {}", workload.name()).into());
     }
-    let cost: Cost = serde_json::from_str(&told)?;
+    let cost: Cost = serde_json::from_str(&output)?;
     if cost.is_valid == Some(arguments.violations.is_some()) {
-        return Err(format!("{tool} gives a wrong verdict on {}", file.display()).into());
+        return Err(format!("{tool} returned the wrong verdict on {}", file.display()).into());
     }
     Ok(Some(cost).filter(|cost| cost.is_valid.is_some() && cost.seconds <= arguments.limit))
 }
@@ -223,10 +223,10 @@ fn measure(tool: &str, workload: &str, file: &Path) -> Result<Cost, Box<dyn Erro
 fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box<dyn Error>> {
     match tool {
         "rashomon" => measure_rashomon::<O, false>(&records),
-        HINTED => measure_rashomon::<O, true>(&records),
+        WITH_OVERWRITES => measure_rashomon::<O, true>(&records),
         _ => {
             let keys = records.iter().map(|record| record.op.key).max().unwrap_or(0);
-            let mut parts: Vec<Vec<porcupine_rs::Operation<Theirs<O>>>> = Vec::new();
+            let mut parts: Vec<Vec<porcupine_rs::Operation<PorcupineModel<O>>>> = Vec::new();
             parts.resize_with(keys as usize + 1, Vec::new);
             for record in records {
                 parts[record.op.key as usize].push(porcupine_rs::Operation {
@@ -242,15 +242,15 @@ fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box
     }
 }
 
-fn measure_rashomon<O: Object, const HINTS: bool>(
+fn measure_rashomon<O: Object, const OVERWRITES: bool>(
     records: &[Record],
 ) -> Result<Cost, Box<dyn Error>> {
-    // The recorder stays, as in a test, and so the check cannot reuse its memory.
+    // Keep the recorder alive, as a test would, so that the check cannot reuse its memory.
     let recorder = recorded(records);
     let history = recorder.history();
-    // The time limit is set from outside, by the process that started this one.
+    // The parent process enforces the time limit.
     let options = Options { limit: Limit::Steps(u64::MAX), ..Options::default() };
-    time(|| match history.check(&Ours::<O, HINTS>::default(), &options) {
+    time(|| match history.check(&RashomonModel::<O, OVERWRITES>::default(), &options) {
         Verdict::Valid(_) => Some(true),
         Verdict::Invalid(explanation) => {
             eprintln!("the counterexample has {} operations", explanation.minimal.len());
@@ -260,21 +260,22 @@ fn measure_rashomon<O: Object, const HINTS: bool>(
     })
 }
 
-/// The history as a test would record it. At equal times calls come first: they overlap.
+/// Replays `records` into a recorder, as a test would. At equal times invocations come first, so
+/// that the operations overlap.
 fn recorded(records: &[Record]) -> Recorder<Op, Ret> {
     let recorder: Recorder<Op, Ret> = Recorder::new();
     let mut events: Vec<(i64, bool, usize)> = Vec::with_capacity(2 * records.len());
-    for (place, record) in records.iter().enumerate() {
-        events.push((record.call, false, place));
-        events.push((record.ret, true, place));
+    for (index, record) in records.iter().enumerate() {
+        events.push((record.call, false, index));
+        events.push((record.ret, true, index));
     }
     events.sort_unstable();
     let mut calls: Vec<_> = records.iter().map(|_| None).collect();
-    for (_, is_return, place) in events {
-        let record = &records[place];
+    for (_, is_return, index) in events {
+        let record = &records[index];
         if !is_return {
-            calls[place] = Some(recorder.client(record.client.into()).invoke(record.op.clone()));
-        } else if let (Some(call), Some(out)) = (calls[place].take(), &record.out) {
+            calls[index] = Some(recorder.client(record.client.into()).invoke(record.op.clone()));
+        } else if let (Some(call), Some(out)) = (calls[index].take(), &record.out) {
             call.ok(out.clone());
         }
     }
@@ -284,16 +285,17 @@ fn recorded(records: &[Record]) -> Recorder<Op, Ret> {
 fn time(check: impl FnOnce() -> Option<bool>) -> Result<Cost, Box<dyn Error>> {
     // Resets the peak, which would otherwise be that of loading the history.
     fs::write("/proc/self/clear_refs", "5")?;
-    let before = resident("VmRSS:")?;
+    let before = memory_status("VmRSS:")?;
     let started = ProcessTime::now();
     let is_valid = check();
     let seconds = started.elapsed().as_secs_f64();
-    Ok(Cost { seconds, bytes: resident("VmHWM:")?.saturating_sub(before), is_valid })
+    Ok(Cost { seconds, bytes: memory_status("VmHWM:")?.saturating_sub(before), is_valid })
 }
 
-/// Bytes by a name in what Linux says of this process.
-fn resident(name: &str) -> Result<u64, Box<dyn Error>> {
+/// Reads the memory field `name` from `/proc/self/status`, in bytes.
+fn memory_status(name: &str) -> Result<u64, Box<dyn Error>> {
     let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(name)).ok_or("no such line")?;
+    let line =
+        status.lines().find_map(|line| line.strip_prefix(name)).ok_or("memory field not found")?;
     Ok(line.trim().trim_end_matches("kB").trim().parse::<u64>()? << 10)
 }

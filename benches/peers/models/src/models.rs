@@ -1,5 +1,5 @@
-//! Four models as their users would write them, each once for all checkers in Rust. `porcupine/main.go` has
-//! the same in Go.
+//! Four models written as a user would write them, shared by the Rust checkers. `porcupine/main.go`
+//! has the Go versions.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -8,7 +8,7 @@ use std::hash::Hash;
 use rashomon_checker::SequentialModel;
 use serde::{Deserialize, Serialize};
 
-/// What is asked of an object, whichever it is.
+/// An operation on any of the four objects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Op {
     pub(crate) f: F,
@@ -16,7 +16,7 @@ pub(crate) struct Op {
     pub(crate) key: u32,
     #[serde(default)]
     pub(crate) value: u64,
-    /// Where the tail of a stream must be for an append.
+    /// For a conditional append, the expected tail position of the stream.
     #[serde(default)]
     pub(crate) tail: Option<u64>,
 }
@@ -30,11 +30,11 @@ pub(crate) enum F {
     Take,
 }
 
-/// What is answered: a value, the elements of a list, the tail and the hash of a stream. Nothing where a
-/// queue was empty, or a tail was elsewhere.
+/// An operation's result: a value, the elements of a list, or a stream's tail and hash. Empty for a
+/// put, a list append, a take from an empty queue, and an append whose expected tail did not match.
 pub(crate) type Ret = Vec<u64>;
 
-/// An object: what it is after an operation, and what that returns.
+/// Sequential specification of an object: `apply` returns the next state and the result.
 pub(crate) trait Object:
     Clone + Debug + Default + Eq + Hash + Send + Sync + 'static
 {
@@ -63,7 +63,7 @@ impl Object for Register {
     }
 }
 
-/// A key of a key-value store whose values are lists.
+/// The value of one key in a key-value store of lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Kv(Vec<u64>);
 
@@ -79,7 +79,7 @@ impl Object for Kv {
     }
 }
 
-/// First in, first out.
+/// A FIFO queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Queue(VecDeque<u64>);
 
@@ -95,7 +95,7 @@ impl Object for Queue {
     }
 }
 
-/// A stream as S2's checker keeps it: how long it is, and a hash of all records.
+/// A stream as S2's checker models it: its length and a hash of all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Stream {
     tail: u64,
@@ -107,10 +107,12 @@ impl Object for Stream {
         let next = match op {
             Op { f: F::Get, .. } => self.clone(),
             Op { tail: Some(tail), .. } if *tail != self.tail => return (self.clone(), vec![]),
-            _ => Stream { tail: self.tail + 1, hash: (self.hash ^ op.value).wrapping_mul(PRIME) },
+            _ => {
+                Stream { tail: self.tail + 1, hash: (self.hash ^ op.value).wrapping_mul(FNV_PRIME) }
+            }
         };
-        let told = vec![next.tail, next.hash];
-        (next, told)
+        let result = vec![next.tail, next.hash];
+        (next, result)
     }
 
     fn is_past(&self, ret: &Ret) -> bool {
@@ -118,20 +120,21 @@ impl Object for Stream {
     }
 }
 
-/// That of the hash function FNV-1a.
-const PRIME: u64 = 0x0100_0000_01b3;
+/// The 64-bit FNV prime.
+const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
-/// An object for Rashomon's library, which with `HINTS` implements `overwrites`.
+/// Adapts an [`Object`] to Rashomon's library. If `OVERWRITES` is set, the model implements
+/// `overwrites`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Ours<O, const HINTS: bool>(O);
+pub(crate) struct RashomonModel<O, const OVERWRITES: bool>(O);
 
-impl<O: Object, const HINTS: bool> SequentialModel for Ours<O, HINTS> {
+impl<O: Object, const OVERWRITES: bool> SequentialModel for RashomonModel<O, OVERWRITES> {
     type Op = Op;
     type Ret = Ret;
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Vec<Self> {
         let (next, returned) = self.0.apply(op);
-        if ret.is_none_or(|ret| *ret == returned) { vec![Ours(next)] } else { vec![] }
+        if ret.is_none_or(|ret| *ret == returned) { vec![RashomonModel(next)] } else { vec![] }
     }
 
     fn key(op: &Op) -> Option<String> {
@@ -143,7 +146,7 @@ impl<O: Object, const HINTS: bool> SequentialModel for Ours<O, HINTS> {
     }
 
     fn overwrites(op: &Op) -> bool {
-        HINTS && O::PUT_OVERWRITES && op.f == F::Put
+        OVERWRITES && O::PUT_OVERWRITES && op.f == F::Put
     }
 
     fn is_past(&self, _: &Op, ret: &Ret) -> bool {
@@ -151,11 +154,11 @@ impl<O: Object, const HINTS: bool> SequentialModel for Ours<O, HINTS> {
     }
 }
 
-/// The same for `porcupine-rs`.
+/// Adapts an [`Object`] to `porcupine-rs`.
 #[derive(Clone, Debug)]
-pub(crate) struct Theirs<O>(std::marker::PhantomData<O>);
+pub(crate) struct PorcupineModel<O>(std::marker::PhantomData<O>);
 
-impl<O: Object> porcupine_rs::Model for Theirs<O> {
+impl<O: Object> porcupine_rs::Model for PorcupineModel<O> {
     type State = O;
     type Op = (Op, Option<Ret>);
     type Metadata = ();

@@ -1,4 +1,4 @@
-//! Histories that a correct object may have, simulated from a seed.
+//! Generates linearizable histories from a seed, optionally with planted violations.
 
 use std::io::Write;
 use std::path::Path;
@@ -9,18 +9,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::models::{F, Kv, Object, Op, Queue, Register, Ret, Stream};
 
-/// An operation, a line of the file that all checkers read.
+/// One operation, stored as a line of the file that all checkers read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) client: u32,
     pub(crate) call: i64,
-    /// The largest number if nobody knows whether it happened.
+    /// Completion time, or `i64::MAX` if the operation is indeterminate.
     pub(crate) ret: i64,
     pub(crate) op: Op,
     pub(crate) out: Option<Ret>,
 }
 
-/// What the histories are of.
+/// The type of object that a history operates on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Workload {
     Register,
@@ -29,19 +29,19 @@ pub(crate) enum Workload {
     Stream,
 }
 
-/// Where a history has results that no order explains.
+/// Positions at which violations are planted in a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Violations {
-    /// One, after 5 % of the operations
+    /// One violation, after 5 % of the operations
     Early,
-    /// One, after 95 % of the operations
+    /// One violation, after 95 % of the operations
     Late,
-    /// One after every 5 % of the operations
+    /// One violation after every 5 % of the operations
     Many,
 }
 
 impl Violations {
-    /// Replaces the last value in the results of some reads by a value that nobody wrote.
+    /// Replaces the last value in the results of some reads with a value that was never written.
     fn plant(self, records: &mut [Record]) {
         let twentieths = match self {
             Violations::Early => 1..=1,
@@ -73,16 +73,14 @@ impl Workload {
         }
     }
 
-    /// In a few words.
+    /// Returns the heading of this workload's table.
     pub(crate) fn title(self) -> &'static str {
         match self {
-            Workload::Register => {
-                "A register: 8 clients, 5 values that are written again and again"
-            }
+            Workload::Register => "A register: 8 clients, 5 repeated values",
             Workload::Kv => "A key-value store: 10 keys, 20 clients, put, append and get of lists",
-            Workload::Queue => "A queue: 6 clients, each value once",
+            Workload::Queue => "A queue: 6 clients, unique values",
             Workload::Stream => {
-                "S2's stream: 8 clients, conditional appends, 1 operation of 100 of unknown outcome"
+                "S2's stream: 8 clients, conditional appends, 1 % indeterminate operations"
             }
         }
     }
@@ -121,47 +119,47 @@ impl Workload {
     }
 
     fn op(self, number: u64, tail: Option<u64>, rng: &mut ChaCha8Rng) -> Op {
-        let die = rng.random_range(0..10);
+        let roll = rng.random_range(0..10);
         let f = match self {
-            Workload::Register | Workload::Stream if die < 5 => F::Get,
+            Workload::Register | Workload::Stream if roll < 5 => F::Get,
             Workload::Register => F::Put,
             Workload::Stream => F::Append,
-            Workload::Queue if die < 5 => F::Take,
+            Workload::Queue if roll < 5 => F::Take,
             Workload::Queue => F::Put,
-            Workload::Kv => [F::Put, F::Append, F::Append, F::Append, F::Get][die / 2],
+            Workload::Kv => [F::Put, F::Append, F::Append, F::Append, F::Get][roll / 2],
         };
         let value = if self == Workload::Register { number % 5 } else { number };
         let key = if self == Workload::Kv { rng.random_range(0..10) } else { 0 };
-        let tail = tail.filter(|_| self == Workload::Stream && f == F::Append && die % 2 == 0);
+        let tail = tail.filter(|_| self == Workload::Stream && f == F::Append && roll % 2 == 0);
         Op { f, key, value: if matches!(f, F::Get | F::Take) { 0 } else { value }, tail }
     }
 
-    /// Clients that are never idle for long. Each operation takes effect at an instant between its call and
-    /// its return.
+    /// Simulates clients that are almost always busy. Each operation takes effect at one instant
+    /// between its invocation and its completion.
     fn simulate<O: Object>(self, operations: usize, seed: u64) -> Vec<Record> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut free = vec![0_i64; self.clients()];
+        let mut idle_at = vec![0_i64; self.clients()];
         let mut planned: Vec<(i64, usize, i64, i64)> = Vec::with_capacity(operations);
         for _ in 0..operations {
-            let client = (0..free.len()).min_by_key(|&client| free[client]).unwrap_or(0);
-            let call = free[client] + rng.random_range(1..50);
+            let client = (0..idle_at.len()).min_by_key(|&client| idle_at[client]).unwrap_or(0);
+            let call = idle_at[client] + rng.random_range(1..50);
             let effect = call + rng.random_range(1..100);
             let ret = effect + rng.random_range(1..100);
-            free[client] = ret;
+            idle_at[client] = ret;
             planned.push((effect, client, call, ret));
         }
         planned.sort_unstable();
-        let (mut objects, mut tails) = (vec![O::default(); 10], vec![None; free.len()]);
+        let (mut objects, mut tails) = (vec![O::default(); 10], vec![None; idle_at.len()]);
         let record = |(number, (_, client, call, ret)): (u64, (i64, usize, i64, i64))| {
             let op = self.op(number, tails[client], &mut rng);
             let object = &mut objects[op.key as usize];
             let (next, out) = object.apply(&op);
-            let is_lost = self == Workload::Stream && rng.random_ratio(1, 100);
-            if !is_lost || rng.random() {
+            let is_indeterminate = self == Workload::Stream && rng.random_ratio(1, 100);
+            if !is_indeterminate || rng.random() {
                 *object = next;
             }
-            tails[client] = if is_lost { None } else { out.first().copied() };
-            let (ret, out) = if is_lost { (i64::MAX, None) } else { (ret, Some(out)) };
+            tails[client] = if is_indeterminate { None } else { out.first().copied() };
+            let (ret, out) = if is_indeterminate { (i64::MAX, None) } else { (ret, Some(out)) };
             Record { client: client as u32, call, ret, op, out }
         };
         let mut records: Vec<Record> = (0..).zip(planned).map(record).collect();

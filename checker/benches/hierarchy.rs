@@ -1,10 +1,10 @@
-//! What the ladder costs: every rung by itself and all together, of histories of 20 processes and 50
-//! keys, from ten thousand operations up.
+//! Measures the checking of consistency models, each alone and the whole hierarchy together, on
+//! histories of 20 processes and 50 keys.
 //!
-//! `cargo bench -p rashomon-checker --bench ladder` goes to a hundred thousand;
-//! `RASHOMON_BENCH_MAX=1000000` goes on to a million. The histories are of a store whose nodes serve
-//! reads from what they have applied so far: it keeps one order of all writes and is sequential, but
-//! its reads are stale, so that nothing is decided by a glance.
+//! `cargo bench -p rashomon-checker --bench hierarchy` measures 10,000 and 100,000 operations; set
+//! `RASHOMON_BENCH_MAX=1000000` for a million. The histories come from a store whose replicas serve
+//! reads from the writes that they have applied so far. The store is sequentially consistent, but
+//! its reads are stale, so no check is trivial.
 
 use std::fmt;
 
@@ -22,22 +22,23 @@ use sizes::sizes;
 
 const PROCESSES: usize = 20;
 const KEYS: usize = 50;
-/// How many writes a node may be behind.
-const BEHIND: usize = 200;
+/// Maximum number of writes by which a replica may lag.
+const MAX_LAG: usize = 200;
 
-/// The largest history, if nobody asks for another.
-const LIMIT: usize = 100_000;
+/// Default size of the largest history, in operations.
+const MAX_OPERATIONS: usize = 100_000;
 
 fn main() {
     divan::main();
 }
 
-/// Each process is served by a replica of its own, which never goes back and has its writes.
+/// Generates a history in which each process has its own replica. A replica never moves backwards,
+/// and always includes the writes of its process.
 fn history(operations: usize) -> History {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut log: Vec<(usize, i64)> = Vec::new();
     let mut applied = [0; PROCESSES];
-    let mut held = vec![[0; KEYS]; PROCESSES];
+    let mut replicas = vec![[0; KEYS]; PROCESSES];
     let mut events = Vec::with_capacity(2 * operations);
     for number in 0..operations {
         let process = rng.random_range(0..PROCESSES);
@@ -46,13 +47,13 @@ fn history(operations: usize) -> History {
         if is_write {
             log.push((key, number as i64 + 1));
         }
-        let least = applied[process].max(log.len().saturating_sub(BEHIND));
-        let upto = if is_write { log.len() } else { rng.random_range(least..=log.len()) };
+        let lowest = applied[process].max(log.len().saturating_sub(MAX_LAG));
+        let upto = if is_write { log.len() } else { rng.random_range(lowest..=log.len()) };
         for (key, value) in &log[applied[process]..upto] {
-            held[process][*key] = *value;
+            replicas[process][*key] = *value;
         }
         applied[process] = upto;
-        let value = match held[process][key] {
+        let value = match replicas[process][key] {
             0 => Value::Nil,
             value => Value::Int(value),
         };
@@ -72,18 +73,18 @@ fn history(operations: usize) -> History {
             });
         }
     }
-    History::from_events(&events).expect("a history")
+    History::from_events(&events).expect("the generated history is well formed")
 }
 
-#[divan::bench(args = sizes(LIMIT), sample_count = 3, sample_size = 1)]
-fn whole_ladder(bencher: Bencher<'_, '_>, operations: usize) {
+#[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
+fn all_models(bencher: Bencher<'_, '_>, operations: usize) {
     let history = history(operations);
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| judge(&history, Guarantee::rungs(), &Options::default()));
 }
 
-/// A rung and how many operations.
+/// A consistency model and a history size.
 struct Case(Guarantee, usize);
 
 impl fmt::Display for Case {
@@ -93,31 +94,33 @@ impl fmt::Display for Case {
 }
 
 fn cases() -> impl Iterator<Item = Case> {
-    Guarantee::rungs().iter().flat_map(|rung| sizes(LIMIT).map(move |size| Case(*rung, size)))
+    Guarantee::rungs()
+        .iter()
+        .flat_map(|model| sizes(MAX_OPERATIONS).map(move |size| Case(*model, size)))
 }
 
 #[divan::bench(args = cases(), sample_count = 3, sample_size = 1)]
-fn one_rung(bencher: Bencher<'_, '_>, &Case(rung, operations): &Case) {
+fn one_model(bencher: Bencher<'_, '_>, &Case(model, operations): &Case) {
     let history = history(operations);
-    let rows = judge(&history, &[rung], &Options::default());
-    // Real time is not kept by such a store, and everything else is.
-    let is_timed = matches!(rung, Guarantee::Regular | Guarantee::Safe);
-    assert_eq!(matches!(rows[0].finding, Finding::Held { .. }), !is_timed, "{rows:?}");
+    let rows = judge(&history, &[model], &Options::default());
+    // This store violates only the models that depend on real time.
+    let uses_real_time = matches!(model, Guarantee::Regular | Guarantee::Safe);
+    assert_eq!(matches!(rows[0].finding, Finding::Held { .. }), !uses_real_time, "{rows:?}");
     bencher
         .counter(ItemsCount::new(operations))
-        .bench_local(|| judge(&history, &[rung], &Options::default()));
+        .bench_local(|| judge(&history, &[model], &Options::default()));
 }
 
-#[divan::bench(args = sizes(LIMIT), sample_count = 3, sample_size = 1)]
-fn how_stale(bencher: Bencher<'_, '_>, operations: usize) {
+#[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
+fn read_staleness(bencher: Bencher<'_, '_>, operations: usize) {
     let history = history(operations);
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| staleness(&history, &Options::default()));
 }
 
-#[divan::bench(args = sizes(LIMIT), sample_count = 3, sample_size = 1)]
-fn how_atomic(bencher: Bencher<'_, '_>, operations: usize) {
+#[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
+fn k_atomicity(bencher: Bencher<'_, '_>, operations: usize) {
     let history = history(operations);
     bencher
         .counter(ItemsCount::new(operations))

@@ -1,4 +1,4 @@
-//! Heartbeats of Raft in Rashomon's simulator.
+//! The heartbeat benchmark in Rashomon's simulator, using Raft.
 
 use std::error::Error;
 use std::time::Duration;
@@ -24,7 +24,7 @@ impl Subject for Heartbeats {
     }
 }
 
-/// Simulates so much virtual time, and says how many messages were sent.
+/// Simulates `time` of virtual time, and returns the number of messages delivered.
 pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
     let settings = Settings {
         profile: Subject::profile(&Heartbeats, "raft", NODES),
@@ -36,7 +36,7 @@ pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
         choices: None,
         nodes: NODES,
         concurrency: 1,
-        // Next to nothing beside the heartbeats.
+        // Negligible load compared with the heartbeats.
         rate: 0.1,
         time_limit: time,
     };

@@ -1,4 +1,4 @@
-//! What a user waits for: whole runs of the command, and whole sets of recorded histories.
+//! End-to-end measurements: complete runs of `rashomon check`, and a corpus of recorded histories.
 
 use std::error::Error;
 use std::fs;
@@ -16,20 +16,20 @@ use crate::workload::Workload;
 const OPERATIONS: usize = 1_000_000;
 const ROUNDS: usize = 5;
 
-/// One run of the command on a file.
+/// Timing of `rashomon check` on one file.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     pub(crate) format: Format,
     pub(crate) operations: usize,
     pub(crate) bytes: u64,
-    /// Seconds on the clock on the wall, from start to exit, at best.
+    /// Wall-clock seconds from start to exit, best of [`ROUNDS`].
     pub(crate) seconds: f64,
 }
 
-/// Runs `rashomon check` on a million operations in each of our own formats, on all cores.
-pub(crate) fn runs(cli: &Path, folder: &Path) -> Result<Vec<Run>, Box<dyn Error>> {
+/// Runs `rashomon check` on a million operations, in JSONL and in `.rash` format, on all cores.
+pub(crate) fn runs(cli: &Path, directory: &Path) -> Result<Vec<Run>, Box<dyn Error>> {
     let run = |format| {
-        let (workload, file) = (Workload::Unique { clients: 20 }, folder.join("history"));
+        let (workload, file) = (Workload::Unique { clients: 20 }, directory.join("history"));
         workload.write(OPERATIONS, &file, format)?;
         let mut best = Duration::MAX;
         for _ in 0..ROUNDS {
@@ -39,7 +39,7 @@ pub(crate) fn runs(cli: &Path, folder: &Path) -> Result<Vec<Run>, Box<dyn Error>
             let status = command.stdout(Stdio::null()).stderr(Stdio::null()).status()?;
             best = best.min(started.elapsed());
             if !status.success() {
-                return Err(format!("{} check ended with {status}", cli.display()).into());
+                return Err(format!("{} check failed with {status}", cli.display()).into());
             }
         }
         let (bytes, seconds) = (fs::metadata(&file)?.len(), best.as_secs_f64());
@@ -48,28 +48,29 @@ pub(crate) fn runs(cli: &Path, folder: &Path) -> Result<Vec<Run>, Box<dyn Error>
     [Format::Jsonl, Format::Rash].into_iter().map(run).collect()
 }
 
-/// A set of recorded histories, all of them checked one after the other.
+/// Timing of a corpus of recorded histories, checked sequentially.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Recorded {
     pub(crate) files: usize,
     pub(crate) operations: usize,
-    /// Seconds of processor time for all verdicts together, at best; violations are explained no
-    /// further than by the completion at which no story is left, and a cause that is seen at once.
+    /// Best total CPU time in seconds, without minimising counterexamples. A violation is explained
+    /// only by the first operation that cannot be linearized, and by its cause if that is obvious.
     pub(crate) decided: f64,
-    /// The same, everything explained.
+    /// Best total CPU time in seconds, with full explanations.
     pub(crate) explained: f64,
 }
 
-/// Checks those of a folder with an `index.tsv` that etcd's tests left (file, format and model come
-/// first in a row).
-pub(crate) fn recorded(folder: &Path) -> Result<Recorded, Box<dyn Error>> {
-    let index = fs::read_to_string(folder.join("index.tsv"))?;
+/// Checks the etcd histories listed in the directory's `index.tsv`, whose first three columns are
+/// file, format and model.
+pub(crate) fn recorded(directory: &Path) -> Result<Recorded, Box<dyn Error>> {
+    let index = fs::read_to_string(directory.join("index.tsv"))?;
     let mut histories: Vec<(History, Model)> = Vec::new();
     for line in index.lines() {
         let columns: Vec<&str> = line.split('\t').collect();
         if let [file, "porcupine-etcd", model, ..] = columns[..] {
             let model = model.split(" (").next().unwrap_or(model).parse()?;
-            histories.push((load_file(&folder.join(file), ReadOptions::default())?.history, model));
+            histories
+                .push((load_file(&directory.join(file), ReadOptions::default())?.history, model));
         }
     }
     let explained = Options::within(Duration::from_secs(60));
@@ -79,7 +80,7 @@ pub(crate) fn recorded(folder: &Path) -> Result<Recorded, Box<dyn Error>> {
     Ok(Recorded { files: histories.len(), operations, decided, explained })
 }
 
-/// Seconds of processor time that it takes to check them all, at best.
+/// Returns the best CPU time, in seconds, for checking all `histories`.
 fn best(histories: &[(History, Model)], options: &Options) -> Result<f64, Box<dyn Error>> {
     let mut best = f64::INFINITY;
     for _ in 0..10 * ROUNDS {

@@ -1,4 +1,4 @@
-//! Heartbeats in turmoil.
+//! The heartbeat benchmark in turmoil.
 
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr};
@@ -10,9 +10,9 @@ use turmoil::net::UdpSocket;
 
 use crate::{HEARTBEAT, LATENCY, NODES, PORT};
 
-const HERE: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+const ANY_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
-/// Simulates so much virtual time, and says how many messages were delivered.
+/// Simulates `time` of virtual time, and returns the number of messages delivered.
 pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
     let delivered = Arc::new(AtomicU64::new(0));
     let mut simulation = turmoil::Builder::new()
@@ -31,7 +31,7 @@ pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
 }
 
 async fn follow(delivered: Arc<AtomicU64>) -> turmoil::Result {
-    let socket = UdpSocket::bind((HERE, PORT)).await?;
+    let socket = UdpSocket::bind((ANY_ADDRESS, PORT)).await?;
     let mut message = [0; 16];
     loop {
         let (size, leader) = socket.recv_from(&mut message).await?;
@@ -41,15 +41,15 @@ async fn follow(delivered: Arc<AtomicU64>) -> turmoil::Result {
 }
 
 async fn lead(time: Duration, delivered: Arc<AtomicU64>) -> turmoil::Result {
-    let socket = UdpSocket::bind((HERE, PORT)).await?;
-    let mut beat = tokio::time::interval(HEARTBEAT);
+    let socket = UdpSocket::bind((ANY_ADDRESS, PORT)).await?;
+    let mut ticker = tokio::time::interval(HEARTBEAT);
     let end = tokio::time::sleep(time);
     tokio::pin!(end);
     let mut message = [0; 16];
     loop {
         tokio::select! {
             () = &mut end => return Ok(()),
-            _ = beat.tick() => {
+            _ = ticker.tick() => {
                 for node in 2..=NODES {
                     socket.send_to(&[0; 16], (format!("n{node}"), PORT)).await?;
                 }
