@@ -1,9 +1,11 @@
-//! A store of one's own, simulated and live: `cargo run --example primary_backup [live]`.
+//! Tests a user-written store, simulated and live: `cargo run --example primary_backup [live]`.
 //!
-//! The store is the naive primary–backup: `n1` takes every write, answers as soon as it has it on
-//! its own disk, and tells the others in the background; every node answers reads. It is written
-//! against [`rashomon_stores::replica`] alone, simulated, caught and shrunk. `live` tests the same core as
-//! three processes of this program, behind links that are cut.
+//! The store is a naive primary-backup. `n1` handles every write, acknowledges it once it is on its
+//! own disk, and replicates asynchronously. Every node serves reads, so reads can be stale. The
+//! store depends only on [`rashomon_stores::replica`].
+//!
+//! By default the example simulates the store, finds a violation and shrinks it. With `live`, it
+//! runs the same code as three processes under network partitions.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -29,40 +31,40 @@ use rashomon_stores::witness::NoWitness;
 use rashomon_systems::builtin::{OwnCore, node};
 use serde::{Deserialize, Serialize};
 
-/// Everything a node knows, and how many writes that took.
+/// A node's replicated state. `version` counts the writes applied to it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Copy {
+pub(crate) struct State {
     version: u64,
     store: Store,
 }
 
-/// One node.
+/// The protocol state machine of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct PrimaryBackup {
     setup: Setup,
-    copy: Copy,
+    state: State,
 }
 
 const PRIMARY: NodeId = NodeId(1);
-const PLACE: Slot = Slot::Numbered(0, 0);
-/// How often the primary tells the others, in case they missed something.
-const REMINDER: Duration = Duration::from_millis(50);
+const STATE_SLOT: Slot = Slot::Numbered(0, 0);
+/// Interval at which the primary resends its state, in case messages were lost.
+const RESEND_INTERVAL: Duration = Duration::from_millis(50);
 
 impl PrimaryBackup {
-    fn tell_the_others(&self, out: &mut Effects<Self>) {
+    fn replicate(&self, out: &mut Effects<Self>) {
         for other in self.setup.members.iter().filter(|id| **id != PRIMARY) {
-            out.send(*other, self.copy.clone());
+            out.send(*other, self.state.clone());
         }
     }
 
-    fn keep(&self, out: &mut Effects<Self>) {
-        out.persist(vec![Write::Put(PLACE, self.copy.clone())]);
+    fn persist_state(&self, out: &mut Effects<Self>) {
+        out.persist(vec![Write::Put(STATE_SLOT, self.state.clone())]);
     }
 }
 
 impl Replica for PrimaryBackup {
-    type Message = Copy;
-    type Record = Copy;
+    type Message = State;
+    type Record = State;
     type Timer = ();
     type Note = String;
     type Options = ();
@@ -70,39 +72,39 @@ impl Replica for PrimaryBackup {
     fn recover(
         setup: Setup,
         (): (),
-        disk: Vec<(Slot, Copy)>,
+        disk: Vec<(Slot, State)>,
         now: Time,
         out: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
         if setup.id == PRIMARY {
-            out.set_timer((), now + REMINDER);
+            out.set_timer((), now + RESEND_INTERVAL);
         }
-        let copy = disk.into_iter().next().map(|(_, copy)| copy).unwrap_or_default();
-        Ok(PrimaryBackup { setup, copy })
+        let state = disk.into_iter().next().map(|(_, state)| state).unwrap_or_default();
+        Ok(PrimaryBackup { setup, state })
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {
-            Input::Message { message, .. } if message.version > self.copy.version => {
-                self.copy = message;
-                self.keep(out);
+            Input::Message { message, .. } if message.version > self.state.version => {
+                self.state = message;
+                self.persist_state(out);
             }
             Input::Request { id, request: Request::Read(key) } => {
-                out.reply(id, Ok(rashomon_stores::kv::Output::Value(self.copy.store.get(&key))));
+                out.reply(id, Ok(rashomon_stores::kv::Output::Value(self.state.store.get(&key))));
             }
             Input::Request { id, request: Request::Write(_) } if self.setup.id != PRIMARY => {
                 out.reply(id, Err(Refusal::NotLeader { leader: Some(PRIMARY) }));
             }
             Input::Request { id, request: Request::Write(command) } => {
-                let output = self.copy.store.apply(&command);
-                self.copy.version += 1;
-                self.keep(out);
+                let output = self.state.store.apply(&command);
+                self.state.version += 1;
+                self.persist_state(out);
                 out.reply(id, Ok(output));
-                self.tell_the_others(out);
+                self.replicate(out);
             }
             Input::Timer(()) => {
-                self.tell_the_others(out);
-                out.set_timer((), now + REMINDER);
+                self.replicate(out);
+                out.set_timer((), now + RESEND_INTERVAL);
             }
             Input::Request { id, request: Request::Admin(_) } => {
                 out.reply(id, Err(Refusal::Inapplicable { why: "the members are fixed".into() }));
@@ -118,7 +120,7 @@ impl Replica for PrimaryBackup {
     }
 
     fn status(&self) -> Status {
-        let Copy { version, .. } = self.copy;
+        let State { version, .. } = self.state;
         Status {
             id: self.setup.id,
             role: if self.setup.id == PRIMARY { Role::Leader } else { Role::Follower },
@@ -140,11 +142,11 @@ impl Replica for PrimaryBackup {
     }
 }
 
-/// The store as something to be simulated.
+/// Adapter that lets the simulator run the store.
 #[derive(Debug)]
-pub(crate) struct Naive;
+pub(crate) struct NaiveStore;
 
-impl Subject for Naive {
+impl Subject for NaiveStore {
     type Core = PrimaryBackup;
     type Witness = NoWitness;
 
@@ -155,10 +157,10 @@ impl Subject for Naive {
     }
 }
 
-/// Looks for a seed with a violation, and shrinks it.
+/// Searches for a seed with a violation, and shrinks its scenario.
 pub(crate) fn hunt() -> Result<Shrunk, Box<dyn std::error::Error>> {
     let settings = Settings {
-        profile: Naive.profile("primary-backup", 3),
+        profile: NaiveStore.profile("primary-backup", 3),
         bug: None,
         workload: Default::default(),
         nemesis: "all".parse()?,
@@ -171,30 +173,30 @@ pub(crate) fn hunt() -> Result<Shrunk, Box<dyn std::error::Error>> {
         time_limit: Duration::from_secs(10),
     };
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-    let manner = Manner { jobs: 2, keep_going: false, stop: &stop, done: &done };
-    let found = explore_of(&Naive, &settings, 1..=100, manner)?;
+    let options = Manner { jobs: 2, keep_going: false, stop: &stop, done: &done };
+    let found = explore_of(&NaiveStore, &settings, 1..=100, options)?;
     let first = found.first.ok_or("no violation in a hundred seeds")?;
     println!("seed {}: {}\n", first.seed, first.judged.results.why);
-    Ok(shrink(&Naive, first.scenario, 5_000)?.ok_or("the same seed again shows no violation")?)
+    Ok(shrink(&NaiveStore, first.scenario, 5_000)?.ok_or("the violation did not reproduce")?)
 }
 
-/// Tests the store live, and says what was wrong.
+/// Tests the store on real processes, and returns the results.
 pub(crate) async fn test_live(runs: &Path) -> Result<Results, Box<dyn std::error::Error>> {
-    let profile = Profile { has_leader: true, ..Naive.profile("primary-backup", 3) };
+    let profile = Profile { has_leader: true, ..NaiveStore.profile("primary-backup", 3) };
     let system = OwnCore { profile: profile.clone(), nodes: 3..=3 };
-    let cuts = FaultPlan::Given(
+    let partitions = FaultPlan::Given(
         "at 1s cut n1 | n2, n3; at 3s heal; at 4s cut n1, n2 | n3; at 6s heal".parse()?,
     );
-    let plan = Plan { faults: cuts, ..Plan::new(profile, 3, 1, Duration::from_secs(7)) };
+    let plan = Plan { faults: partitions, ..Plan::new(profile, 3, 1, Duration::from_secs(7)) };
     let directory = RunDir::create(runs, "primary-backup", SystemTime::now())?;
     let judged = Runner::new(&system, &plan).run(&directory).await?.judged;
     save(&judged, &directory)?;
     Ok(judged.results)
 }
 
-/// Tells what was found.
+/// Runs the simulated or the live test, and prints the violation.
 pub(crate) fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // The nodes of a live run are processes of this program.
+    // A live run starts its nodes by running this binary again.
     if let Some(config) = node::requested() {
         let start = async |config| Node::start_core::<PrimaryBackup>(config, ()).await;
         return Ok(node::serve(&config, start)?);

@@ -1,10 +1,11 @@
-//! A system of your own, tested by a program of your own: `cargo run`.
+//! Template for testing your own system from a Rust program. Run it with `cargo run`.
 //!
-//! Cargo.toml needs `rashomon-checker`, `rashomon-harness`, `rashomon-nemesis` and `rashomon-report` from Rashomon's
-//! repository, and `tokio` with the features `macros`, `rt-multi-thread` and `time`.
+//! Cargo.toml needs `rashomon-checker`, `rashomon-harness`, `rashomon-nemesis` and
+//! `rashomon-report` from Rashomon's repository, and `tokio` with the features `macros`,
+//! `rt-multi-thread` and `time`.
 //!
-//! The store here is a map in this process. Put yours in its place: start it in `System::start`, speak to it in
-//! `Client::perform`, and break it in `Cluster::apply`.
+//! The example store is an in-memory map. To test yours, start it in `System::start`, send it
+//! requests in `Client::perform`, and inject faults in `Cluster::apply`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -24,15 +25,15 @@ use rashomon_harness::system::{
 use rashomon_nemesis::{Action, FaultKinds, Node};
 use rashomon_report::{save, terminal::print};
 
-/// What is tested.
-struct Mine;
+/// The system under test.
+struct MySystem;
 
-impl System for Mine {
+impl System for MySystem {
     fn name(&self) -> String {
         "mine".into()
     }
 
-    /// How many nodes it may have, and how many it usually has.
+    /// Returns the supported cluster sizes and the default size.
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
         (1..=1, 1)
     }
@@ -41,7 +42,7 @@ impl System for Mine {
         Ok(Profile {
             name: self.name(),
             functions: &["read", "write", "cas"],
-            // Those that `Cluster::apply` can carry out, as in "kill,pause".
+            // The faults that `Cluster::apply` supports, such as "kill,pause".
             faults: FaultKinds::default(),
             guarantees: Guarantees::linearizable(),
             has_leader: false,
@@ -62,7 +63,7 @@ impl System for Mine {
     }
 }
 
-/// The running store. Give everything that waits for it a time limit.
+/// The running store. Put a timeout on every call that waits for it.
 #[derive(Clone, Default)]
 struct Store(Arc<Mutex<BTreeMap<String, Value>>>);
 
@@ -71,7 +72,7 @@ impl Cluster for Store {
         Ok(Box::new(self.clone()))
     }
 
-    /// Carries out a fault, or undoes what was done.
+    /// Injects or heals a fault.
     fn apply<'a>(
         &'a mut self,
         _action: &'a Action,
@@ -85,7 +86,7 @@ impl Cluster for Store {
         Box::pin(async { Vec::new() })
     }
 
-    /// Whether all nodes serve and agree after the faults.
+    /// Reports whether the nodes have recovered from the faults: all serve requests and agree.
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async { Ok(()) })
     }
@@ -104,25 +105,26 @@ impl Client for Store {
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
         Box::pin(async {
-            let asked = async { self.ask(operation) };
-            let answered = tokio::time::timeout(Duration::from_secs(1), asked).await;
-            // Without an answer it may have happened: `Info`, never `Fail`.
-            let outcome = answered.unwrap_or_else(|_| Outcome::Info("timeout".into()));
+            let request = async { self.execute(operation) };
+            let response = tokio::time::timeout(Duration::from_secs(1), request).await;
+            // After a timeout the operation may have taken effect, so report `Info`, never `Fail`.
+            let outcome = response.unwrap_or_else(|_| Outcome::Info("timeout".into()));
             Answer { outcome, node: Node(1) }
         })
     }
 }
 
 impl Store {
-    fn ask(&self, operation: &Operation) -> Outcome {
-        let (mut data, key) = (self.0.lock().expect("nobody panics"), operation.key_name());
+    fn execute(&self, operation: &Operation) -> Outcome {
+        let (mut data, key) =
+            (self.0.lock().expect("the lock is not poisoned"), operation.key_name());
         let found = data.get(&key).cloned().unwrap_or_default();
         match (&*operation.f, operation.expected_and_new()) {
             ("read", _) => return Outcome::Ok(found),
             ("write", _) => data.insert(key, operation.value.clone()),
             ("cas", Some((old, new))) if *old == found => data.insert(key, new.clone()),
-            // It certainly did not happen.
-            (f, _) => return Outcome::Fail(format!("{f} refused: the value is {found}")),
+            // `Fail` means that the operation definitely did not take effect.
+            (f, _) => return Outcome::Fail(format!("{f} rejected: the value is {found}")),
         };
         Outcome::Ok(operation.value.clone())
     }
@@ -130,9 +132,9 @@ impl Store {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let plan = Plan::new(Mine.profile(1)?, 1, 7, Duration::from_secs(3));
+    let plan = Plan::new(MySystem.profile(1)?, 1, 7, Duration::from_secs(3));
     let directory = RunDir::create(Path::new("runs"), "mine", SystemTime::now())?;
-    let judged = Runner::new(&Mine, &plan).run(&directory).await?.judged;
+    let judged = Runner::new(&MySystem, &plan).run(&directory).await?.judged;
     save(&judged, &directory)?;
     print!("{}", print(&judged.results));
     Ok(())

@@ -1,5 +1,4 @@
-//! What the fuzz targets try, which is what `checker/tests/attacks.rs` tries with bytes that are
-//! drawn.
+//! Entry points of the fuzz targets. The checker's tests run the same functions on random bytes.
 
 #[path = "../checker/tests/support/attack.rs"]
 mod attack;
@@ -8,17 +7,17 @@ mod judge;
 #[path = "../checker/tests/support/recording.rs"]
 mod recording;
 
-/// Bytes as a history in any format.
+/// Parses `bytes` as a history in every format.
 pub fn readers(bytes: &[u8]) {
     attack::attack_readers(bytes);
 }
 
-/// Bytes as events, written and read back.
+/// Builds events from `bytes`, writes them and reads them back.
 pub fn writers(bytes: &[u8]) {
     attack::attack_writers(bytes);
 }
 
-/// Bytes as a small history of some model.
+/// Builds a small history from `bytes` and checks it with every engine.
 pub fn engines(bytes: &[u8]) {
     attack::attack_engines(bytes);
 }

@@ -1,16 +1,15 @@
-//! Every engine against the definition of linearizability, for as many random small histories as
-//! one likes: `cargo run --release -p rashomon-checker --example fuzz -- --cases 1000000`.
+//! Compares every engine with a brute-force linearizability check on random small histories:
+//! `cargo run --release -p rashomon-checker --example fuzz -- --cases 1000000`.
 //!
-//! The histories are those of the tests: several clients, crashed and failed operations, equal
-//! times, results that are spoilt, values written once and values written again. A search through
-//! all orders says what each one is, and every engine has to agree, on the first bad return too. Every
-//! witness is certified, and a share of the explanations is held to the definition as well: the
-//! proof, and that nothing can be left out of the minimal history. A panic is a disagreement.
+//! The generators are shared with the tests. They produce several clients, crashed and failed
+//! operations, equal timestamps, corrupted results, and both unique and repeated values. Every
+//! engine must agree with the brute-force search on the verdict and on the first operation that
+//! cannot be linearized. Every witness is verified. For a sample of the violations, the proof and
+//! the minimality of the counterexample are verified too. A panic counts as a disagreement.
 //!
-//! Models of one's own are drawn as well, as random state machines, and all their explanations are held
-//! to the definition.
+//! Random state machines stand in for user-defined models. All of their explanations are verified.
 //!
-//! A disagreement is printed with the seed that repeats it, and the exit code is 1.
+//! A disagreement is printed with the seed that reproduces it, and the exit code is 1.
 
 #[path = "../tests/support/judge.rs"]
 mod judge;
@@ -41,134 +40,136 @@ use structures::{STRUCTURES, Structure, structure};
 use support::{WORKLOADS, Workload, history};
 use unique::{Unique, unique};
 
-/// A way to generate histories.
+/// A history generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// Values are written again.
+enum Generator {
+    /// Written values repeat.
     Repeated(Workload),
-    /// Values are mostly written once.
+    /// Written values are mostly unique.
     Unique(Unique),
     Structure(Structure),
 }
 
-impl Kind {
-    fn all() -> Vec<Kind> {
+impl Generator {
+    fn all() -> Vec<Generator> {
         use Unique::{CasRegister, KvList, KvText, KvWhole, Register};
-        let unique = [Register, CasRegister, KvWhole, KvText, KvList].map(Kind::Unique);
-        let repeated = WORKLOADS.into_iter().map(Kind::Repeated);
-        repeated.chain(unique).chain(STRUCTURES.into_iter().map(Kind::Structure)).collect()
+        let unique = [Register, CasRegister, KvWhole, KvText, KvList].map(Generator::Unique);
+        let repeated = WORKLOADS.into_iter().map(Generator::Repeated);
+        repeated.chain(unique).chain(STRUCTURES.into_iter().map(Generator::Structure)).collect()
     }
 
-    /// A history, and the name of its model with options.
-    fn draw(self, seed: u64) -> (History, &'static str) {
-        // The largest histories alone take the definition most of the time.
+    /// Generates a history, and returns it with its model's name and options.
+    fn generate(self, seed: u64) -> (History, &'static str) {
+        // Vary the size, because the largest histories dominate the brute-force time.
         let max = brute::LIMIT - (seed % 3) as usize;
         match self {
-            Kind::Repeated(workload) => {
+            Generator::Repeated(workload) => {
                 let (history, mut rng) = history(workload, seed, max);
                 (history, workload.model(&mut rng))
             }
-            Kind::Unique(object) => {
+            Generator::Unique(object) => {
                 let (history, mut rng) = unique(object, seed, max);
                 (history, object.model(&mut rng))
             }
-            Kind::Structure(of) => structure(of, seed, max),
+            Generator::Structure(object_type) => structure(object_type, seed, max),
         }
     }
 
-    /// The name of the model without options.
+    /// Returns the model's name without options.
     fn model(self) -> &'static str {
-        let (_, name) = self.draw(0);
+        let (_, name) = self.generate(0);
         name.parse::<Model>().map_or(name, |model| model.name())
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for Generator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (of, name) = match self {
-            Kind::Repeated(workload) => ("repeated", format!("{workload:?}")),
-            Kind::Unique(object) => ("unique", format!("{object:?}")),
-            Kind::Structure(of) => ("structure", format!("{of:?}")),
+        let (family, name) = match self {
+            Generator::Repeated(workload) => ("repeated", format!("{workload:?}")),
+            Generator::Unique(object) => ("unique", format!("{object:?}")),
+            Generator::Structure(family) => ("structure", format!("{family:?}")),
         };
-        f.pad(&format!("{name} ({of})"))
+        f.pad(&format!("{name} ({family})"))
     }
 }
 
-/// A way to decide a history.
+/// The engine configuration with which a history is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Way {
-    /// The engines that the check chooses.
+enum Strategy {
+    /// The checker selects the engines.
     Chosen,
-    /// One engine alone.
+    /// Only this engine is used.
     Only(Engine),
-    /// All keys as one object.
+    /// All keys are checked as one object.
     Joined,
 }
 
-impl Way {
-    const ALL: [Way; 6] = [
-        Way::Chosen,
-        Way::Only(Engine::Zones),
-        Way::Only(Engine::Elements),
-        Way::Only(Engine::Lazy),
-        Way::Only(Engine::General),
-        Way::Joined,
+impl Strategy {
+    const ALL: [Strategy; 6] = [
+        Strategy::Chosen,
+        Strategy::Only(Engine::Zones),
+        Strategy::Only(Engine::Elements),
+        Strategy::Only(Engine::Lazy),
+        Strategy::Only(Engine::General),
+        Strategy::Joined,
     ];
 
     fn as_str(self) -> &'static str {
         match self {
-            Way::Chosen => "chosen",
-            Way::Only(engine) => engine.as_str(),
-            Way::Joined => "joined",
+            Strategy::Chosen => "chosen",
+            Strategy::Only(engine) => engine.as_str(),
+            Strategy::Joined => "joined",
         }
     }
 
-    /// What to ask of a check, with time for an explanation or without.
+    /// Returns the checker's options. Violations get an explanation budget only if `explain` is
+    /// set.
     fn options(self, explain: bool) -> Options {
         let defaults = Options::default();
-        let engine = if let Way::Only(engine) = self { Some(engine) } else { None };
+        let engine = if let Strategy::Only(engine) = self { Some(engine) } else { None };
         Options {
             engine,
-            partition: self != Way::Joined,
+            partition: self != Strategy::Joined,
             explanation_limit: if explain { defaults.explanation_limit } else { Limit::Steps(0) },
             ..defaults
         }
     }
 }
 
-impl FromStr for Way {
+impl FromStr for Strategy {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let way = Way::ALL.into_iter().find(|way| way.as_str() == name);
-        way.ok_or_else(|| format!("there is no engine `{name}`"))
+        let strategy = Strategy::ALL.into_iter().find(|strategy| strategy.as_str() == name);
+        strategy.ok_or_else(|| format!("unknown engine `{name}`"))
     }
 }
 
-/// Compare every engine with the definition of linearizability
+/// Compare every engine with a brute-force linearizability check
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Histories of each kind
+    /// Number of histories per generator
     #[arg(long, default_value_t = 10_000)]
     cases: u64,
-    /// Only this way to decide: chosen, zones, elements, lazy, general, or joined (all keys as one object)
+    /// Use only this engine: chosen (automatic), zones, elements, lazy, general, or joined (all
+    /// keys as one object)
     #[arg(long = "engine")]
-    engines: Vec<Way>,
-    /// Only kinds of this model, such as register or kv; `own` for random models of one's own
+    engines: Vec<Strategy>,
+    /// Use only this model, such as register or kv; `own` selects random user-defined models
     #[arg(long)]
     model: Option<String>,
-    /// The first seed; with --cases 1, the history that a disagreement names
+    /// First seed; combine with --cases 1 to reproduce a disagreement
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Hold every Nth explanation to the definition
+    /// Verify the explanation for every Nth seed
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
     explain: u64,
 }
 
-/// Stands for random models of one's own.
-const OWN: &str = "own";
+/// The `--model` value that selects random user-defined models.
+const USER_MODELS: &str = "own";
 
-/// What came of deciding some histories one way.
+/// Outcome counts for one engine configuration.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     cases: u64,
@@ -192,38 +193,40 @@ impl Counts {
     }
 }
 
-type Table = BTreeMap<Way, Counts>;
+type Table = BTreeMap<Strategy, Counts>;
 
-/// Decides one history in all ways that are asked for.
-fn case(kind: Kind, seed: u64, arguments: &Arguments) -> Table {
-    let (history, name) = kind.draw(seed);
+/// Checks one history with every requested engine configuration.
+fn check_history(generator: Generator, seed: u64, arguments: &Arguments) -> Table {
+    let (history, name) = generator.generate(seed);
     let model: Model = name.parse().expect(name);
-    let truth = rule(&history, &model);
-    let decide = |&way: &Way| {
+    let expected = rule(&history, &model);
+    let decide = |&strategy: &Strategy| {
         let explain = seed.is_multiple_of(arguments.explain);
-        let context = format!("{kind} seed {seed} as {name}, {}", way.as_str());
-        let held = panic::catch_unwind(AssertUnwindSafe(|| {
-            hold(&history, &model, &way.options(explain), &truth, &context)
+        let context = format!("{generator} seed {seed} as {name}, {}", strategy.as_str());
+        let result = panic::catch_unwind(AssertUnwindSafe(|| {
+            hold(&history, &model, &strategy.options(explain), &expected, &context)
         }));
-        (way, counted(held.ok(), explain, &truth))
+        (strategy, to_counts(result.ok(), explain, &expected))
     };
-    let ways = if arguments.engines.is_empty() { &Way::ALL[..] } else { &arguments.engines };
-    ways.iter().map(decide).collect()
+    let strategies =
+        if arguments.engines.is_empty() { &Strategy::ALL[..] } else { &arguments.engines };
+    strategies.iter().map(decide).collect()
 }
 
-/// One decision as counts; nothing if it disagreed.
-fn counted(held: Option<Option<bool>>, explain: bool, truth: &Ruling) -> Counts {
+/// Converts one check to counts. `result` is `None` if the engine disagreed, and `Some(None)` if it
+/// did not apply.
+fn to_counts(result: Option<Option<bool>>, explain: bool, expected: &Ruling) -> Counts {
     let one = Counts { cases: 1, ..Counts::default() };
-    match held {
+    match result {
         None => Counts { disagreements: 1, ..one },
         Some(None) => one,
-        Some(Some(_)) if truth.linearizable => Counts { applicable: 1, valid: 1, ..one },
+        Some(Some(_)) if expected.linearizable => Counts { applicable: 1, valid: 1, ..one },
         Some(Some(_)) => Counts { applicable: 1, invalid: 1, explained: u64::from(explain), ..one },
     }
 }
 
-/// Decides a history of a random model of one's own.
-fn own(seed: u64) -> Counts {
+/// Checks one history of a random user-defined model.
+fn check_user_model(seed: u64) -> Counts {
     let one = Counts { cases: 1, ..Counts::default() };
     match panic::catch_unwind(|| machines::hold(seed)) {
         Err(_) => Counts { disagreements: 1, ..one },
@@ -232,9 +235,9 @@ fn own(seed: u64) -> Counts {
     }
 }
 
-fn print_row(kind: &dyn fmt::Display, engine: &str, counts: &Counts) {
+fn print_row(generator: &dyn fmt::Display, engine: &str, counts: &Counts) {
     println!(
-        "{kind:25} {engine:9} {:>9} {:>10} {:>9} {:>9} {:>9} {:>13}",
+        "{generator:25} {engine:9} {:>9} {:>10} {:>9} {:>9} {:>9} {:>13}",
         counts.cases,
         counts.applicable,
         counts.valid,
@@ -245,8 +248,8 @@ fn print_row(kind: &dyn fmt::Display, engine: &str, counts: &Counts) {
 }
 
 fn join(mut one: Table, other: Table) -> Table {
-    for (way, counts) in other {
-        let joined = one.entry(way).or_default();
+    for (strategy, counts) in other {
+        let joined = one.entry(strategy).or_default();
         *joined = joined.join(counts);
     }
     one
@@ -254,41 +257,46 @@ fn join(mut one: Table, other: Table) -> Table {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let mut kinds = Kind::all();
-    kinds.retain(|kind| arguments.model.as_ref().is_none_or(|model| kind.model() == model));
-    let has_own = arguments.model.as_ref().is_none_or(|model| model == OWN);
-    if kinds.is_empty() && !has_own {
+    let mut generators = Generator::all();
+    generators.retain(|generator| {
+        arguments.model.as_ref().is_none_or(|model| generator.model() == model)
+    });
+    let with_user_models = arguments.model.as_ref().is_none_or(|model| model == USER_MODELS);
+    if generators.is_empty() && !with_user_models {
         eprintln!("error: no histories are generated for this model");
         return ExitCode::from(2);
     }
-    // What disagrees panics with the history; how it got there is of no use.
+    // The panic message contains the history, so omit the backtrace.
     panic::set_hook(Box::new(|panic| eprintln!("DISAGREEMENT {panic}")));
     println!(
         "{:25} {:9} {:>9} {:>10} {:>9} {:>9} {:>9} {:>13}",
         "model", "engine", "cases", "applicable", "valid", "invalid", "explained", "disagreements"
     );
-    let began = Instant::now();
+    let started = Instant::now();
     let mut total = Counts::default();
-    for kind in kinds {
+    for generator in generators {
         let seeds = arguments.seed..arguments.seed.saturating_add(arguments.cases);
-        let table =
-            seeds.into_par_iter().map(|seed| case(kind, seed, &arguments)).reduce(Table::new, join);
-        for (way, counts) in table {
-            print_row(&kind, way.as_str(), &counts);
+        let table = seeds
+            .into_par_iter()
+            .map(|seed| check_history(generator, seed, &arguments))
+            .reduce(Table::new, join);
+        for (strategy, counts) in table {
+            print_row(&generator, strategy.as_str(), &counts);
             total = total.join(counts);
         }
     }
-    if has_own {
+    if with_user_models {
         let seeds = arguments.seed..arguments.seed.saturating_add(arguments.cases);
-        let counts = seeds.into_par_iter().map(own).reduce(Counts::default, Counts::join);
-        print_row(&OWN, Engine::General.as_str(), &counts);
+        let counts =
+            seeds.into_par_iter().map(check_user_model).reduce(Counts::default, Counts::join);
+        print_row(&USER_MODELS, Engine::General.as_str(), &counts);
         total = total.join(counts);
     }
     println!(
-        "{} decisions in {:.1} s, {} valid and certified, {} invalid, {} of these explained \
+        "{} checks in {:.1} s, {} valid and verified, {} invalid, {} of these explained \
          (1 in {}), {} disagreements",
         total.cases,
-        began.elapsed().as_secs_f64(),
+        started.elapsed().as_secs_f64(),
         total.valid,
         total.invalid,
         total.explained,

@@ -1,4 +1,5 @@
-//! Writes a large history of transactions, to time a checker with.
+//! Generates a large history of transactions, for benchmarking checkers.
+//!
 //!
 //! `cargo run --release -p rashomon-checker --example generate_transactions -- --transactions 1000000 > history.edn`
 

@@ -1,10 +1,12 @@
-//! Every rung of the ladder against its definition, for as many random small histories as one likes:
+//! Compares the check of every consistency model with its definition, on random small histories:
 //! `cargo run --release -p rashomon-checker --example rungs -- 1000000`.
 //!
-//! The histories are those of the tests. What is said of each is compared with a search through all
-//! orders, the proof of a violation must be one by itself, and no rung may hold without those that it
-//! has in it; k and Δ, how far from atomic a history is, are compared as well. A disagreement is a panic that names the seed, and the exit code is 101. The optional
-//! second argument is the first seed.
+//! The generator is shared with the tests. Each verdict is compared with an exhaustive search over
+//! all orders. Each counterexample must be a violation on its own, and a model may hold only if all
+//! models that it implies hold. The k-atomicity and Δ-atomicity measures are compared too.
+//!
+//! A disagreement causes a panic that names the seed, with exit code 101. The optional second
+//! argument is the first seed.
 
 #[path = "../tests/consistency/rungs/mod.rs"]
 mod rungs;
@@ -16,28 +18,28 @@ use std::time::Instant;
 use clap::Parser;
 use rungs::{Tally, compare_all};
 
-/// Compare every rung of the ladder with its definition
+/// Compare the check of every consistency model with its definition
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// How many histories
+    /// Number of histories
     #[arg(default_value_t = 100_000)]
     histories: u64,
-    /// The seed of the first one
+    /// First seed
     #[arg(default_value_t = 0)]
     first_seed: u64,
 }
 
 fn main() {
     let Arguments { histories: count, first_seed: first } = Arguments::parse();
-    let began = Instant::now();
+    let started = Instant::now();
     let tally: Tally = compare_all(first..first + count, 8);
-    println!("{:20} {:>10} {:>10} {:>10}", "rung", "held", "violated", "unknown");
-    for (rung, [held, violated, unknown]) in &tally {
-        println!("{rung:20} {held:>10} {violated:>10} {unknown:>10}");
+    println!("{:20} {:>10} {:>10} {:>10}", "model", "held", "violated", "undecided");
+    for (model, [held, violated, unknown]) in &tally {
+        println!("{model:20} {held:>10} {violated:>10} {unknown:>10}");
     }
-    let [known, stale, none, open] = rungs::atomicity::compare_all(first..first + count);
+    let [exact, stale, none, bounded] = rungs::atomicity::compare_all(first..first + count);
     println!(
-        "k-atomic: {known} exactly, {open} within bounds; k > 1 {stale} times, {none} times no k"
+        "k-atomic: {exact} exact, {bounded} only bounded, {stale} with k > 1, {none} not k-atomic for any k"
     );
-    println!("{count} histories, no disagreement, {:.1} s", began.elapsed().as_secs_f64());
+    println!("{count} histories, no disagreement, {:.1} s", started.elapsed().as_secs_f64());
 }

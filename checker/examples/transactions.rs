@@ -1,4 +1,4 @@
-//! Which isolation does a recorded history of transactions satisfy?
+//! Reports which isolation levels a recorded history of transactions satisfies.
 //!
 //! `cargo run --release -p rashomon-checker --example transactions -- history.edn`
 
@@ -9,19 +9,19 @@ use std::time::Instant;
 use clap::Parser;
 use rashomon_checker::transactions::{Answer, Level, Options, check, read_file, verify};
 
-/// Judge transactions at all isolation levels
+/// Check a history of transactions against the isolation levels
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// The recorded histories: EDN, JSON lines, or lines of r(key,value,session,transaction)
+    /// History files: EDN, JSON lines, or lines of r(key,value,session,transaction)
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// The level that decides the exit code; no stronger isolation is looked at
+    /// Level that determines the exit code; stronger isolation levels are not checked
     #[arg(long, default_value = "strict-serializable")]
     level: Level,
-    /// Replay the orders that are the proof of what holds
+    /// Verify the witness of each level that holds, by replaying it
     #[arg(long)]
     verify: bool,
-    /// Steps of the search for each level
+    /// Maximum number of search steps per level
     #[arg(long, default_value_t = Options::default().steps)]
     steps: u64,
 }
@@ -32,7 +32,7 @@ fn main() -> ExitCode {
     let options = Options { up_to, steps: arguments.steps, ..Options::default() };
     let mut code = 0;
     for file in &arguments.files {
-        let began = Instant::now();
+        let started = Instant::now();
         let history = match read_file(file) {
             Ok(history) => history,
             Err(error) => {
@@ -40,7 +40,7 @@ fn main() -> ExitCode {
                 return ExitCode::from(2);
             }
         };
-        let read = began.elapsed();
+        let read_time = started.elapsed();
         let report = check(&history, &options);
         println!("{}: {} transactions", file.display(), history.len());
         println!("{report}");
@@ -48,12 +48,12 @@ fn main() -> ExitCode {
             match verify(&history, witness) {
                 Ok(()) => println!("verified: {}", witness.level),
                 Err(error) => {
-                    eprintln!("error: the order for {} is wrong: {error}", witness.level);
+                    eprintln!("error: the witness for {} is invalid: {error}", witness.level);
                     return ExitCode::from(70);
                 }
             }
         }
-        eprintln!("read in {read:.3?}, checked in {:.3?}", began.elapsed() - read);
+        eprintln!("read in {read_time:.3?}, checked in {:.3?}", started.elapsed() - read_time);
         code = code.max(match report.answer(arguments.level) {
             Answer::Valid => 0,
             Answer::Violation(_) => 1,

@@ -1,4 +1,5 @@
-//! d-engine, a Raft store from crates.io, under faults inside `#[tokio::test]`: `cargo test -- --nocapture`.
+//! Tests d-engine, a Raft store from crates.io, under faults inside `#[tokio::test]`:
+//! `cargo test -- --nocapture`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use rashomon_harness::system::System;
 use rashomon_nemesis::FaultPlan;
 use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
 
-/// A node. With `STALE` it answers reads from its own copy.
+/// One node. If `STALE` is set, it serves reads from its local replica.
 struct Engine<const STALE: bool>(EmbeddedEngine);
 
 impl<const STALE: bool> Embedded for Engine<STALE> {
@@ -29,7 +30,7 @@ impl<const STALE: bool> Embedded for Engine<STALE> {
         config += &format!("db_root_dir = {data:?}\nlog_dir = {data:?}\n");
         peers.insert(node, address);
         for (node, address) in peers {
-            // An active follower.
+            // Role 1 is follower, and status 3 is active.
             config += "[[cluster.initial_cluster]]\nrole = 1\nstatus = 3\n";
             config += &format!("id = {}\naddress = '{address}'\n", node.0);
         }
@@ -41,7 +42,7 @@ impl<const STALE: bool> Embedded for Engine<STALE> {
     }
 
     async fn perform(&self, operation: &Operation) -> Attempt {
-        self.ask(operation).await.unwrap_or_else(|error| match error.code() {
+        self.execute(operation).await.unwrap_or_else(|error| match error.code() {
             ErrorCode::NotLeader => Attempt::Elsewhere { leader: None, why: error.to_string() },
             _ => Attempt::Unsure(error.to_string()),
         })
@@ -53,7 +54,7 @@ impl<const STALE: bool> Embedded for Engine<STALE> {
 }
 
 impl<const STALE: bool> Engine<STALE> {
-    async fn ask(&self, operation: &Operation) -> ClientApiResult<Attempt> {
+    async fn execute(&self, operation: &Operation) -> ClientApiResult<Attempt> {
         let (client, key) = (self.0.client(), operation.key_name());
         if operation.is_read() {
             let found = if STALE {
@@ -62,11 +63,11 @@ impl<const STALE: bool> Engine<STALE> {
                 client.get_linearizable(key).await?
             };
             let value = serde_json::from_slice(found.as_deref().unwrap_or(b"null"));
-            return Ok(Attempt::Done(value.unwrap_or_else(|_| "no number".into())));
+            return Ok(Attempt::Done(value.unwrap_or_else(|_| "not a number".into())));
         }
         if let Some((old, new)) = operation.expected_and_new() {
             if !client.compare_and_swap(key, Some(old.to_string()), new.to_string()).await? {
-                return Ok(Attempt::Refused("another value".into()));
+                return Ok(Attempt::Refused("value mismatch".into()));
             }
         } else {
             client.put(key, operation.value.to_string()).await?;
@@ -75,7 +76,8 @@ impl<const STALE: bool> Engine<STALE> {
     }
 }
 
-/// Runs three nodes and ten clients for ten seconds, and leaves a report in `runs/`.
+/// Runs three nodes and ten clients for ten seconds, saves a report in `runs/` and returns the
+/// verdict.
 async fn verdict<E: Embedded>(schedule: &str) -> Result<VerdictWord, StartError> {
     let system = InProcess::<E>::default();
     let mut plan = Plan::new(system.profile(3)?, 3, 1, Duration::from_secs(10));
@@ -97,7 +99,7 @@ async fn it_is_linearizable() -> Result<(), StartError> {
 }
 
 #[tokio::test]
-async fn eventual_reads_are_caught_stale() -> Result<(), StartError> {
+async fn eventual_reads_violate_linearizability() -> Result<(), StartError> {
     assert_eq!(verdict::<Engine<true>>(FAULTS).await?, VerdictWord::Violation);
     Ok(())
 }

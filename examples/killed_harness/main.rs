@@ -1,11 +1,12 @@
-//! Kills the harness of runs with all faults at random moments, heals, and looks from outside for
-//! processes, ports, mounts, devices and leases that are left:
+//! Tests cleanup after a crash of the harness. Starts runs with all faults, kills the harness at a
+//! random time, runs `rashomon heal`, and checks for leftover processes, ports, mounts, devices and
+//! lease files:
 //!
 //! ```console
 //! $ cargo run --example killed_harness -- --moments 50 --seed 1
 //! ```
 //!
-//! Linux only: it looks into `/proc`.
+//! Linux only, because it reads `/proc`.
 
 #[cfg(target_os = "linux")]
 mod moments;
@@ -22,47 +23,47 @@ fn main() -> ExitCode {
     if rashomon.is_empty() {
         kill_and_heal(seed, moments)
     } else {
-        // The runs are of this same program.
+        // This binary doubles as `rashomon` for the runs that it starts.
         ::rashomon::cli::run().into()
     }
 }
 
-/// Kill the harness of runs with all faults at random moments, heal, and look for what is left
+/// Kill the harness at random times, run `rashomon heal`, and check for leftovers
 #[cfg(target_os = "linux")]
 #[derive(Debug, clap::Parser)]
 struct Arguments {
-    /// How many moments
+    /// Number of runs to kill
     #[arg(long, default_value_t = 50)]
     moments: u64,
-    /// The seed of the first one; each has its own
+    /// Seed of the first run; later runs use the following seeds
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Any command of `rashomon`, with its arguments
+    /// Run this `rashomon` command instead (used internally)
     #[arg(trailing_var_arg = true, value_name = "RASHOMON")]
     rashomon: Vec<OsString>,
 }
 
 #[cfg(target_os = "linux")]
 fn kill_and_heal(first: u64, moments: u64) -> ExitCode {
-    let program = std::env::current_exe().expect("this program has a file");
-    let mut wrong = 0;
+    let binary = std::env::current_exe().expect("the path of this binary is known");
+    let mut failures = 0;
     for seed in (first..).take(moments as usize) {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let within = std::time::Duration::from_secs(12);
-        match moments::kill_and_heal(&program, folder.path(), seed, within) {
-            Ok(story) => println!("seed {seed:>3} {story}"),
-            Err(why) => {
-                wrong += 1;
-                println!("seed {seed:>3} {why}");
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let max_delay = std::time::Duration::from_secs(12);
+        match moments::kill_and_heal(&binary, directory.path(), seed, max_delay) {
+            Ok(report) => println!("seed {seed:>3} {report}"),
+            Err(error) => {
+                failures += 1;
+                println!("seed {seed:>3} {error}");
             }
         }
     }
-    println!("{moments} moments, something wrong after {wrong}");
-    if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("{moments} runs killed, {failures} failed");
+    if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 #[cfg(not(target_os = "linux"))]
 fn main() -> ExitCode {
-    eprintln!("this looks into /proc, which only Linux has");
+    eprintln!("this example needs Linux, because it reads /proc");
     ExitCode::from(2)
 }

@@ -1,4 +1,5 @@
-//! A run is killed outright at a random moment, healed, and looked for from outside.
+//! Kills a run's harness with SIGKILL at a random time, runs `rashomon heal`, and checks for
+//! leftovers.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,96 +13,103 @@ use procfs::process::{FDTarget, Process, all_processes};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// How one moment went.
-pub(crate) struct Story {
-    /// How long the run had gone on.
+/// Summary of one killed and healed run.
+pub(crate) struct KillReport {
+    /// Time from the start of the run to the kill.
     pub(crate) after: Duration,
-    /// What there was of it then: processes, and sockets that listened.
+    /// Number of the run's processes just before the kill.
     pub(crate) processes: usize,
+    /// Number of their listening sockets.
     pub(crate) sockets: usize,
-    /// How many processes were still there when it was healed.
+    /// Number of processes that survived the kill.
     pub(crate) left: usize,
-    /// What healing said.
+    /// Standard output of `rashomon heal`.
     pub(crate) healed: String,
 }
 
-impl fmt::Display for Story {
+impl fmt::Display for KillReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Story { after, processes, sockets, left, healed } = self;
+        let KillReport { after, processes, sockets, left, healed } = self;
         let (after, healed) = (after.as_secs_f64(), healed.matches("ended process").count());
         write!(
             f,
             "killed after {after:5.2} s: {processes} processes, {sockets:>2} listening; \
-             {left} left, {healed} ended by healing"
+             {left} survived, {healed} stopped by heal"
         )
     }
 }
 
-/// Starts a run with all faults in `folder`, which is empty, kills its harness after a time that the
-/// seed decides, heals, and looks for what is left; says what is.
+/// Starts a run with all faults in the empty `directory`, kills its harness after a random delay of
+/// up to `max_delay`, and runs `rashomon heal`. Returns an error that lists any leftovers.
 pub(crate) fn kill_and_heal(
     rashomon: &Path,
-    folder: &Path,
+    directory: &Path,
     seed: u64,
-    within: Duration,
-) -> Result<Story, String> {
+    max_delay: Duration,
+) -> Result<KillReport, String> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let after = within.mul_f64(rng.random_range(0.0..1.0));
+    let after = max_delay.mul_f64(rng.random_range(0.0..1.0));
     let store = ["raft", "paxos", "eventual"][rng.random_range(0..3)];
     let mut harness = Command::new(rashomon)
         .args(["test", "--store", store, "--nodes", "3", "--nemesis", "all"])
         .args(["--time-limit", "60s", "--seed", &seed.to_string()])
-        .current_dir(folder)
+        .current_dir(directory)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .map_err(|error| format!("cannot run {}: {error}", rashomon.display()))?;
     thread::sleep(after);
-    let processes = ours(folder);
+    let processes = run_processes(directory);
     let sockets = listening(&processes);
     harness.kill().map_err(|error| format!("cannot kill the harness: {error}"))?;
-    let ended = harness.wait().map_err(|error| format!("cannot wait for it: {error}"))?;
-    if ended.code().is_some() {
-        return Err(format!("it ended by itself after {after:?}: {ended}"));
+    let status = harness.wait().map_err(|error| format!("cannot wait for the harness: {error}"))?;
+    if status.code().is_some() {
+        return Err(format!("the harness exited before the kill at {after:?}: {status}"));
     }
-    let left = ours(folder).len();
-    let healed = heal(rashomon, folder)?;
-    let leftovers = lasting(|| leftovers(folder, &sockets));
+    let left = run_processes(directory).len();
+    let healed = heal(rashomon, directory)?;
+    let leftovers = wait_for_cleanup(|| leftovers(directory, &sockets));
     if !leftovers.is_empty() {
-        return Err(format!("after {after:?} there is still\n{}", leftovers.join("\n")));
+        return Err(format!("leftovers after a kill at {after:?}:\n{}", leftovers.join("\n")));
     }
-    let again = heal(rashomon, folder)?;
-    if !again.starts_with("nothing to clean up") {
-        return Err(format!("healed a second time it says: {again}"));
+    let second_output = heal(rashomon, directory)?;
+    if !second_output.starts_with("nothing to clean up") {
+        return Err(format!("a second heal found more to clean up: {second_output}"));
     }
     let (processes, sockets) = (processes.len(), sockets.len());
-    Ok(Story { after, processes, sockets, left, healed })
+    Ok(KillReport { after, processes, sockets, left, healed })
 }
 
-fn heal(rashomon: &Path, folder: &Path) -> Result<String, String> {
-    let output = Command::new(rashomon).arg("heal").current_dir(folder).output();
+fn heal(rashomon: &Path, directory: &Path) -> Result<String, String> {
+    let output = Command::new(rashomon).arg("heal").current_dir(directory).output();
     let Output { status, stdout, stderr } = output.map_err(|error| error.to_string())?;
-    let [said, talk] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    if status.success() { Ok(said) } else { Err(format!("healing: {status}\n{said}{talk}")) }
+    let [printed, errors] =
+        [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    if status.success() {
+        Ok(printed)
+    } else {
+        Err(format!("heal failed: {status}\n{printed}{errors}"))
+    }
 }
 
-/// What is left for good. The first thread of a killed process may have ended while others have not, and they
-/// still hold its sockets.
-fn lasting(leftovers: impl Fn() -> Vec<String>) -> Vec<String> {
-    let began = Instant::now();
+/// Waits up to 30 s for leftovers to disappear, and returns those that remain. A killed process's
+/// main thread can exit before its other threads, which still hold its sockets.
+fn wait_for_cleanup(leftovers: impl Fn() -> Vec<String>) -> Vec<String> {
+    let started = Instant::now();
     loop {
         let left = leftovers();
-        if left.is_empty() || began.elapsed() > Duration::from_secs(30) {
+        if left.is_empty() || started.elapsed() > Duration::from_secs(30) {
             return left;
         }
         thread::sleep(Duration::from_millis(50));
     }
 }
 
-/// Everything that is still there of runs in this directory.
-fn leftovers(folder: &Path, sockets: &BTreeSet<u64>) -> Vec<String> {
-    let mut left: Vec<String> = ours(folder)
+/// Lists the processes, ports, mounts, loop devices and lease files that remain from runs in
+/// `directory`.
+fn leftovers(directory: &Path, sockets: &BTreeSet<u64>) -> Vec<String> {
+    let mut left: Vec<String> = run_processes(directory)
         .into_iter()
         .map(|process| {
             let line = process.cmdline().unwrap_or_default().join(" ");
@@ -112,31 +120,32 @@ fn leftovers(folder: &Path, sockets: &BTreeSet<u64>) -> Vec<String> {
     let listening = listening.filter(|socket| sockets.contains(&socket.inode));
     left.extend(listening.map(|socket| format!("the port {}", socket.local_address)));
     let mounts = Process::myself().and_then(|process| process.mountinfo());
-    let mounts = mounts.into_iter().flatten().filter(|mount| mount.mount_point.starts_with(folder));
+    let mounts =
+        mounts.into_iter().flatten().filter(|mount| mount.mount_point.starts_with(directory));
     left.extend(mounts.map(|mount| format!("a mount at {}", mount.mount_point.display())));
     let devices = fs::read_dir("/sys/block").into_iter().flatten().filter_map(Result::ok);
     for device in devices {
         let file = fs::read_to_string(device.path().join("loop/backing_file")).unwrap_or_default();
-        if Path::new(file.trim()).starts_with(folder) {
+        if Path::new(file.trim()).starts_with(directory) {
             left.push(format!("the device {}", device.path().display()));
         }
     }
-    let runs = fs::read_dir(folder.join("runs")).into_iter().flatten().filter_map(Result::ok);
+    let runs = fs::read_dir(directory.join("runs")).into_iter().flatten().filter_map(Result::ok);
     let files = runs.map(|run| run.path().join("leases.jsonl")).filter(|file| file.exists());
-    // One that was killed while it wrote the first line holds nothing.
+    // A file without a complete first line records no lease.
     let files = files.filter(|file| fs::read_to_string(file).is_ok_and(|text| text.contains('\n')));
     left.extend(files.map(|file| format!("the lease file {}", file.display())));
     left
 }
 
-/// The living processes that name this directory: in what they were started with, where they
-/// are, or what they have open.
-fn ours(folder: &Path) -> Vec<Process> {
-    let name = folder.to_str().expect("temporary directories have plain names");
-    let is_ours = |process: &Process| {
+/// Returns the live processes that refer to `directory` in their arguments, environment, working
+/// directory or open files.
+fn run_processes(directory: &Path) -> Vec<Process> {
+    let name = directory.to_str().expect("temporary directories have UTF-8 names");
+    let belongs_to_run = |process: &Process| {
         let words = process.cmdline().unwrap_or_default();
         let environment = process.environ().unwrap_or_default();
-        let is_below = |path: &Path| path.starts_with(folder);
+        let is_below = |path: &Path| path.starts_with(directory);
         words.iter().any(|word| word.contains(name))
             || environment.values().any(|value| value.to_string_lossy().contains(name))
             || process.cwd().is_ok_and(|path| is_below(&path))
@@ -147,12 +156,13 @@ fn ours(folder: &Path) -> Vec<Process> {
                 .filter_map(Result::ok)
                 .any(|open| matches!(open.target, FDTarget::Path(path) if is_below(&path)))
     };
-    let lives = |process: &Process| process.stat().is_ok_and(|stat| !"ZX".contains(stat.state));
-    let processes = all_processes().expect("there is /proc").filter_map(Result::ok);
-    processes.filter(|process| lives(process) && is_ours(process)).collect()
+    let is_alive = |process: &Process| process.stat().is_ok_and(|stat| !"ZX".contains(stat.state));
+    let processes = all_processes().expect("/proc is readable").filter_map(Result::ok);
+    processes.filter(|process| is_alive(process) && belongs_to_run(process)).collect()
 }
 
-/// The listening sockets of these processes, by their inodes, which no other socket has.
+/// Returns the inodes of the listening TCP sockets of `processes`. Unlike ports, inodes identify a
+/// socket.
 fn listening(processes: &[Process]) -> BTreeSet<u64> {
     let open = |process: &Process| {
         let open = process.fd().into_iter().flatten().filter_map(Result::ok);

@@ -23,20 +23,20 @@ type Operation struct {
 	Value map[string]int `json:"value"`
 }
 
-// Answer has the type ok, fail, elsewhere or info. Fail means that the operation certainly did not happen. If in
-// doubt, answer info.
+// Answer is the response to an operation. Type is ok, fail (it definitely did not take effect), elsewhere (it did not
+// take effect; try another node) or info (indeterminate). If in doubt, use info.
 type Answer struct {
 	Type  string          `json:"type"`
 	Value json.RawMessage `json:"value,omitempty"`
 	Error string          `json:"error,omitempty"`
 }
 
-// It uses no proxy, and never sends a request twice.
+// This client uses no proxy. Keep-alives are off, so that it never resends a request.
 var client = http.Client{Timeout: 900 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
 
 func perform(address string, operation Operation) Answer {
 	if operation.F != "acquire" && operation.F != "write" && operation.F != "release" {
-		return Answer{Type: "fail", Error: "there is no operation " + operation.F}
+		return Answer{Type: "fail", Error: "unknown operation " + operation.F}
 	}
 	var body []byte
 	if operation.Value != nil {

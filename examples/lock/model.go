@@ -1,7 +1,8 @@
 //go:build ignore
 
-// A model of one lock: tokens grow by one, and only the latest can write. A write returns the previous value.
-// Build it with `go build model.go`, and write `model_program = "./model"` in the store file.
+// A model of one lock: each acquire increments the fencing token, and only the latest token can write.
+// A write returns the previous value.
+// Build it with `go build model.go`, and set `model_program = "./model"` in the store file.
 package main
 
 import (
@@ -10,13 +11,13 @@ import (
 	"os"
 )
 
-// State has the value 0 before the first write, which is what the result null is decoded as.
+// State is the state of one lock. Value is 0 before the first write, because a null result decodes as 0.
 type State struct {
 	Token int `json:"token"`
 	Value int `json:"value"`
 }
 
-// Request has the type init or step. The outcome of a step is ok, or info if the operation is indeterminate.
+// Request is a message from the checker. Type is init or step. Outcome is ok, or info for an indeterminate operation.
 type Request struct {
 	Type    string `json:"type"`
 	State   State  `json:"state"`
@@ -26,7 +27,7 @@ type Request struct {
 	Result  int    `json:"result"`
 }
 
-// step returns the states that can follow, or none.
+// step returns the possible next states, or none if the result is illegal.
 func step(state State, operation Request) []State {
 	returns := func(result int) bool { return operation.Outcome == "info" || operation.Result == result }
 	switch {
@@ -34,7 +35,7 @@ func step(state State, operation Request) []State {
 		return []State{{state.Token + 1, state.Value}}
 	case operation.F == "write" && operation.Value.Token == state.Token && returns(state.Value):
 		return []State{operation.Value}
-	case operation.F == "release": // It only ends the lease early.
+	case operation.F == "release": // A release only ends the lease early.
 		return []State{state}
 	}
 	return []State{}

@@ -1,7 +1,7 @@
 //go:build ignore
 
 // A workload: each client takes one of eight locks, writes a few times with its token, and releases it.
-// Build it with `go build workload.go`, and write `program = "./workload"` in the store file.
+// Build it with `go build workload.go`, and set `program = "./workload"` in the store file.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 	"os"
 )
 
-// Message has the type init, next, or that of an outcome: ok, fail or info.
+// Message is a line from the harness. Type is init, next, or an operation's outcome: ok, fail or info.
 type Message struct {
 	Type   string `json:"type"`
 	Seed   uint64 `json:"seed"`
@@ -54,7 +54,7 @@ func main() {
 		switch {
 		case message.Type == "init":
 			random.Seed(int64(message.Seed))
-		case message.Type == "next": // Only this message is answered.
+		case message.Type == "next": // Only this message needs a response.
 			lock, isHeld := held[message.Client]
 			if err := output.Encode(next(lock, isHeld, number, random)); err != nil {
 				log.Fatal(err)

@@ -1,4 +1,4 @@
-//! Runs of the tokens, and who counts them on every snapshot.
+//! Simulates the token example, and checks on every snapshot that tokens are conserved.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -14,60 +14,63 @@ use rashomon_stores::observe::mutants::Bug;
 use rashomon_stores::replica::NodeId;
 use rashomon_stores::witness::{Breach, Witness};
 
-use super::core::{ENDOWMENT, Message, Tokens};
+use super::core::{INITIAL_BALANCE, Message, Tokens};
 
-/// Whatever goes wrong with a run.
+/// Any error that stops a simulated run.
 pub(crate) type AnyError = Box<dyn Error + Send + Sync>;
 
-/// The seeds that were wrong, each with what was.
-pub(crate) type Wrong = Vec<(u64, String)>;
+/// Seeds that violated the invariant, each with a description of the violation.
+pub(crate) type Violations = Vec<(u64, String)>;
 
-/// How many nodes there are.
+/// Cluster size.
 pub(crate) const NODES: u16 = 4;
 
-/// A run of the tokens, with or without faults.
+/// Adapter that lets the simulator run the accounts, with or without faults.
 struct Bank {
-    fair: bool,
+    fault_free: bool,
 }
 
-/// Counts the tokens on every snapshot.
+/// Invariant checker that counts the tokens in every snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct Auditor {
-    fair: bool,
+    fault_free: bool,
     audited: u64,
-    on_their_way: u64,
+    in_flight: u64,
 }
 
 impl Auditor {
-    /// What the accounts hold, and what their books say was sent and not taken in.
-    fn by_the_books(cut: &Cut<Tokens, Message>) -> u64 {
+    /// Returns the sum of all balances and of the transfers that senders have recorded but
+    /// receivers have not credited.
+    fn total_from_ledgers(cut: &Cut<Tokens, Message>) -> u64 {
         let mut total = 0;
         for (from, part) in &cut.parts {
             let account = &part.state.account;
             total += account.balance;
             for (to, open) in &account.open {
                 let receiver = &cut.parts[to].state.account;
-                let open = open.iter().filter(|(number, _)| !receiver.has_taken(*from, **number));
+                let open =
+                    open.iter().filter(|(number, _)| !receiver.has_credited(*from, **number));
                 total += open.map(|(_, amount)| amount).sum::<u64>();
             }
         }
         total
     }
 
-    /// What the accounts hold, and what was recorded on its way; how much of it that was.
-    fn by_the_channels(cut: &Cut<Tokens, Message>) -> (u64, u64) {
-        let held: u64 = cut.parts.values().map(|part| part.state.account.balance).sum();
+    /// Returns the sum of all balances and of the uncredited transfers in flight, and the amount in
+    /// flight.
+    fn total_from_channels(cut: &Cut<Tokens, Message>) -> (u64, u64) {
+        let balances: u64 = cut.parts.values().map(|part| part.state.account.balance).sum();
         let mut seen = BTreeSet::new();
-        let mut on_their_way = 0;
+        let mut in_flight = 0;
         for (from, to, message) in cut.on_its_way() {
             let Message::Transfer { number, amount } = message else { continue };
-            // A transfer that was sent again is there twice.
+            // A retransmitted transfer can appear twice; count it once.
             let receiver = &cut.parts[&to].state.account;
-            if !receiver.has_taken(from, *number) && seen.insert((from, to, *number)) {
-                on_their_way += amount;
+            if !receiver.has_credited(from, *number) && seen.insert((from, to, *number)) {
+                in_flight += amount;
             }
         }
-        (held + on_their_way, on_their_way)
+        (balances + in_flight, in_flight)
     }
 }
 
@@ -87,28 +90,28 @@ impl Witness<Tokens> for Auditor {
     }
 
     fn cut(&mut self, cut: &Cut<Tokens, Message>) -> Result<(), Breach> {
-        let right = cut.parts.len() as u64 * ENDOWMENT;
+        let expected = cut.parts.len() as u64 * INITIAL_BALANCE;
         let number = cut.snapshot;
-        let breach = |what: String| Err(Breach::new("conservation", what));
-        let books = Auditor::by_the_books(cut);
-        if books != right {
+        let breach = |message: String| Err(Breach::new("conservation", message));
+        let ledgers = Auditor::total_from_ledgers(cut);
+        if ledgers != expected {
             return breach(format!(
-                "snapshot {number} has {books} tokens by the books, not {right}"
+                "snapshot {number} has {ledgers} tokens in balances and pending transfers, not {expected}"
             ));
         }
-        let (channels, on_their_way) = Auditor::by_the_channels(cut);
-        if self.fair && channels != right {
+        let (channels, in_flight) = Auditor::total_from_channels(cut);
+        if self.fault_free && channels != expected {
             return breach(format!(
-                "snapshot {number} has {channels} tokens by the channels, not {right}"
+                "snapshot {number} has {channels} tokens in balances and channels, not {expected}"
             ));
         }
         self.audited += 1;
-        self.on_their_way += u64::from(on_their_way > 0);
+        self.in_flight += u64::from(in_flight > 0);
         Ok(())
     }
 
     fn sightings(&self) -> Vec<(&'static str, u64)> {
-        vec![("audited", self.audited), ("audited with tokens on their way", self.on_their_way)]
+        vec![("audited", self.audited), ("audited with tokens on their way", self.in_flight)]
     }
 }
 
@@ -119,32 +122,33 @@ impl Subject for Bank {
     fn options(&self) {}
 
     fn witness(&self) -> Auditor {
-        Auditor { fair: self.fair, audited: 0, on_their_way: 0 }
+        Auditor { fault_free: self.fault_free, audited: 0, in_flight: 0 }
     }
 }
 
-/// What a seed came to.
+/// Result of simulating one or more seeds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Audit {
-    /// What was wrong, if anything was.
+    /// Description of the invariant violation, if any.
     pub(crate) breach: Option<String>,
-    /// What was seen how often.
+    /// Event counters of the run, by name.
     pub(crate) seen: Vec<(&'static str, u64)>,
 }
 
-/// Every fourth seed is without faults.
+/// Returns whether `seed` runs without faults, which every fourth seed does.
 pub(crate) fn is_fair(seed: u64) -> bool {
     seed.is_multiple_of(4)
 }
 
-/// Runs a seed.
+/// Simulates one seed and checks its snapshots.
 pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
-    let fair = is_fair(seed);
+    let fault_free = is_fair(seed);
     let settings = Settings {
-        profile: Subject::profile(&Bank { fair }, "tokens", NODES),
+        profile: Subject::profile(&Bank { fault_free }, "tokens", NODES),
         bug: None,
         workload: Default::default(),
-        nemesis: if fair { "none" } else { "partition,kill,pause,link,disk,clock,cpu" }.parse()?,
+        nemesis: if fault_free { "none" } else { "partition,kill,pause,link,disk,clock,cpu" }
+            .parse()?,
         schedule: None,
         swarm: false,
         choices: None,
@@ -154,22 +158,22 @@ pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
         time_limit: Duration::from_secs(8),
     };
     let mut scenario = Scenario::generate(seed, &settings);
-    // What is on a disk that rots is gone for good, tokens and all.
+    // Bit rot would destroy tokens permanently, so disable it.
     scenario.climate.every.set(RandomFault::BitRot, None);
     let snapshots = Some(Snapshots { every: Duration::from_millis(400), bug });
-    let told = RecordOptions { snapshots, ..RecordOptions::NOTHING };
-    let recorded = Bank { fair }.simulate(&scenario, told)?;
+    let options = RecordOptions { snapshots, ..RecordOptions::NOTHING };
+    let recorded = Bank { fault_free }.simulate(&scenario, options)?;
     let breach = recorded.breach.map(|breach| breach.to_string());
     Ok(Audit { breach, seen: recorded.sightings })
 }
 
-/// Runs seeds, on all processors, and adds up what was seen; stops at the first that is wrong if
-/// `first` is set. The seeds that were wrong are in order.
+/// Simulates `seeds` on all CPUs. Returns the violations in seed order, and the summed counters.
+/// With `stop_at_first`, returns only the violation with the lowest seed.
 pub(crate) fn audit_all(
     seeds: RangeInclusive<u64>,
     bug: Option<Bug>,
-    first: bool,
-) -> Result<(Wrong, Audit), AnyError> {
+    stop_at_first: bool,
+) -> Result<(Violations, Audit), AnyError> {
     let (next, end) = (AtomicU64::new(*seeds.start()), AtomicU64::new(*seeds.end()));
     let work = || {
         let mut audits = Vec::new();
@@ -179,33 +183,33 @@ pub(crate) fn audit_all(
                 return Ok(audits);
             }
             let audit = audit(seed, bug)?;
-            if first && audit.breach.is_some() {
+            if stop_at_first && audit.breach.is_some() {
                 end.fetch_min(seed, Ordering::Relaxed);
             }
             audits.push((seed, audit));
         }
     };
     let jobs = thread::available_parallelism().map_or(1, usize::from);
-    let (mut wrong, mut sum) = (Vec::new(), Audit::default());
-    type Done = Result<Vec<(u64, Audit)>, AnyError>;
-    let done: Vec<Done> = thread::scope(|scope| {
+    let (mut violations, mut sum) = (Vec::new(), Audit::default());
+    type WorkerResult = Result<Vec<(u64, Audit)>, AnyError>;
+    let results: Vec<WorkerResult> = thread::scope(|scope| {
         let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().map(|worker| worker.join().expect("a run does not panic")).collect()
+        workers.into_iter().map(|worker| worker.join().expect("a worker panicked")).collect()
     });
-    for audits in done {
+    for audits in results {
         for (seed, audit) in audits? {
-            wrong.extend(audit.breach.map(|breach| (seed, breach)));
-            for (what, count) in audit.seen {
-                match sum.seen.iter_mut().find(|(known, _)| *known == what) {
+            violations.extend(audit.breach.map(|breach| (seed, breach)));
+            for (name, count) in audit.seen {
+                match sum.seen.iter_mut().find(|(known, _)| *known == name) {
                     Some((_, sum)) => *sum += count,
-                    None => sum.seen.push((what, count)),
+                    None => sum.seen.push((name, count)),
                 }
             }
         }
     }
-    wrong.sort();
-    if first {
-        wrong.truncate(1);
+    violations.sort();
+    if stop_at_first {
+        violations.truncate(1);
     }
-    Ok((wrong, sum))
+    Ok((violations, sum))
 }

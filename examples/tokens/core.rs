@@ -1,11 +1,11 @@
-//! Accounts that send each other tokens: a core in which a number has to stay the same for ever, and no
-//! node can see it.
+//! Accounts that send each other tokens. The total is a global invariant that no single node can
+//! observe.
 //!
-//! Each node has a durable account and, now and then, sends some of it to another. A transfer has a
-//! number on its link, is sent again until it is confirmed, and taken in once. So the tokens of all
-//! accounts, and those of transfers that were sent and not taken in, are as many as in the beginning:
-//! in every state of the whole that can have been. That makes it the classic test of a snapshot
-//! (Chandy and Lamport's own example is a token, §2.2).
+//! Each node has a durable account and periodically transfers some tokens to another node. A
+//! transfer has a sequence number per link, is resent until acknowledged, and is credited once. So
+//! in every consistent global state, the balances plus the transfers sent but not credited equal
+//! the initial total. This is the classic test of a snapshot algorithm (Chandy and Lamport's own
+//! example is a token, §2.2).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,26 +18,26 @@ use rashomon_stores::replica::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What every account holds in the beginning.
-pub(crate) const ENDOWMENT: u64 = 1_000;
+/// Initial number of tokens in each account.
+pub(crate) const INITIAL_BALANCE: u64 = 1_000;
 
-/// How long a node waits between transfers, at most.
-const PAUSE_MAX: Duration = Duration::from_millis(60);
-/// How often transfers that are not confirmed are sent again: far more than it takes without faults.
-const RESEND: Duration = Duration::from_millis(150);
-/// How many transfers to one node may be without confirmation.
-const OPEN_MAX: usize = 8;
+/// Maximum delay between two transfers of a node.
+const MAX_DELAY: Duration = Duration::from_millis(60);
+/// Interval for resending unacknowledged transfers. Much longer than a round trip without faults.
+const RESEND_INTERVAL: Duration = Duration::from_millis(150);
+/// Maximum number of unacknowledged transfers to one node.
+const MAX_PENDING: usize = 8;
 
-/// The transfers of a link that were taken in.
+/// Sequence numbers of the transfers credited from one sender.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Taken {
-    /// All up to this number.
+pub(crate) struct Credited {
+    /// All transfers up to this number are credited.
     upto: u64,
-    /// And these beyond.
+    /// Transfers above `upto` that were credited out of order.
     beyond: BTreeSet<u64>,
 }
 
-impl Taken {
+impl Credited {
     pub(crate) fn contains(&self, number: u64) -> bool {
         number <= self.upto || self.beyond.contains(&number)
     }
@@ -50,45 +50,45 @@ impl Taken {
     }
 }
 
-/// What a node must not forget.
+/// Durable state of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Account {
-    /// Its tokens.
+    /// Number of tokens held.
     pub(crate) balance: u64,
-    /// The number of its last transfer to each other node.
+    /// Sequence number of the last transfer to each other node.
     last: BTreeMap<NodeId, u64>,
-    /// Its transfers that are not confirmed, by whom they are for and number.
+    /// Amounts of unacknowledged transfers, by receiver and sequence number.
     pub(crate) open: BTreeMap<NodeId, BTreeMap<u64, u64>>,
-    /// The transfers of others that it has taken in.
-    pub(crate) taken: BTreeMap<NodeId, Taken>,
+    /// Credited transfers, by sender.
+    pub(crate) taken: BTreeMap<NodeId, Credited>,
 }
 
 impl Account {
-    /// Whether it has taken in a transfer.
-    pub(crate) fn has_taken(&self, from: NodeId, number: u64) -> bool {
+    /// Returns whether transfer `number` from node `from` has been credited.
+    pub(crate) fn has_credited(&self, from: NodeId, number: u64) -> bool {
         self.taken.get(&from).is_some_and(|taken| taken.contains(number))
     }
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// Some tokens, under the number of the transfer on its link.
+    /// Transfers `amount` tokens. `number` is the sequence number on this link.
     Transfer { number: u64, amount: u64 },
-    /// That transfer is taken in, on the disk.
+    /// Acknowledges that transfer `number` is durably credited.
     Confirmed { number: u64 },
 }
 
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// Time to send somebody tokens.
+    /// Starts the next transfer.
     Transfer,
-    /// Time to send again what was not confirmed.
+    /// Resends unacknowledged transfers.
     Resend,
 }
 
-/// A node.
+/// The protocol state machine of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Tokens {
     id: NodeId,
@@ -97,24 +97,25 @@ pub(crate) struct Tokens {
     pub(crate) account: Account,
 }
 
-const PLACE: Slot = Slot::Numbered(0, 0);
+const ACCOUNT_SLOT: Slot = Slot::Numbered(0, 0);
 
 impl Tokens {
-    fn keep(&self, out: &mut Effects<Self>) {
-        out.persist(vec![Write::Put(PLACE, self.account.clone())]);
+    fn persist_account(&self, out: &mut Effects<Self>) {
+        out.persist(vec![Write::Put(ACCOUNT_SLOT, self.account.clone())]);
     }
 
-    fn set_pause(&mut self, now: Time, out: &mut Effects<Self>) {
-        let pause = self.rng.random_range(PAUSE_MAX / 60..=PAUSE_MAX);
-        out.set_timer(Timer::Transfer, now + pause);
+    fn schedule_transfer(&mut self, now: Time, out: &mut Effects<Self>) {
+        let delay = self.rng.random_range(MAX_DELAY / 60..=MAX_DELAY);
+        out.set_timer(Timer::Transfer, now + delay);
     }
 
-    /// Sends a few tokens to somebody, if there are any.
+    /// Sends a random amount to a random node, unless the balance is zero or too many transfers to
+    /// that node are pending.
     fn transfer(&mut self, out: &mut Effects<Self>) {
         let to = self.others[self.rng.random_range(0..self.others.len())];
         let amount = self.rng.random_range(1..=100).min(self.account.balance);
         let open = self.account.open.entry(to).or_default();
-        if amount == 0 || open.len() >= OPEN_MAX {
+        if amount == 0 || open.len() >= MAX_PENDING {
             return;
         }
         let number = self.account.last.entry(to).or_insert(0);
@@ -122,7 +123,7 @@ impl Tokens {
         let number = *number;
         open.insert(number, amount);
         self.account.balance -= amount;
-        self.keep(out);
+        self.persist_account(out);
         out.send(to, Message::Transfer { number, amount });
     }
 
@@ -134,13 +135,14 @@ impl Tokens {
         }
     }
 
-    fn take(&mut self, from: NodeId, number: u64, amount: u64, out: &mut Effects<Self>) {
-        if !self.account.has_taken(from, number) {
+    fn credit(&mut self, from: NodeId, number: u64, amount: u64, out: &mut Effects<Self>) {
+        if !self.account.has_credited(from, number) {
             self.account.taken.entry(from).or_default().insert(number);
             self.account.balance += amount;
-            self.keep(out);
+            self.persist_account(out);
         }
-        // A transfer that is confirmed is forgotten by its sender: it waits for the disk.
+        // The sender forgets an acknowledged transfer, so this message is held until the credit is
+        // on disk.
         out.send(from, Message::Confirmed { number });
     }
 }
@@ -162,35 +164,35 @@ impl Replica for Tokens {
         let mut others = setup.members;
         others.retain(|member| *member != setup.id);
         let (last, open, taken) = Default::default();
-        let fresh = Account { balance: ENDOWMENT, last, open, taken };
+        let fresh = Account { balance: INITIAL_BALANCE, last, open, taken };
         let account = disk.into_iter().next().map_or(fresh, |(_, account)| account);
         let rng = ChaCha8Rng::seed_from_u64(setup.seed);
         let mut node = Tokens { id: setup.id, others, rng, account };
-        node.set_pause(now, out);
-        out.set_timer(Timer::Resend, now + RESEND);
+        node.schedule_transfer(now, out);
+        out.set_timer(Timer::Resend, now + RESEND_INTERVAL);
         Ok(node)
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {
             Input::Message { from, message: Message::Transfer { number, amount } } => {
-                self.take(from, number, amount, out);
+                self.credit(from, number, amount, out);
             }
             Input::Message { from, message: Message::Confirmed { number } } => {
                 let open = self.account.open.get_mut(&from);
                 if open.is_some_and(|open| open.remove(&number).is_some()) {
-                    self.keep(out);
+                    self.persist_account(out);
                 }
             }
             Input::Timer(Timer::Transfer) => {
                 self.transfer(out);
-                self.set_pause(now, out);
+                self.schedule_transfer(now, out);
             }
             Input::Timer(Timer::Resend) => {
                 self.resend(out);
-                out.set_timer(Timer::Resend, now + RESEND);
+                out.set_timer(Timer::Resend, now + RESEND_INTERVAL);
             }
-            // Clients may ask, so that a run can see that the node lives.
+            // Respond to reads, so that the harness can see that the node is up.
             Input::Request { id, request: Request::Read(_) } => {
                 let balance = i64::try_from(self.account.balance).unwrap_or(i64::MAX);
                 out.reply(id, Ok(Output::Value(Value::Int(balance))));

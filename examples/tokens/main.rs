@@ -1,12 +1,15 @@
-//! Tokens wander between nodes that crash, over a network that loses, repeats and overtakes, and on every
-//! snapshot they are as many as in the beginning: `cargo run --release --example tokens -- --seeds 1..10000`.
+//! Checks that distributed snapshots are consistent:
+//! `cargo run --release --example tokens -- --seeds 1..10000`.
 //!
-//! Every fourth seed is without faults. In those, what the accounts hold and what the snapshot recorded on
-//! its way is all there is. In the others a transfer may have been lost and not yet sent again, so that
-//! it is nowhere but in its sender's books: there the accounts, and what their books say was sent and not
-//! taken in, are all.
+//! Nodes exchange tokens while they crash and while the network loses, duplicates and reorders
+//! messages. Every snapshot must contain the initial number of tokens.
 //!
-//! `--bug NAME` takes the snapshots wrongly: marker-late, state-late, channel-forgotten, crash-ignored.
+//! Every fourth seed has no faults. There, the balances and the messages in flight must add up to
+//! the total. With faults, a lost transfer exists only in its sender's records until it is resent.
+//! So those runs count the balances and the transfers that are recorded as sent but not credited.
+//!
+//! `--bug NAME` plants a bug in the snapshot algorithm: marker-late, state-late, channel-forgotten
+//! or crash-ignored.
 
 mod audit;
 mod core;
@@ -20,36 +23,36 @@ use rashomon::cli::seeds;
 use rashomon_stores::observe::mutants::Bug;
 
 use self::audit::{AnyError, NODES, audit_all};
-use self::core::ENDOWMENT;
+use self::core::INITIAL_BALANCE;
 
-/// Audit the tokens on every snapshot
+/// Check that every snapshot conserves the tokens
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// The seeds, both included
+    /// Inclusive range of seeds
     #[arg(long, value_parser = seeds, default_value = "1..1000")]
     seeds: RangeInclusive<u64>,
-    /// Take the snapshots wrongly: marker-late, state-late, channel-forgotten or crash-ignored
+    /// Plant a snapshot bug: marker-late, state-late, channel-forgotten or crash-ignored
     #[arg(long)]
     bug: Option<Bug>,
 }
 
-/// Arguments in, exit code out: 0 if the tokens are always all there, 1 if not.
+/// Exits with 0 if every snapshot conserves the tokens, and with 1 otherwise.
 fn main() -> Result<ExitCode, AnyError> {
     let Arguments { seeds, bug } = Arguments::parse();
-    let (began, count) = (Instant::now(), seeds.clone().count());
-    let (wrong, sum) = audit_all(seeds, bug, bug.is_some())?;
+    let (started, count) = (Instant::now(), seeds.clone().count());
+    let (violations, sum) = audit_all(seeds, bug, bug.is_some())?;
     println!(
-        "{count} seeds of {NODES} nodes with {ENDOWMENT} tokens each, every fourth without faults"
+        "{count} seeds of {NODES} nodes with {INITIAL_BALANCE} tokens each, every fourth without faults"
     );
-    for (what, times) in sum.seen {
-        println!("{times:>10}  {what}");
+    for (description, times) in sum.seen {
+        println!("{times:>10}  {description}");
     }
-    for (seed, what) in &wrong {
-        println!("seed {seed}: {what}");
+    for (seed, description) in &violations {
+        println!("seed {seed}: {description}");
     }
-    eprintln!("{:.1} s", began.elapsed().as_secs_f64());
-    if wrong.is_empty() {
-        println!("the tokens were all there on every snapshot");
+    eprintln!("{:.1} s", started.elapsed().as_secs_f64());
+    if violations.is_empty() {
+        println!("every snapshot conserved the tokens");
         return Ok(ExitCode::SUCCESS);
     }
     Ok(ExitCode::FAILURE)

@@ -1,4 +1,4 @@
-// A client for `rashomon test`: it reads an operation a line, performs it, and answers in a line.
+// A client for `rashomon test`: reads one JSON operation per line, and prints one JSON result per line.
 //
 //     rashomon test --store store.toml --client 'node client.js {address}'
 
@@ -12,17 +12,17 @@ async function send(method, key, value) {
 async function perform({ f, key, value }) {
   const method = { read: "GET", write: "PUT", cas: "POST" }[f];
   if (!method) return { type: "fail", error: `there is no operation ${f}` };
-  const [status, body] = await send(method, key, value); // Of a cas, the value is [old, new].
+  const [status, body] = await send(method, key, value); // For a cas, the value is [old, new].
   if (status === 200) return { type: "ok", value: f === "read" ? JSON.parse(body) : value };
   if (f === "read" && status === 404) return { type: "ok", value: null };
-  if (f === "cas" && status === 409) return { type: "fail", error: "another value" }; // It certainly did not happen.
-  return { type: "info", error: `status ${status}` }; // Nobody knows.
+  if (f === "cas" && status === 409) return { type: "fail", error: "another value" }; // Definitely had no effect.
+  return { type: "info", error: `status ${status}` }; // Indeterminate: it may have taken effect.
 }
 
 async function main() {
   const { createInterface } = await import("node:readline");
   for await (const line of createInterface({ input: process.stdin })) {
-    // Without an answer it may have happened.
+    // Without a response, the outcome is indeterminate.
     const answer = await perform(JSON.parse(line)).catch((error) => ({ type: "info", error: String(error) }));
     console.log(JSON.stringify(answer));
   }

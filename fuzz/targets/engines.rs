@@ -1,4 +1,4 @@
-//! All engines say what the definition says.
+//! Checks that every engine agrees with the brute-force search.
 
 #![no_main]
 

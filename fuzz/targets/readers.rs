@@ -1,5 +1,5 @@
-//! Readers never panic, whatever bytes they get, and agree with each other: every format, with and
-//! without a mapping, in UTF-8 and UTF-16, plain and compressed by gzip or zstd.
+//! Checks that the readers never panic and agree with each other. Covers every format, with and
+//! without a field mapping, in UTF-8 and UTF-16, uncompressed and compressed with gzip or zstd.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What is written is read back as it was.
+//! Checks that events survive a round trip through the writers and readers.
 
 #![no_main]
 

@@ -1,7 +1,10 @@
-//! Tests that are judged by `rashomon-checker`; `docs/library.md` explains them.
+//! Example tests that use `rashomon-checker`. `docs/library.md` explains them.
 
 #[test]
-fn the_first_test_is_the_one_in_the_guide() {
+fn guide_quotes_the_first_test_verbatim() {
     let guide = include_str!("../../../docs/library.md");
-    assert!(guide.contains(include_str!("../tests/first.rs")), "copy tests/first.rs to the guide");
+    assert!(
+        guide.contains(include_str!("../tests/first.rs")),
+        "docs/library.md must quote tests/first.rs"
+    );
 }

@@ -18,7 +18,7 @@ impl Store {
     }
 }
 
-/// What it promises, when one operation happens at a time. A value is a state.
+/// The sequential specification. Each value of this type is a state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Number(u64);
 
@@ -32,7 +32,7 @@ impl SequentialModel for Number {
     type Op = Op;
     type Ret = u64;
 
-    /// All states after `op` returned `ret`; none if that is impossible in this state.
+    /// Returns the possible states after `op` returned `ret`; empty if that result is illegal.
     fn step(&self, op: &Op, ret: Option<&u64>) -> Vec<Number> {
         let next = match op {
             Op::Read => self.0,

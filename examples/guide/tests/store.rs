@@ -1,4 +1,4 @@
-//! A register in a simulated network that loses messages, under madsim.
+//! Tests a register under madsim, on a simulated network that loses messages.
 
 use std::io;
 use std::net::SocketAddr;
@@ -42,7 +42,7 @@ impl SequentialModel for Register {
     }
 }
 
-/// What is tested.
+/// The system under test.
 async fn serve(address: SocketAddr) -> io::Result<()> {
     let (endpoint, value) = (Endpoint::bind(address).await?, Arc::new(AtomicU64::new(0)));
     Arc::new(endpoint).add_rpc_handler(move |op: Op| {
@@ -65,9 +65,9 @@ async fn the_store_is_linearizable() {
     let recorder = Recorder::new().with_seed(handle.seed());
     let clients = (0..3).map(|id| {
         let client = recorder.client(id);
-        let here = SocketAddr::from(([10, 0, 0, 2 + id as u8], 1));
-        handle.create_node().ip(here.ip()).build().spawn(async move {
-            let endpoint = Endpoint::bind(here).await.unwrap();
+        let address = SocketAddr::from(([10, 0, 0, 2 + id as u8], 1));
+        handle.create_node().ip(address.ip()).build().spawn(async move {
+            let endpoint = Endpoint::bind(address).await.unwrap();
             for round in 0..50 {
                 let op = if round % 2 == 0 { Op::Write(100 * id + round) } else { Op::Read };
                 let call = client.invoke(op.clone());

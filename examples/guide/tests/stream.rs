@@ -1,4 +1,4 @@
-//! A stream like S2's, with appends that demand where the tail is, and lost answers, under turmoil.
+//! Tests a stream like S2's under turmoil, with conditional appends and lost responses.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ enum Op {
     Read,
 }
 
-/// The stream after the operation; `None` if the tail was somewhere else.
+/// The stream after the operation, or `None` if `match_tail` did not match.
 type Ret = Option<Stream>;
 
 impl Stream {
@@ -44,13 +44,13 @@ impl SequentialModel for Stream {
         if is_possible { vec![returned.unwrap_or(self.clone())] } else { vec![] }
     }
 
-    /// The tail only grows, which saves trying all the times at which lost appends may have happened.
+    /// The tail only grows. This hint saves trying every position for an indeterminate append.
     fn is_past(&self, _: &Op, ret: &Ret) -> bool {
         ret.as_ref().is_some_and(|seen| seen.tail < self.tail)
     }
 }
 
-/// What is tested.
+/// The system under test.
 async fn serve() -> turmoil::Result {
     let (socket, mut stream) = (UdpSocket::bind("0.0.0.0:1").await?, Stream::default());
     let mut message = [0; 200];
@@ -76,13 +76,13 @@ fn run(seed: u64) {
                 let append = Op::Append { record, match_tail: tail.filter(|_| record % 2 == 0) };
                 let op = if record % 3 == 0 { Op::Read } else { append };
                 let call = client.invoke(op.clone());
-                // Each has a socket of its own, so that a late answer is not taken for the next one.
+                // Use a new socket per request, so a late response is not mistaken for the next.
                 let socket = UdpSocket::bind("0.0.0.0:0").await?;
                 socket.send_to(&serde_json::to_vec(&op)?, ("server", 1)).await?;
-                let answer = timeout(Duration::from_millis(200), socket.recv_from(&mut message));
-                // If time runs out, `call` is dropped: nobody knows.
-                let Ok(answer) = answer.await else { continue };
-                let ret: Ret = serde_json::from_slice(&message[..answer?.0])?;
+                let response = timeout(Duration::from_millis(200), socket.recv_from(&mut message));
+                // On a timeout, dropping `call` records the operation as indeterminate.
+                let Ok(response) = response.await else { continue };
+                let ret: Ret = serde_json::from_slice(&message[..response?.0])?;
                 tail = ret.as_ref().map(|stream| stream.tail);
                 call.ok(ret);
             }

@@ -1,18 +1,18 @@
-//! A lock-free pool of numbers, with its steps in a thousand random orders, under shuttle.
+//! Tests a lock-free pool of numbers under shuttle, with 1,000 random thread schedules.
 
 use rashomon_checker::{Recorder, SequentialModel};
 use shuttle::sync::Arc;
 use shuttle::sync::atomic::{AtomicU8, Ordering};
 use shuttle::thread;
 
-/// The numbers that are free, by bit. A pool may give out any of them.
+/// Bit set of the free numbers. The model is nondeterministic: `Take` may return any of them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Free(u8);
 
 #[derive(Clone, Debug, PartialEq)]
 enum Op {
     Take,
-    Give(u8),
+    Release(u8),
 }
 
 impl SequentialModel for Free {
@@ -23,7 +23,7 @@ impl SequentialModel for Free {
     fn step(&self, op: &Op, ret: Option<&Option<u8>>) -> Vec<Free> {
         let mut after: Vec<(Option<u8>, Free)> = Vec::new();
         match op {
-            Op::Give(number) => after.push((None, Free(self.0 | 1 << number))),
+            Op::Release(number) => after.push((None, Free(self.0 | 1 << number))),
             Op::Take if self.0 == 0 => after.push((None, Free(0))),
             Op::Take => {
                 let free = (0..8).filter(|number| self.0 & 1 << number != 0);
@@ -35,7 +35,7 @@ impl SequentialModel for Free {
     }
 }
 
-/// What is tested.
+/// The system under test.
 struct Pool(AtomicU8);
 
 impl Pool {
@@ -52,7 +52,7 @@ impl Pool {
         None
     }
 
-    fn give(&self, number: u8) {
+    fn release(&self, number: u8) {
         self.0.fetch_or(1 << number, Ordering::AcqRel);
     }
 }
@@ -69,8 +69,8 @@ fn the_pool_is_linearizable() {
                     let taken = pool.take();
                     call.ok(taken);
                     if let Some(number) = taken {
-                        let call = client.invoke(Op::Give(number));
-                        pool.give(number);
+                        let call = client.invoke(Op::Release(number));
+                        pool.release(number);
                         call.ok(None);
                     }
                 }

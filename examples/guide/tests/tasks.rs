@@ -1,4 +1,4 @@
-//! A cache shared by real tasks, in a plain `#[tokio::test]`.
+//! Tests a cache that is shared by real tasks, in a plain `#[tokio::test]`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use rashomon_checker::{Recorder, SequentialModel};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-/// One entry of the cache: what the keys do has nothing to do with each other.
+/// Model of one cache entry. Keys are independent, so each is checked separately.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Entry(Option<u32>);
 
@@ -41,7 +41,7 @@ impl SequentialModel for Entry {
     }
 }
 
-/// What is tested.
+/// The system under test.
 #[derive(Default)]
 struct Cache(Mutex<HashMap<&'static str, u32>>);
 
@@ -67,7 +67,7 @@ async fn the_cache_is_linearizable() {
                 let value = 1000 * id as u32 + round as u32;
                 let op = if round % 3 == 0 { Op::Put(key, value) } else { Op::Get(key) };
                 let call = client.invoke(op.clone());
-                // If time runs out, `call` is dropped: nobody knows whether the value was put.
+                // On a timeout, dropping `call` records the operation as indeterminate.
                 if let Ok(found) = timeout(Duration::from_secs(1), cache.call(op)).await {
                     call.ok(found);
                 }
