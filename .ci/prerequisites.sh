@@ -1,13 +1,13 @@
 # Sourced by .ci/run and .ci/slow, in the root of the checkout.
 #
-# A test that lacks a prerequisite fails under these scripts. So they install Debian or Ubuntu packages, and run the
+# Under these scripts a missing prerequisite fails a test, so they install Debian or Ubuntu packages and run the
 # tests as root, through sudo if necessary.
 
 export RASHOMON_REQUIRE_PREREQUISITES=1
-# Nothing is built twice.
+# CI builds only once, so incremental compilation would not help.
 export CARGO_INCREMENTAL=0
 
-# Other projects' recorded histories cannot be installed. They are used if they are beside the checkout.
+# Other projects' recorded histories cannot be installed. They are used if they exist in ../shared.
 for data in HISTORIES:histories RECORDINGS:recordings TRANSACTIONS:transactions; do
   variable=RASHOMON_${data%:*}
   if [ -z "${!variable:-}" ] && [ -d "../shared/${data#*:}" ]; then
@@ -18,26 +18,26 @@ done
 as_root=(env)
 if [ "$(id -u)" != 0 ]; then
   as_root=(sudo --preserve-env env)
-  # Asks for the password now, and not from the background.
+  # Prompts for the password now, because a background job cannot.
   sudo true
 fi
 
 has() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
 
 install_prerequisites() {
-  local databases=() packages=() it
-  for it in etcd:etcd mariadbd:galera nats-server:nats patroni:patroni rabbitmq-server:rabbitmq redis-server:redis; do
-    has "${it%:*}" || databases+=("${it#*:}")
+  local databases=() packages=() pair
+  for pair in etcd:etcd mariadbd:galera nats-server:nats patroni:patroni rabbitmq-server:rabbitmq redis-server:redis; do
+    has "${pair%:*}" || databases+=("${pair#*:}")
   done
   [ -d /usr/lib/postgresql ] || databases+=(postgres)
   [ -e /usr/share/java/zookeeper.jar ] || databases+=(zookeeper)
-  for it in curl:curl docker-registry:docker-registry go:golang-go ip:iproute2 iptables:iptables losetup:mount \
+  for pair in curl:curl docker-registry:docker-registry go:golang-go ip:iproute2 iptables:iptables losetup:mount \
     mkfs.ext4:e2fsprogs nft:nftables node:nodejs npm:npm ps:procps skopeo:skopeo ssh:openssh-client sshd:openssh-server \
     strace:strace umoci:umoci; do
-    has "${it%:*}" || packages+=("${it#*:}")
+    has "${pair%:*}" || packages+=("${pair#*:}")
   done
   [ -n "${RASHOMON_CHROMIUM:-}" ] || has chromium || packages+=(chromium)
-  # RUNLEVEL keeps the packages from starting services of their own.
+  # RUNLEVEL keeps the packages from starting their services.
   local root=("${as_root[@]}" DEBIAN_FRONTEND=noninteractive RUNLEVEL=1)
   [ "${#databases[@]}" = 0 ] || "${root[@]}" deploy/install-databases.sh "${databases[@]}" >/dev/null
   if [ "${#packages[@]}" != 0 ]; then
@@ -46,7 +46,7 @@ install_prerequisites() {
   fi
 }
 
-# Runs `cargo test` with these arguments. Only the test programs run as root, not the compiler.
+# Runs `cargo test` with these arguments. Only the test binaries run as root, not the compiler.
 cargo_test() {
   local runner
   # sudo resets PATH.

@@ -1,4 +1,4 @@
-# A campaign in four jobs, and one that merges. Copy it to .github/workflows/ of your repository.
+# Runs a campaign in four shards and merges the results. Copy this file to .github/workflows/ in your repository.
 name: campaign
 on:
   schedule: [{ cron: "17 3 * * *" }]
@@ -15,9 +15,9 @@ jobs:
       matrix: { shard: [1, 2, 3, 4] }
     steps:
       - uses: actions/checkout@v4
-      # For stores of your own: every node gets a network of its own, which Ubuntu forbids unless asked.
+      # Needed for your own stores: their nodes run in user namespaces, which Ubuntu restricts by default.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: OWNER/rashomon/.github/actions/rashomon@main # the repository that you have Rashomon from
+      - uses: OWNER/rashomon/.github/actions/rashomon@main # replace OWNER with the owner of Rashomon's repository
         with:
           run: campaign rashomon.toml --shard ${{ matrix.shard }}/4 --out results/${{ matrix.shard }}
       - if: always()

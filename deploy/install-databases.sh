@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs databases for `rashomon test --store NAME` on Debian and Ubuntu, and what faults of networks need.
+# Installs databases for `rashomon test --store NAME` on Debian and Ubuntu, and the tools for network faults.
 #
 #     deploy/install-databases.sh              # all
-#     deploy/install-databases.sh etcd redis   # these
+#     deploy/install-databases.sh etcd redis   # only these
 #
-# Installing needs root or sudo; testing does not. Where systemd runs, the packages also start services of their own.
+# Installing needs root or sudo; testing does not. Where systemd runs, the packages also start their own services.
 # Rashomon does not use those.
 set -euo pipefail
 
@@ -24,14 +24,14 @@ declare -A packages=(
 wanted=(iproute2 nftables iptables)
 for store in "$@"; do
   if [ -z "${packages[$store]:-}" ]; then
-    echo "error: there is no database $store; there are $(printf '%s\n' "${!packages[@]}" | sort | xargs)" >&2
+    echo "error: unknown database $store; choose from $(printf '%s\n' "${!packages[@]}" | sort | xargs)" >&2
     exit 2
   fi
   read -ra more <<<"${packages[$store]}"
   wanted+=("${more[@]}")
 done
 if ! command -v apt-get >/dev/null; then
-  echo "error: this needs apt-get; install what your system has for: ${wanted[*]}" >&2
+  echo "error: apt-get not found; install the equivalents of these packages: ${wanted[*]}" >&2
   exit 4
 fi
 

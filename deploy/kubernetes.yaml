@@ -1,4 +1,4 @@
-# A campaign of simulated runs in 16 pods. When the Job has ended, in any pod that has the volume:
+# Runs a simulated campaign in 16 pods. After the Job ends, run this in any pod that mounts the volume:
 #   rashomon merge /results
 apiVersion: batch/v1
 kind: Job
@@ -8,11 +8,11 @@ spec:
   completions: 16
   parallelism: 8
   completionMode: Indexed
-  backoffLimitPerIndex: 2 # infrastructure may fail
-  maxFailedIndexes: 16 # a violation in one is no reason to end the others
+  backoffLimitPerIndex: 2 # retry infrastructure failures
+  maxFailedIndexes: 16 # a violation in one shard must not stop the others
   podFailurePolicy:
     rules:
-      - action: FailIndex # a violation, a wrong option, no verdict, a bug: the same again
+      - action: FailIndex # do not retry a violation, usage error, UNKNOWN verdict or internal error
         onExitCodes: { containerName: rashomon, operator: In, values: [1, 2, 3, 70] }
   template:
     spec:

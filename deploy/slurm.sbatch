@@ -1,9 +1,9 @@
 #!/bin/bash
-# A campaign as a Slurm array of 16 tasks. $RESULTS is a directory that all nodes see:
+# Runs a campaign as a Slurm array of 16 tasks. $RESULTS must be a directory shared by all nodes:
 #   export RESULTS=$PWD/results
 #   id=$(sbatch --parsable slurm.sbatch)
 #   sbatch --dependency=afterany:"$id" --output=merged.txt --wrap "rashomon merge $RESULTS"
-# For another number of tasks: SHARDS=8 sbatch --array=0-7 slurm.sbatch
+# For a different number of tasks: SHARDS=8 sbatch --array=0-7 slurm.sbatch
 # To repeat a lost task: sbatch --array=2 slurm.sbatch
 #SBATCH --array=0-15
 #SBATCH --requeue

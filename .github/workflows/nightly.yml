@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      # Other seeds every night; those of a night are in its summary.
+      # Uses a new range of seeds every night, which the job summary records.
       - id: seeds
         run: echo "range=$((GITHUB_RUN_NUMBER * 1000 + 1))..$((GITHUB_RUN_NUMBER * 1000 + 1000))" >> "$GITHUB_OUTPUT"
       - uses: ./.github/actions/rashomon
@@ -29,7 +29,7 @@ jobs:
           name: campaign
           path: campaign
 
-  # The second tier of tests; see CONTRIBUTING.md.
+  # The slow tests; see CONTRIBUTING.md.
   slow:
     strategy:
       fail-fast: false
@@ -43,7 +43,7 @@ jobs:
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/slow ${{ matrix.part }}
 
-  # Its last part installs releases from Debian's archive, so it runs on Debian.
+  # Runs on Debian, because it installs database releases from Debian's archive.
   scoreboard:
     runs-on: ubuntu-latest
     timeout-minutes: 360
@@ -56,7 +56,7 @@ jobs:
       - run: apt-get update -qq && apt-get install -y -qq python3-venv
       - run: .ci/slow scoreboard
 
-  # A store from crates.io, which takes too long to build for every change.
+  # Tests a store from crates.io, which takes too long to build for every change.
   d-engine:
     runs-on: ubuntu-latest
     timeout-minutes: 30

@@ -23,6 +23,6 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup target add "$TARGET"
       - run: deploy/package.sh "$TARGET"
-      # The first job makes the release, the others find it.
+      # The first job creates the release. In the others it already exists, so the error is ignored.
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes || true
       - run: gh release upload "$GITHUB_REF_NAME" target/dist/* --clobber

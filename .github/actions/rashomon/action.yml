@@ -1,11 +1,11 @@
 name: Rashomon
-description: Install rashomon and run one of its commands; its exit code decides
+description: Install rashomon and run one command. The step fails if the command's exit code is not 0
 inputs:
   run:
-    description: The command without `rashomon`, such as `campaign rashomon.toml --out campaign`. It may have several lines and quotes, but no patterns or variables
+    description: Arguments for `rashomon`, such as `campaign rashomon.toml --out campaign`. Multiple lines and quotes are allowed. Globs and variables are not expanded
     required: true
   release:
-    description: The tag of a release whose binary is to be used, such as v0.2.0; if not given, it is built from source
+    description: Release tag to download, such as v0.2.0. By default, rashomon is built from source
     default: ""
 runs:
   using: composite
@@ -22,7 +22,7 @@ runs:
           Linux-ARM64) target=aarch64-unknown-linux-gnu ;;
           macOS-ARM64) target=aarch64-apple-darwin ;;
           macOS-X64) target=x86_64-apple-darwin ;;
-          *) echo "there is no binary for $RUNNER_OS on $RUNNER_ARCH" >&2; exit 4 ;;
+          *) echo "no prebuilt binary for $RUNNER_OS on $RUNNER_ARCH" >&2; exit 4 ;;
         esac
         mkdir -p "$RUNNER_TEMP/rashomon"
         curl --fail --silent --show-error --location \
@@ -37,7 +37,7 @@ runs:
       shell: bash
       env:
         COMMAND: ${{ inputs.run }}
-      # xargs splits all lines into words and honours quotes, but expands and runs nothing.
+      # xargs splits all lines into words and honours quotes, without shell expansion or command substitution.
       run: |
         printf '%s\n' "${COMMAND//$'\\\n'/ }" | xargs printf '%s\0' > "$RUNNER_TEMP/rashomon-words"
         words=()
