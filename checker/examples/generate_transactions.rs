@@ -1,6 +1,5 @@
 //! Generates a large history of transactions, for benchmarking checkers.
 //!
-//!
 //! `cargo run --release -p rashomon-checker --example generate_transactions -- --transactions 1000000 > history.edn`
 
 #[path = "../tests/support/txn_store.rs"]
