@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Shows that a leader of etcd that was paused revokes leases that the next leader has renewed.
+"""Shows that a paused etcd leader revokes leases that its successor has renewed.
 
-Usage: etcd-early-expiry.py [path/to/etcd]. Exits with 1 if it did. See etcd-early-expiry.md.
+Usage: etcd-early-expiry.py [path/to/etcd]. Exits with 1 if the bug is reproduced. See etcd-early-expiry.md.
 """
 
 import json
@@ -16,37 +16,38 @@ import time
 import urllib.request
 
 LEASES, TTL, PAUSE, TRIES = 40, 5, 6, 10
-TELLING = ("skip checking leadership", "Ignore the lease")
+LOG_MARKERS = ("skip checking leadership", "Ignore the lease")
 
 
 def free_urls(count):
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    urls = [f"http://127.0.0.1:{it.getsockname()[1]}" for it in sockets]
-    for it in sockets:
-        it.close()
+    urls = [f"http://127.0.0.1:{probe.getsockname()[1]}" for probe in sockets]
+    for probe in sockets:
+        probe.close()
     return urls
 
 
-def ask(url, path, **request):
-    """The answer, or nothing if there is none in time."""
+def post(url, path, **request):
+    """Returns the response, or an empty dict after an error or a timeout."""
     try:
-        with urllib.request.urlopen(f"{url}/v3/{path}", json.dumps(request).encode(), timeout=0.5) as answer:
-            return json.loads(answer.readline())
+        with urllib.request.urlopen(f"{url}/v3/{path}", json.dumps(request).encode(), timeout=0.5) as response:
+            return json.loads(response.readline())
     except (OSError, ValueError):
         return {}
 
 
-def insist(question):
+def wait_for(query):
+    """Calls `query` until it returns a true value, and returns that value."""
     deadline = time.monotonic() + 30
-    while not (answer := question()):
+    while not (response := query()):
         if time.monotonic() > deadline:
-            raise TimeoutError("etcd does not answer")
+            raise TimeoutError("etcd did not respond")
         time.sleep(0.1)
-    return answer
+    return response
 
 
-def leads(url):
-    status = ask(url, "maintenance/status")
+def is_leader(url):
+    status = post(url, "maintenance/status")
     return status and status.get("leader") == status["header"]["member_id"]
 
 
@@ -56,15 +57,15 @@ def revoked_by(url):
 
 
 def renew(url, renewed, seconds):
-    """Renews leases again and again. Of each that is gone before its time: how long ago it was renewed."""
+    """Keeps renewing the leases. Returns the time since the last renewal of each lease that expired early."""
     end, gone = time.monotonic() + seconds, []
     while time.monotonic() < end and not gone:
         for lease, last in list(renewed.items()):
-            asked = time.monotonic()
-            if not (result := ask(url, "lease/keepalive", ID=lease).get("result")):
+            sent_at = time.monotonic()
+            if not (result := post(url, "lease/keepalive", ID=lease).get("result")):
                 break
             if result.get("TTL") == str(TTL):
-                renewed[lease] = asked
+                renewed[lease] = sent_at
             elif (age := time.monotonic() - last) < TTL:
                 gone.append(age)
         time.sleep(0.5)
@@ -72,22 +73,22 @@ def renew(url, renewed, seconds):
 
 
 def loses_leases(servers, urls, logs):
-    n = insist(lambda: [n for n, url in enumerate(urls) if leads(url)])[0]
+    n = wait_for(lambda: [n for n, url in enumerate(urls) if is_leader(url)])[0]
     other = urls[n - 1]
-    renewed = {insist(lambda: ask(other, "lease/grant", TTL=TTL))["ID"]: 0 for _ in range(LEASES)}
+    renewed = {wait_for(lambda: post(other, "lease/grant", TTL=TTL))["ID"]: 0 for _ in range(LEASES)}
     servers[n].send_signal(signal.SIGSTOP)
     assert not renew(other, renewed, PAUSE), "leases were lost during the pause"
-    logged = len(logs[n].read_text())
+    log_offset = len(logs[n].read_text())
     servers[n].send_signal(signal.SIGCONT)
     gone = renew(other, renewed, 9)
-    told = [words for words in TELLING if words in logs[n].read_text()[logged:]]
-    print(f"n{n + 1} was paused. It logs {told}, and has revoked {revoked_by(urls[n])} of {LEASES} leases")
+    markers = [marker for marker in LOG_MARKERS if marker in logs[n].read_text()[log_offset:]]
+    print(f"n{n + 1} was paused. It logs {markers}, and has revoked {revoked_by(urls[n])} of {LEASES} leases")
     if gone:
         print(f"    a lease of {TTL} s is gone {min(gone):.1f} s after its renewal")
     return bool(gone)
 
 
-def attempt(program="etcd"):
+def attempt(binary="etcd"):
     urls = free_urls(6)
     urls, peers, servers = urls[:3], urls[3:], []
     cluster = ",".join(f"n{n + 1}={peer}" for n, peer in enumerate(peers))
@@ -99,7 +100,7 @@ def attempt(program="etcd"):
                     --listen-client-urls {url} --advertise-client-urls {url}
                     --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}""".split()
                 with log.open("w") as file:
-                    servers.append(subprocess.Popen([program, *options, "--data-dir", log.with_suffix("")], stderr=file))
+                    servers.append(subprocess.Popen([binary, *options, "--data-dir", log.with_suffix("")], stderr=file))
             return loses_leases(servers, urls, logs)
         finally:
             for server in servers:

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Shows that a MariaDB Galera node does not start again after a kill while it creates tc.log.
 
-Exits with 1 if it does not. Needs strace. Run it as an ordinary user. See galera-empty-tc-log.md.
+Exits with 1 if the bug is reproduced. Needs strace. Run it as an ordinary user.
+See galera-empty-tc-log.md.
 """
 
 import argparse
@@ -34,15 +35,15 @@ def main() -> bool:
         subprocess.run([*strace, *server], capture_output=True, timeout=120)
         print(f"killed at the first write to tc.log, which has {log.stat().st_size} bytes")
         try:
-            again = subprocess.run(server, capture_output=True, text=True, timeout=30)
+            restart = subprocess.run(server, capture_output=True, text=True, timeout=30)
         except subprocess.TimeoutExpired:
             print("the next start succeeded")
             return False
-        print(f"the next start ended with status {again.returncode}:")
-        for line in again.stderr.splitlines():
+        print(f"the next start ended with status {restart.returncode}:")
+        for line in restart.stderr.splitlines():
             if "tc log" in line or "tc.log" in line:
                 print("   ", line[line.index("[") :])
-        return "Can't init tc log" in again.stderr
+        return "Can't init tc log" in restart.stderr
 
 
 if __name__ == "__main__":

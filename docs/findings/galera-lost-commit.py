@@ -180,7 +180,7 @@ def main() -> bool:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("server", nargs="?", type=Path, default="/usr/sbin/mariadbd")
     parser.add_argument("--provider", default="/usr/lib/galera/libgalera_smm.so")
-    parser.add_argument("--seconds", type=float, default=10, help="for each of the three variants")
+    parser.add_argument("--seconds", type=float, default=10, help="duration of each of the three variants")
     options = parser.parse_args()
     if os.geteuid() == 0:
         parser.error("MariaDB does not run as root; use an ordinary user")
@@ -190,13 +190,13 @@ def main() -> bool:
     ):
         client, done = Client(ports[0]), threading.Event()
         print(client.query("SELECT VERSION()")[0])
-        rival = threading.Thread(target=conflict, args=(Client(ports[1]), done))
-        rival.start()
+        conflicting_writer = threading.Thread(target=conflict, args=(Client(ports[1]), done))
+        conflicting_writer.start()
         try:
             return loses_commits(client, options.seconds)
         finally:
             done.set()
-            rival.join()
+            conflicting_writer.join()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows that a single NATS server loses a whole stream if it is killed during an update of the stream's settings.
 
-Exits with 1 if it did. See nats-lost-stream.md.
+Exits with 1 if the bug is reproduced. See nats-lost-stream.md.
 """
 
 import argparse
@@ -21,7 +21,7 @@ STREAM = {"name": "S", "subjects": ["s"], "storage": "file"}
 
 
 class Client:
-    """As much of the protocol as requests need."""
+    """A minimal NATS client that can only send requests."""
 
     def __init__(self, port: int) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=30)
@@ -44,7 +44,7 @@ class Client:
 
 @contextlib.contextmanager
 def server(command: list[str], log: Path) -> Iterator[Client]:
-    """Runs a server, and kills it at the end."""
+    """Starts a server, yields a client for it, and kills the server on exit."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
     with log.open("w") as file:

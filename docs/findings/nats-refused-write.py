@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""NATS JetStream refuses a conditional write and stores it all the same.
+"""Shows that NATS JetStream rejects a conditional write but stores it anyway.
 
     python3 nats-refused-write.py path/to/nats-server
 
-Three servers run on this machine, and all connections between them pass through this program, which can
-hold them back. The stream's leader is cut off until there is another one. Then the connections come back,
-those with Raft's messages half a second after the others: after a partition each TCP connection sends
-again at a time of its own. A client of the old leader now publishes, and gets two answers.
+Three local servers connect to each other through proxies in this script. The proxies isolate the stream's
+leader until a new one is elected. They then release the Raft connections half a second after the others,
+because after a real partition each TCP connection retransmits at a different time. A client of the old
+leader publishes during that gap, and gets two responses. See nats-refused-write.md.
 """
 
 import base64
@@ -19,25 +19,25 @@ import threading
 import time
 
 NAMES = ["n1", "n2", "n3"]
-CLIENT, ROUTE, PROXY = 14222, 16222, 17222  # the first server's ports; the others' follow
+CLIENT, ROUTE, PROXY = 14222, 16222, 17222  # Ports of n1. The other servers use the next ports.
 
 
 class Link:
-    """A connection between two servers."""
+    """A proxied connection between two servers, which forwards data only while `open` is set."""
 
-    def __init__(self, there, to):
+    def __init__(self, incoming, to):
         self.ends, self.is_raft, self.open = {to}, False, threading.Event()
         self.open.set()
-        back = socket.create_connection(("127.0.0.1", ROUTE + NAMES.index(to)))
-        threading.Thread(target=self.copy, args=(there, back), daemon=True).start()
-        threading.Thread(target=self.copy, args=(back, there), daemon=True).start()
+        outgoing = socket.create_connection(("127.0.0.1", ROUTE + NAMES.index(to)))
+        threading.Thread(target=self.copy, args=(incoming, outgoing), daemon=True).start()
+        threading.Thread(target=self.copy, args=(outgoing, incoming), daemon=True).start()
 
     def copy(self, source, target):
-        said = set()  # Each server begins by saying its name.
+        sender = set()  # Each server sends its name first.
         try:
             while data := source.recv(65536):
-                said = said or {name for name in NAMES if f'name":"{name}"'.encode() in data}
-                self.ends |= said
+                sender = sender or {name for name in NAMES if f'name":"{name}"'.encode() in data}
+                self.ends |= sender
                 self.is_raft |= b"$NRG." in data
                 self.open.wait()
                 target.sendall(data)
@@ -56,28 +56,28 @@ def serve(name):
         try:
             LINKS.append(Link(listener.accept()[0], name))
         except OSError:
-            pass  # The server is not there yet; whoever connects will try again.
+            pass  # The server has not started yet. Its peer will reconnect.
 
 
 class Client:
-    """As much of the protocol as is needed."""
+    """A minimal NATS client."""
 
     def __init__(self, name):
         self.socket = socket.create_connection(("127.0.0.1", CLIENT + NAMES.index(name)))
         self.lines, self.inboxes = self.socket.makefile("rb"), 0
         self.socket.sendall(b'CONNECT {"verbose":false,"headers":true}\r\n')
 
-    def ask(self, subject, body, headers="", answers=1, patience=2.0):
-        """The answers to a request that come in time, each with the milliseconds that it took."""
+    def request(self, subject, body, headers="", max_responses=1, timeout=2.0):
+        """Sends a request. Returns the responses that arrive in time, each with its latency in milliseconds."""
         self.inboxes += 1
         inbox, head = f"inbox.{id(self)}.{self.inboxes}", f"NATS/1.0\r\n{headers}\r\n".encode()
-        body, began, got = json.dumps(body).encode(), time.time(), []
+        body, started, responses = json.dumps(body).encode(), time.time(), []
         self.socket.sendall(
             f"SUB {inbox} {self.inboxes}\r\n".encode()
             + f"HPUB {subject} {inbox} {len(head)} {len(head) + len(body)}\r\n".encode()
             + head + body + b"\r\n"
         )
-        while len(got) < answers and (left := began + patience - time.time()) > 0:
+        while len(responses) < max_responses and (left := started + timeout - time.time()) > 0:
             self.socket.settimeout(left)
             try:
                 words = self.lines.readline().split()
@@ -87,76 +87,76 @@ class Client:
             if words and words[0] in (b"MSG", b"HMSG"):
                 text = self.lines.read(int(words[-1]) + 2)
                 if words[1].decode() == inbox and words[0] == b"MSG":
-                    got.append((round(1000 * (time.time() - began)), json.loads(text)))
+                    responses.append((round(1000 * (time.time() - started)), json.loads(text)))
             elif words == [b"PING"]:
                 self.socket.sendall(b"PONG\r\n")
-        return got
+        return responses
 
 
-def until(what, patience=30):
-    """What the function gives as soon as it gives anything."""
-    end = time.time() + patience
+def wait_for(query, timeout=30):
+    """Calls `query` until it returns a true value, and returns that value."""
+    end = time.time() + timeout
     while time.time() < end:
-        if found := what():
+        if found := query():
             return found
         time.sleep(0.05)
-    sys.exit("this took too long")
+    sys.exit("timed out waiting for the cluster")
 
 
 def leader(client):
-    for _, answer in client.ask("$JS.API.STREAM.INFO.S", {}, patience=0.5):
-        return answer.get("cluster", {}).get("leader")
+    for _, response in client.request("$JS.API.STREAM.INFO.S", {}, timeout=0.5):
+        return response.get("cluster", {}).get("leader")
 
 
-def start(program, folder):
-    """Three servers."""
+def start(binary, directory):
+    """Starts three servers, and returns their processes."""
     servers = []
-    for at, name in enumerate(NAMES):
-        routes = ",".join(f"nats://127.0.0.1:{PROXY + i}" for i in range(3) if i != at)
+    for index, name in enumerate(NAMES):
+        routes = ",".join(f"nats://127.0.0.1:{PROXY + i}" for i in range(3) if i != index)
         servers.append(subprocess.Popen(
-            [program, "-n", name, "-a", "127.0.0.1", "-p", str(CLIENT + at), "-js", "-sd", f"{folder}/{name}",
-             "--cluster_name", "c", "--cluster", f"nats://127.0.0.1:{ROUTE + at}",
-             "--cluster_advertise", f"127.0.0.1:{PROXY + at}", "--routes", routes, "-l", f"{folder}/{name}.log"]
+            [binary, "-n", name, "-a", "127.0.0.1", "-p", str(CLIENT + index), "-js", "-sd", f"{directory}/{name}",
+             "--cluster_name", "c", "--cluster", f"nats://127.0.0.1:{ROUTE + index}",
+             "--cluster_advertise", f"127.0.0.1:{PROXY + index}", "--routes", routes, "-l", f"{directory}/{name}.log"]
         ))
     time.sleep(2)
     return servers
 
 
 def attempt():
-    """Cuts the leader off and lets it come back; says whether it refused what was stored."""
+    """Isolates the leader and reconnects it. Returns whether a publish then got two responses."""
     clients = {name: Client(name) for name in NAMES}
     stream = {"name": "S", "subjects": ["s.*"], "num_replicas": 3}
-    until(lambda: any("config" in it for _, it in clients["n1"].ask("$JS.API.STREAM.CREATE.S", stream)))
-    old = until(lambda: leader(clients["n1"]))
-    until(lambda: clients[old].ask("s.k", "first"))
+    wait_for(lambda: any("config" in body for _, body in clients["n1"].request("$JS.API.STREAM.CREATE.S", stream)))
+    old = wait_for(lambda: leader(clients["n1"]))
+    wait_for(lambda: clients[old].request("s.k", "first"))
 
-    cut, began = [link for link in LINKS if old in link.ends], time.time()
+    cut, started = [link for link in LINKS if old in link.ends], time.time()
     for link in cut:
         link.open.clear()
     other = clients[next(name for name in NAMES if name != old)]
-    new = until(lambda: (found := leader(other)) != old and found)
+    new = wait_for(lambda: (found := leader(other)) != old and found)
     expected = "Nats-Expected-Last-Subject-Sequence: {}\r\n"
-    until(lambda: other.ask("s.k", "second", expected.format(1)))
-    print(f"{old} was cut off; {new} leads after {time.time() - began:.1f} s, and has stored the second write")
+    wait_for(lambda: other.request("s.k", "second", expected.format(1)))
+    print(f"{old} was cut off; {new} leads after {time.time() - started:.1f} s, and has stored the second write")
 
     for link in cut:
         threading.Timer(0.5 if link.is_raft else 0, link.open.set).start()
     time.sleep(0.2)
-    answers = clients[old].ask("s.k", "third", expected.format(2), answers=2)
-    for took, answer in answers:
-        print(f"    the third, sent to {old}: after {took} ms {json.dumps(answer)}")
+    responses = clients[old].request("s.k", "third", expected.format(2), max_responses=2)
+    for latency, response in responses:
+        print(f"    the third, sent to {old}: after {latency} ms {json.dumps(response)}")
     time.sleep(1)
-    found = other.ask("$JS.API.STREAM.MSG.GET.S", {"last_by_subj": "s.k"})[0][1]["message"]
+    found = other.request("$JS.API.STREAM.MSG.GET.S", {"last_by_subj": "s.k"})[0][1]["message"]
     print(f"    the stream's last message is {found['seq']}, {base64.b64decode(found['data']).decode()}")
-    return len(answers) == 2
+    return len(responses) == 2
 
 
-def main(program):
+def main(binary):
     for name in NAMES:
         threading.Thread(target=serve, args=(name,), daemon=True).start()
     for _ in range(10):
-        with tempfile.TemporaryDirectory() as folder:
-            servers = start(program, folder)
+        with tempfile.TemporaryDirectory() as directory:
+            servers = start(binary, directory)
             try:
                 if attempt():
                     return

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows that two crashes leave a Patroni replica with data that its primary does not have.
 
-Exits with 1 if they did. Run it as an ordinary user. See patroni-same-timeline.md.
+Exits with 1 if the bug is reproduced. Run it as an ordinary user. See patroni-same-timeline.md.
 """
 
 import argparse
@@ -81,8 +81,8 @@ class Node:
     def status(self) -> dict[str, Any]:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
-            with opener.open(f"http://{self.rest}/patroni", timeout=5) as answer:
-                return dict(json.load(answer))
+            with opener.open(f"http://{self.rest}/patroni", timeout=5) as response:
+                return dict(json.load(response))
         except OSError:
             return {}
 
@@ -93,15 +93,15 @@ class Node:
         return result.stdout.strip() if result.returncode == 0 else None
 
     def write(self, statement: str) -> bool:
-        """Waits until this node is the primary, and returns whether it became that."""
+        """Retries `statement` until this node is the primary. Returns False after a timeout."""
         return wait_for(lambda: self.sql(statement) is not None, 90)
 
     def rows(self) -> str | None:
         return self.sql("SELECT string_agg(text, ', ') FROM (TABLE a UNION ALL TABLE b) AS both_tables")
 
-    def require(self, condition: bool, what: str) -> None:
+    def require(self, condition: bool, action: str) -> None:
         if not condition:
-            raise RuntimeError(f"{self.name} did not {what}:\n{self.log.read_text()[-3000:]}")
+            raise RuntimeError(f"{self.name} did not {action}:\n{self.log.read_text()[-3000:]}")
 
 
 def diverges(a: Node, b: Node) -> bool:
@@ -134,7 +134,7 @@ def main() -> bool:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--patroni", default="patroni")
     parser.add_argument("--etcd", default="etcd")
-    parser.add_argument("--postgresql", default="/usr/lib/postgresql/15/bin", help="the directory of its programs")
+    parser.add_argument("--postgresql", default="/usr/lib/postgresql/15/bin", help="directory of PostgreSQL binaries")
     parser.add_argument("--check-timeline", action="store_true", help="set check_timeline: true")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as cleanup:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows that WAITAOF reports a write as synced although every sync has failed.
 
-Exits with 1 if it does. Needs strace. See redis-waitaof-failed-sync.md.
+Exits with 1 if the bug is reproduced. Needs strace. See redis-waitaof-failed-sync.md.
 """
 
 import subprocess
