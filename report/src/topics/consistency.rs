@@ -1,0 +1,147 @@
+//! Consistency models for single objects, and the anomalies that violate them.
+
+use super::{Topic, topics};
+
+pub(super) const TOPICS: &[Topic] = topics! {
+    "consistency model":
+        "A guarantee that specifies which results concurrent operations on replicated data may \
+         return. One model is stronger than another if it allows only a subset of its histories."
+    "linearizable, linearizability":
+        "Every operation appears to take effect atomically at one instant between its invocation \
+         and its completion. Equivalently, the operations have a total order that is valid for the \
+         data type and respects real time, so a read sees every write that completed before the \
+         read was invoked (Herlihy and Wing 1990)."
+    "atomic, atomicity":
+        "For a register, atomic is another name for linearizable (Lamport 1986). For a \
+         transaction, atomicity means that either all of its writes take effect or none does."
+    "sequential, sequential consistency":
+        "All operations have one total order that is valid for the data type and preserves the \
+         order of each process's own operations. Unlike linearizability, the order need not \
+         respect real time, so reads may be stale (Lamport 1979)."
+    "causal-memory":
+        "Each process can explain its reads by a total order of all writes and its own reads that \
+         respects causal order. Different processes may order concurrent writes differently \
+         (Ahamad et al. 1995)."
+    "causal-convergence":
+        "Causal consistency in which all processes also agree on one order of concurrent writes, \
+         so that replicas which have seen the same writes return the same value (Burckhardt 2014; \
+         CCv in Bouajjani et al. 2017)."
+    "causal, causal consistency":
+        "Every read reflects all writes that causally precede it. Causal order is the transitive \
+         closure of each process's own order and of the order from a write to the reads that \
+         return it (CC in Bouajjani et al. 2017). As an isolation level: a transaction that sees \
+         another's writes also sees everything that was visible to that transaction."
+    "pram":
+        "Pipelined RAM, or FIFO consistency: every process observes each process's writes in the \
+         order in which they were issued. Writes by different processes may be observed in \
+         different orders (Lipton and Sandberg 1988)."
+    "coherence":
+        "The operations on each key, taken alone, are sequentially consistent. Nothing is \
+         guaranteed about the order of operations on different keys (Goodman 1989)."
+    "regular":
+        "A read returns either the latest write that completed before the read was invoked, or a \
+         write that is concurrent with the read. Unlike with linearizability, two successive reads \
+         during a write may return the new value and then the old one (Lamport 1986)."
+    "safe":
+        "A read that is not concurrent with any write returns the latest completed write. A read \
+         that is concurrent with a write may return any value (Lamport 1986)."
+    "convergence, eventual consistency":
+        "Once writes stop and the replicas can communicate, all replicas eventually return the \
+         same value for each key. It is checked by comparing the final reads."
+    "no-lost-writes":
+        "Every acknowledged write is reflected in the final reads, unless another write may have \
+         overwritten it."
+    "no-resurrection":
+        "A value that an acknowledged delete removed does not reappear in the final reads."
+    "no-values-from-nowhere":
+        "Every value that a read returns was written by an operation that did not fail and that \
+         was invoked before the read completed, or is the initial value."
+    "read-your-writes":
+        "A session guarantee: after a process writes a value, its own reads return that value or a \
+         newer one (Terry et al. 1994)."
+    "monotonic-reads":
+        "A session guarantee: after a process reads a value, its later reads never return an older \
+         one (Terry et al. 1994)."
+    "monotonic-writes":
+        "A session guarantee: the writes of a process take effect in the order in which it issued \
+         them (Terry et al. 1994)."
+    "writes-follow-reads":
+        "A session guarantee: a write is ordered after every write that its process had previously \
+         read (Terry et al. 1994)."
+    "no-false-concurrency":
+        "In a store that returns concurrent values as siblings, a read never returns two values if \
+         the writer of one had already seen the other, and so should have replaced it."
+    "writes-visible-in-order":
+        "A read that sees a write also sees every write that preceded it. Jepsen's `comments` and \
+         `sequential` workloads check this property."
+    "register, cas-register":
+        "An object that holds one value, with the operations read and write. A cas-register also \
+         has compare-and-set."
+    "compare-and-set, cas":
+        "An atomic operation that replaces a register's value only if it equals an expected value, \
+         and otherwise fails."
+    "fencing-token":
+        "A number that a lock service issues with each grant, and that increases with every grant. \
+         A resource can then reject requests from a former holder, whose token is lower. The model \
+         of this name checks that each acquire returns a greater token than all earlier ones."
+    "stale-read":
+        "A read returned a value that had already been overwritten before the read was invoked. \
+         For transactions: a transaction missed a write that session order or real time requires \
+         it to see. A common cause is a read served by a lagging replica or a deposed leader."
+    "lost-update":
+        "An acknowledged update has no effect on later reads. In the classic case, two operations \
+         or transactions read the same version and both update it, so that one overwrites the \
+         other's change."
+    "duplicate-effect":
+        "An update took effect more times than it was invoked. A common cause is a retried request \
+         that the store executes twice."
+    "out-of-order":
+        "Two updates took effect in the opposite of their real-time order: one completed before \
+         the other was invoked, but was applied after it."
+    "order-cycle":
+        "The observed results require each of two values to have been written before the other, \
+         which no order can satisfy."
+    "read-of-failed-write":
+        "A read returned a value that only a failed write had tried to write. The write took \
+         effect although the store reported that it had not."
+    "value-from-nowhere, thin-air-read, ThinAirRead":
+        "A read returned a value that no operation wrote."
+    "value-from-the-future":
+        "A read returned a value whose write was invoked only after the read had completed."
+    "two-owners":
+        "A lock was granted twice with no release in between, which violates mutual exclusion."
+    "not-held":
+        "A lock was released successfully although no process can have held it."
+    "no-order":
+        "The history is not linearizable, but the checker could not attribute this to a more \
+         specific anomaly. The counterexample shows operations for which no valid order exists."
+    "session order":
+        "The order in which one process performed its operations. It is also called program order."
+    "read from, reads-from":
+        "The relation from a write to each read that returned its value. The write must be ordered \
+         before the read."
+    "overwritten by":
+        "The relation from an operation to a write that replaces the value which it wrote or read. \
+         The operation must be ordered before that write."
+    "real time, real-time order":
+        "The order in which one operation precedes another if it completed before the other was \
+         invoked."
+    "CyclicCO":
+        "A violation of causal consistency: session order and the reads-from relation form a \
+         cycle, so an operation causally precedes itself (Bouajjani et al. 2017)."
+    "WriteCOInitRead":
+        "A violation of causal consistency: a read returned a key's initial value although a write \
+         to that key causally precedes the read (Bouajjani et al. 2017)."
+    "WriteCORead":
+        "A violation of causal consistency: a read returned a write although another write to the \
+         key lies causally between the two (Bouajjani et al. 2017)."
+    "CyclicCF":
+        "A violation of causal convergence: the reads require concurrent writes to be ordered in \
+         contradictory ways (Bouajjani et al. 2017)."
+    "WriteHBInitRead":
+        "A violation of causal memory: a process read a key's initial value although its own \
+         observations order a write to that key before the read (Bouajjani et al. 2017)."
+    "CyclicHB":
+        "A violation of causal memory: the reads of one process require writes to be ordered in a \
+         cycle (Bouajjani et al. 2017)."
+};

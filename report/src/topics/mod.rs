@@ -1,0 +1,108 @@
+//! The glossary: definitions of the terms in Rashomon's output, for `rashomon explain` and for the
+//! report's tooltips.
+
+mod collections;
+mod consistency;
+mod faults;
+mod invariants;
+mod replication;
+mod runs;
+#[cfg(test)]
+mod tests;
+mod transactions;
+
+use std::borrow::Cow;
+
+use rashomon_checker::transactions::{Level, Order};
+use rashomon_harness::cause::suspects;
+
+/// A term and its definition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Topic {
+    /// The preferred term, followed by its aliases, separated by `, `.
+    pub name: &'static str,
+    /// The definition, as plain text of a few sentences.
+    pub text: &'static str,
+}
+
+/// Builds a `&[Topic]` from `"name": "text"` pairs.
+macro_rules! topics {
+    ($($name:literal: $text:literal)*) => {
+        &[$(Topic { name: $name, text: $text }),*]
+    };
+}
+use topics;
+
+/// The topics of each subject, in the order in which they are listed.
+const SUBJECTS: [&[Topic]; 7] = [
+    runs::TOPICS,
+    consistency::TOPICS,
+    transactions::TOPICS,
+    collections::TOPICS,
+    faults::TOPICS,
+    replication::TOPICS,
+    invariants::TOPICS,
+];
+
+/// All topics, grouped by subject.
+pub const ALL: &[Topic] = &concatenate_subjects();
+
+const TOPIC_COUNT: usize = {
+    let (mut count, mut subject) = (0, 0);
+    while subject < SUBJECTS.len() {
+        count += SUBJECTS[subject].len();
+        subject += 1;
+    }
+    count
+};
+
+const fn concatenate_subjects() -> [Topic; TOPIC_COUNT] {
+    let mut all = [Topic { name: "", text: "" }; TOPIC_COUNT];
+    let (mut next, mut subject) = (0, 0);
+    while subject < SUBJECTS.len() {
+        let mut index = 0;
+        while index < SUBJECTS[subject].len() {
+            all[next] = SUBJECTS[subject][index];
+            next += 1;
+            index += 1;
+        }
+        subject += 1;
+    }
+    all
+}
+
+/// Looks up a term or one of its aliases. Case is ignored, and spaces, hyphens and underscores are
+/// equivalent, so `Stale read` finds `stale-read`.
+pub fn find(word: &str) -> Option<Topic> {
+    let term = normalise(word);
+    find_entry(&term).or_else(|| find_isolation_level(&term)).or_else(|| find_suspect(&term))
+}
+
+fn normalise(term: &str) -> String {
+    term.trim().to_lowercase().replace([' ', '_'], "-")
+}
+
+fn find_entry(term: &str) -> Option<Topic> {
+    let term = normalise(term);
+    ALL.iter().find(|topic| topic.name.split(", ").any(|name| normalise(name) == term)).copied()
+}
+
+/// Looks up any name that parses as an isolation level. A prefixed level that has no entry of its
+/// own, such as `session-serializable`, gets the entry for its prefix.
+fn find_isolation_level(term: &str) -> Option<Topic> {
+    let level: Level = term.parse().ok()?;
+    find_entry(&level.to_string()).or_else(|| match level.order {
+        Order::Free => None,
+        Order::Session => find_entry("session-LEVEL"),
+        Order::RealTime => find_entry("strict-LEVEL"),
+    })
+}
+
+/// Looks up a mechanism that a diagnosis can suggest under `look for`.
+fn find_suspect(term: &str) -> Option<Topic> {
+    let suspect = suspects::ALL.iter().find(|suspect| suspect.name == term)?;
+    match (&suspect.name, &suspect.what) {
+        (Cow::Borrowed(name), Cow::Borrowed(text)) => Some(Topic { name, text }),
+        _ => None,
+    }
+}

@@ -1,0 +1,187 @@
+//! Verdicts, findings, histories and kinds of test run.
+
+use super::{Topic, topics};
+
+pub(super) const TOPICS: &[Topic] = topics! {
+    "valid":
+        "The verdict that every guarantee that the store claims was exercised and held. It covers \
+         only the recorded history, and is not a proof that the store is correct. Exit code 0."
+    "violation":
+        "The verdict that the store is provably incorrect: the history violates a guarantee that \
+         the store claims, or there is another conclusive finding, such as a crashed node or a \
+         failure to recover after all faults were healed. Exit code 1."
+    "unknown":
+        "The verdict that the evidence shows neither correctness nor a violation, because the run \
+         tested too little, ended early, or reached a limit of the checker. Exit code 3. An \
+         operation whose outcome is unknown is called indeterminate."
+    "finding, findings":
+        "A reason why a result is not VALID: either proof of a violation or a gap in the evidence. \
+         The verdict is computed from the findings."
+    "waived":
+        "A waived finding is reported but does not affect the verdict. For example, a comparison \
+         waives no-effective-fault for a store that supports none of the requested faults."
+    "guarantee, guarantees":
+        "A property of the behaviour that clients observe, such as linearizability or \
+         read-your-writes. A history either satisfies it (the guarantee holds) or contains a \
+         counterexample. As a finding: the history violates a guarantee that the store claims."
+    "claimed, claim, given":
+        "A guarantee is claimed if the store, with its current settings, is supposed to provide \
+         it, or if --expect names it. Only a counterexample to a claimed guarantee makes the \
+         verdict VIOLATION."
+    "held, holds":
+        "The result for a guarantee to which the checker found no counterexample in the history."
+    "violated, broken":
+        "The result for a guarantee that the store claims and to which the history contains a \
+         counterexample. The verdict is VIOLATION."
+    "not met, not claimed, allowed, allowed anomaly, not guaranteed":
+        "The result for a guarantee that the store does not claim and to which the history \
+         contains a counterexample, such as a stale read in an eventually consistent store. This \
+         is permitted behaviour. It is reported for information and does not affect the verdict."
+    "undecided":
+        "The result for a guarantee that the checker could neither confirm nor refute, usually \
+         because the search reached its time or memory limit, or because the history lacks final \
+         reads. If the guarantee is claimed, the verdict is UNKNOWN unless there is a violation."
+    "documented":
+        "Marks behaviour that the store's own documentation warns about, so it may be a known \
+         limitation and not a new bug."
+    "protocol":
+        "A finding: a node did not follow the protocol that it must implement, such as \
+         Maelstrom's. The verdict is VIOLATION."
+    "crash":
+        "A finding: a node exited although no injected fault caused it to. The verdict is \
+         VIOLATION, unless the store declares that exit as expected."
+    "log-pattern":
+        "A finding: a node logged a line that the store declares to indicate a bug, such as a \
+         failed assertion. The verdict is VIOLATION."
+    "not-recovered":
+        "A finding: after all faults were healed, a node did not serve requests, or the nodes did \
+         not agree, within the recovery timeout (--recovery-timeout). The verdict is VIOLATION."
+    "run-failed":
+        "A finding: the test itself failed part-way, for example because a fault command failed or \
+         the history could not be written. The recorded operations are still checked. Unless they \
+         show a violation, the verdict is UNKNOWN."
+    "over-budget":
+        "A finding: the run was stopped because it exceeded a resource limit, such as \
+         --memory-limit. Unless there is a violation, the verdict is UNKNOWN."
+    "interrupted":
+        "A finding: the run ended before recovery and the final reads were complete, so guarantees \
+         about the final state cannot be decided. Unless there is a violation, the verdict is \
+         UNKNOWN."
+    "missing-shards":
+        "A finding: the results of some shards are missing. Unless another shard found a \
+         violation, the verdict is UNKNOWN."
+    "no-reads, no-writes":
+        "A finding: no read (or no write) succeeded during the workload, so consistency was not \
+         tested. Final reads do not count. Unless there is a violation, the verdict is UNKNOWN."
+    "always-failed":
+        "A finding: one type of operation was attempted at least 20 times and never succeeded. \
+         Unless there is a violation, the verdict is UNKNOWN."
+    "not-exercised":
+        "A finding: no operation in the history could have violated the main guarantee, so the \
+         guarantee holds only vacuously. Unless there is a violation, the verdict is UNKNOWN."
+    "no-effective-fault":
+        "A finding: faults were requested, but none was observed to take effect. Unless there is a \
+         violation, the verdict is UNKNOWN."
+    "infrastructure, infrastructure error":
+        "The outcome of a run that has no verdict because the cluster or a fault could not be set \
+         up. It says nothing about the store's correctness. Exit code 4."
+    "history":
+        "The record of a test: the invocation and completion of every client operation, in the \
+         order in which they occurred, together with faults and leader changes. It is the input to \
+         the checker."
+    "operation":
+        "One request by a client, such as a read, a write or a transaction. It spans the interval \
+         from its invocation to its completion, and its outcome is ok, failed or indeterminate."
+    "invocation, invoked, invoke":
+        "The event at which a client starts an operation."
+    "completion, completed":
+        "The event at which a client learns an operation's outcome, or gives up waiting for it."
+    "concurrent":
+        "Two operations are concurrent if neither completed before the other was invoked. A \
+         linearizable store may apply them in either order."
+    "ok, succeeded, acknowledged, done":
+        "The outcome of an operation that took effect and whose client received the result. \
+         Histories record it as `ok`."
+    "failed, fail, refused":
+        "The outcome of an operation that definitely did not take effect, such as a \
+         compare-and-set that found a different value. A failed operation is not a bug. Histories \
+         record it as `fail`."
+    "indeterminate, info":
+        "The outcome of an operation whose client cannot know whether it took effect, typically \
+         after a timeout or a lost connection. It may take effect at any time after its \
+         invocation, or never, and the checker considers both possibilities. Histories record it \
+         as `info`."
+    "process":
+        "A logical client that performs one operation at a time. After an indeterminate operation, \
+         the client continues under a new process number, because the old operation may still take \
+         effect."
+    "client":
+        "A program or task that sends operations to the store and records their outcomes. In the \
+         history, it appears as one process or a succession of them."
+    "final reads, final read, final reader":
+        "Reads of every key at every node, performed after the workload has ended and all faults \
+         have been healed. They reveal lost writes and replicas that have not converged."
+    "recovery":
+        "The last phase of a run: after all faults are healed, every node must serve requests \
+         again and all nodes must agree. As an invariant of simulated runs: a node must be able to \
+         restart from the contents of its disk."
+    "checker":
+        "The component that decides whether a history satisfies a guarantee, and produces a \
+         counterexample if it does not."
+    "model, sequential specification":
+        "The definition of a data type's behaviour without concurrency: its initial state, and the \
+         result and next state of each operation. Linearizability is checked against a model, such \
+         as a register or a queue."
+    "counterexample":
+        "A subset of a history's operations that by itself proves that a guarantee does not hold."
+    "minimal counterexample, minimal history, least example":
+        "A counterexample from which no further operation can be removed. It omits most of the \
+         history, so a value that is listed as a valid result may come from an operation that is \
+         not shown."
+    "cannot be linearized, marked operation, cannot be placed":
+        "Marks the first operation, in order of completion, for which no valid order exists: the \
+         history is linearizable until just before this operation completes, and is not \
+         linearizable afterwards. The bug may lie in an earlier operation, such as a write that \
+         was lost."
+    "witness, certified, linearization":
+        "A witness is a total order of the operations that explains every result, and so proves \
+         that a history satisfies the guarantee. A result is certified if a verifier that is \
+         independent of the search has checked the witness (--certify)."
+    "store, system under test":
+        "The database or other distributed system that is being tested."
+    "node":
+        "One member of the store's cluster, with its own processes and data. Nodes are usually \
+         named n1, n2 and so on."
+    "workload":
+        "The operations that clients perform during a run, and the model that they are checked \
+         against. Examples are `register`, `set` and `list-append`."
+    "run":
+        "One test of one store: start a cluster, apply a workload while injecting faults, heal the \
+         faults, perform the final reads, and check the history."
+    "seed":
+        "The number that initialises the random choice of operations and faults. A simulated run \
+         is reproduced exactly by its seed. In a run on real processes, timing still varies."
+    "simulation, simulator, sim":
+        "Deterministic simulation testing: the store's protocol code runs in one process against a \
+         simulated network, disks and clocks, in virtual time. The same seed always produces the \
+         same run."
+    "shrink, shrinking":
+        "Reducing a failing simulated run to a smaller scenario, with fewer operations and faults, \
+         that still shows the violation."
+    "campaign":
+        "A batch of runs over every combination of the given stores, workloads, faults and seeds. \
+         It has one overall verdict, and groups violations by kind."
+    "hunt":
+        "A campaign that chooses its own runs. It varies the workload, settings, faults and crash \
+         points, favouring those least tested so far, and reduces each finding to a short schedule \
+         that reproduces it."
+    "shard":
+        "One of several disjoint parts of a campaign, hunt or check, which can run on separate \
+         machines. --shard 3/16 selects the third of sixteen, and `rashomon merge` combines the \
+         results."
+    "planted bug, bug, mutant":
+        "A defect that is deliberately added to a built-in store and enabled with --bug. Planted \
+         bugs measure whether, and how quickly, the tests detect known kinds of mistake."
+    "zoo":
+        "The catalogue of planted bugs. `rashomon zoo` searches for each of them in simulation."
+};

@@ -1,0 +1,145 @@
+//! Tests that the glossary defines every name that the output can contain.
+
+use std::collections::BTreeSet;
+
+use rashomon_checker::collections::Collection;
+use rashomon_checker::consistency::{self, Guarantee, Reason};
+use rashomon_checker::explain::Cause;
+use rashomon_checker::transactions::{Anomaly, ElleLevel};
+use rashomon_checker::verdict::FindingKind;
+use rashomon_nemesis::{FaultKind, FileFault, Shutdown};
+
+use super::*;
+
+/// Asserts that each name has an entry. In `write skew (G2-item)`, both parts must have one.
+fn assert_defined(names: impl IntoIterator<Item = impl AsRef<str>>) {
+    for name in names {
+        for term in name.as_ref().trim_end_matches(')').split(" (") {
+            assert!(find(term).is_some(), "the glossary has no entry for `{term}`");
+        }
+    }
+}
+
+#[test]
+fn guarantees_and_isolation_levels_are_defined() {
+    assert_defined(Guarantee::ALL.map(Guarantee::as_str));
+    assert_defined(Level::all().map(|level| level.to_string()));
+    assert_defined(ElleLevel::names());
+    assert_defined(["linearizable", "writes-visible-in-order"]);
+}
+
+#[test]
+fn anomalies_and_causes_are_defined() {
+    use consistency::Anomaly::{
+        CyclicCF, CyclicCO, CyclicHB, ThinAirRead, WriteCOInitRead, WriteCORead, WriteHBInitRead,
+    };
+
+    assert_defined(Anomaly::ALL.map(Anomaly::as_str));
+    let causal =
+        [CyclicCF, CyclicCO, CyclicHB, ThinAirRead, WriteCOInitRead, WriteCORead, WriteHBInitRead];
+    assert_defined(causal.map(consistency::Anomaly::as_str));
+    let reasons = [Reason::ReadFrom, Reason::SessionOrder, Reason::OverwrittenBy, Reason::RealTime];
+    assert_defined(reasons.map(Reason::as_str));
+    let causes = [
+        Cause::ValueFromNowhere,
+        Cause::ValueFromTheFuture,
+        Cause::ReadOfFailedWrite,
+        Cause::StaleRead,
+        Cause::LostUpdate,
+        Cause::DuplicateEffect,
+        Cause::OutOfOrder,
+        Cause::OrderCycle,
+        Cause::TwoOwners,
+        Cause::NotHeld,
+        Cause::NoOrder,
+    ];
+    assert_defined(causes.map(Cause::as_str));
+    assert_defined(suspects::ALL.iter().map(|suspect| &suspect.name));
+}
+
+#[test]
+fn verdicts_and_findings_are_defined() {
+    assert_defined(["VALID", "VIOLATION", "UNKNOWN", "held", "violated", "not met", "undecided"]);
+    assert_defined(FindingKind::all().map(FindingKind::as_str));
+}
+
+#[test]
+fn collections_and_their_properties_are_defined() {
+    let empty = rashomon_checker::history::History::from_events(&[]).expect("a valid history");
+    assert_defined(Collection::NAMES);
+    for name in Collection::NAMES {
+        let collection: Collection = name.parse().expect("a known collection");
+        let properties = collection.judge(&empty).expect("no invalid operations");
+        assert!(!properties.is_empty(), "{name} reports no properties");
+        assert_defined(properties.iter().map(|property| property.name));
+    }
+    // These are reported only for histories with certain operations.
+    assert_defined(["no-events-from-nowhere", "no-forgotten-commits"]);
+}
+
+#[test]
+fn faults_are_defined() {
+    assert_defined(FaultKind::ALL.map(FaultKind::name));
+    assert_defined(FileFault::ALL.map(FileFault::name));
+    assert_defined(Shutdown::ALL.map(Shutdown::name));
+    let others = "cut hold slow lose limit reset squeeze drift strobe stall clock-strobe bit-rot \
+                  crash-point disk-error admin";
+    assert_defined(others.split(' '));
+}
+
+/// This crate cannot depend on the stores or the simulator, so their invariants are listed here.
+#[test]
+fn invariants_are_defined() {
+    let names = "election safety, log matching, leader completeness, state machine safety, \
+                 read safety, snapshot safety, membership safety, commit quorum, commit monotonic, \
+                 durable promises, one proposal, kept promises, chosen stays, chosen quorum, \
+                 quorums, one configuration, nothing left behind, dots name changes, \
+                 told from the disk, only tombstones go, sense, recovery, no panic, \
+                 no endless step, no livelock";
+    assert_defined(names.split(", "));
+}
+
+#[test]
+fn terms_of_comparisons_and_campaigns_are_defined() {
+    let terms = "PACELC, PC/EC, PA/EL, k-atomicity, delta-atomicity, Δ-atomicity, atomic, nemesis, \
+                 fencing-token, counterexample, claimed, availability, majority side, \
+                 minority side, staleness, partition, split brain, crash point, campaign, hunt, \
+                 shard, planted bug, workload";
+    assert_defined(terms.split(", "));
+}
+
+#[test]
+fn old_terms_are_aliases_of_the_preferred_ones() {
+    for (old, preferred) in [
+        ("done", "ok"),
+        ("refused", "failed"),
+        ("info", "indeterminate"),
+        ("cannot be placed", "cannot be linearized"),
+        ("leap", "clock-jump"),
+        ("strand", "half-open"),
+        ("unplug", "power-loss"),
+        ("balk", "fsync-failure"),
+        ("fill", "full-disk"),
+        ("throttle", "slow-cpu"),
+    ] {
+        let topic = find(old).expect(old);
+        assert_eq!(topic.name.split(", ").next(), Some(preferred));
+    }
+}
+
+#[test]
+fn lookup_accepts_other_spellings() {
+    let name = |term| find(term).map(|topic| topic.name);
+    assert_eq!(name(" Stale_Read "), Some("stale-read"));
+    assert_eq!(name("SI"), Some("snapshot-isolation"));
+    assert_eq!(name("strong-session-serializable"), Some("session-LEVEL"));
+    assert_eq!(name("session-nonsense"), None);
+}
+
+#[test]
+fn no_term_is_defined_twice() {
+    let mut seen = BTreeSet::new();
+    for name in ALL.iter().flat_map(|topic| topic.name.split(", ")) {
+        assert!(!name.is_empty() && seen.insert(normalise(name)), "`{name}` is defined twice");
+    }
+}
