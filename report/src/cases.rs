@@ -1,41 +1,41 @@
-//! Many verdicts at once, in the forms that continuous integration shows: JUnit's XML and Markdown.
+//! Formats verdicts for continuous integration, as JUnit XML or Markdown.
 
 use std::fmt::Write;
 
-/// One history, run or campaign, with what came of it.
+/// A test case: one history, run or campaign, and its result.
 #[derive(Clone, Debug)]
 pub struct Case {
-    /// What it is called: mostly a file.
+    /// Name of the case, usually a file name.
     pub name: String,
-    /// How it ended.
+    /// Outcome of the case.
     pub ending: Ending,
-    /// The verdict in a sentence.
+    /// One sentence that explains the verdict.
     pub why: String,
-    /// The proof, as text; empty if there is none.
+    /// The counterexample as text. Empty if there is none.
     pub details: String,
-    /// How many operations it has.
+    /// Number of operations in the history.
     pub operations: usize,
-    /// How long the verdict took, in seconds.
+    /// Time taken to reach the verdict, in seconds.
     pub seconds: f64,
 }
 
-/// How a case ended.
+/// The outcome of a test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// Nothing was violated.
+    /// No violation was found.
     Valid,
-    /// Something was.
+    /// A violation was found.
     Violation,
-    /// There is no verdict, because a limit was hit or nothing was tested.
+    /// The check hit a limit, or nothing was tested.
     Unknown,
-    /// There is no verdict, because something is wrong with the input.
+    /// The input is invalid, so it could not be checked.
     Error,
-    /// Nothing was tested, but others of its kind have a verdict.
+    /// The case tested nothing, but similar cases have a verdict.
     Skipped,
 }
 
 impl Ending {
-    /// In capitals, as on a terminal.
+    /// Returns the outcome in capitals, as printed on the terminal.
     pub fn as_str(self) -> &'static str {
         match self {
             Ending::Valid => "VALID",
@@ -47,16 +47,17 @@ impl Ending {
     }
 }
 
-/// Cases that belong together.
+/// A named group of test cases.
 #[derive(Clone, Copy, Debug)]
 pub struct Suite<'a> {
-    /// What they are called together.
+    /// Name of the suite.
     pub name: &'a str,
-    /// The cases.
+    /// The suite's test cases.
     pub cases: &'a [Case],
 }
 
-/// Returns the counts of cases as attributes, with `skipped` apart: the xUnit schema forbids it on `<testsuites>`.
+/// Returns the case counts as XML attributes, and the number of skipped cases. The latter is
+/// separate because the xUnit schema forbids it on `<testsuites>`.
 fn counts<'a>(cases: impl Iterator<Item = &'a Case>) -> (String, u32) {
     let (mut tests, mut failures, mut errors, mut skipped, mut seconds) = (0, 0, 0, 0, 0.0);
     for case in cases {
@@ -70,7 +71,8 @@ fn counts<'a>(cases: impl Iterator<Item = &'a Case>) -> (String, u32) {
     (format!("{counts} time=\"{seconds:.3}\""), skipped)
 }
 
-/// A report in JUnit's XML. A violation is a failure; no verdict is an error, and never a success.
+/// Formats `suites` as JUnit XML. A violation is a failure. An UNKNOWN verdict or invalid input is
+/// an error, never a success.
 pub fn junit(suites: &[Suite<'_>]) -> String {
     let (all, _) = counts(suites.iter().flat_map(|suite| suite.cases));
     let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {all}>\n");
@@ -106,7 +108,8 @@ fn testcase(xml: &mut String, suite: &str, case: &Case) {
     );
 }
 
-/// Text in XML, also between quotes. XML has no way to write control characters.
+/// Escapes text for XML content or a quoted attribute. XML cannot represent control characters, so
+/// they become Rust escapes.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -124,7 +127,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// A table for the summary of a CI job, and the proofs below it.
+/// Formats `cases` as a Markdown table for a CI job summary, followed by their counterexamples.
 pub fn markdown(cases: &[Case]) -> String {
     let mut text = String::from("| Verdict | History | Operations | Why |\n|---|---|--:|---|\n");
     for case in cases {
@@ -143,9 +146,10 @@ pub fn markdown(cases: &[Case]) -> String {
     text
 }
 
-/// Text behind a name that unfolds it, in Markdown: nothing in it is markup.
+/// Formats `details` as a collapsible Markdown code block titled `name`.
 pub(crate) fn fenced(name: &str, details: &str) -> String {
-    // No text can end a fence that is longer than every row of backticks in it.
+    // Make the fence longer than any run of backticks in the text, so that the text cannot close
+    // it.
     let longest = details.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
     let (details, name) = (details.trim_end(), escape(name).replace(['\n', '\t'], " "));
@@ -154,7 +158,7 @@ pub(crate) fn fenced(name: &str, details: &str) -> String {
     )
 }
 
-/// Text in a table: nothing in it is markup.
+/// Escapes text for a Markdown table cell.
 pub(crate) fn cell(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -190,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn junit_counts_what_has_no_verdict_as_an_error() {
+    fn junit_counts_an_unknown_verdict_as_an_error() {
         let xml = junit(&[Suite { name: "rashomon check", cases: &cases() }]);
         assert!(
             xml.contains("<testsuites tests=\"3\" failures=\"1\" errors=\"1\" time=\"0.750\">"),
@@ -204,8 +208,9 @@ mod tests {
 
     /// The rules are those of `junit-10.xsd` in Jenkins's xUnit plugin.
     #[test]
-    fn junit_has_only_what_the_xunit_schema_allows() {
-        // An element, its parent, and its required and optional attributes.
+    fn junit_conforms_to_the_xunit_schema() {
+        // Each entry is an element, its parent, its required attributes and its optional
+        // attributes.
         const ALLOWED: [(&str, &str, &str, &str); 6] = [
             ("testsuites", "", "", "name time tests failures errors"),
             ("testsuite", "testsuites", "name tests failures errors", "time skipped"),
@@ -254,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn markdown_takes_nothing_of_a_history_for_markup() {
+    fn markdown_escapes_text_from_histories() {
         let text = markdown(&cases());
         assert!(text.contains("| VALID | a.edn | 7 | linearizable |"), "{text}");
         assert!(text.contains("| VIOLATION | b\\|&lt;b>.edn | 7 |"), "{text}");

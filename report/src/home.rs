@@ -1,4 +1,5 @@
-//! All runs and campaigns of a directory, a line each: for terminals, and as data for the page.
+//! The index of all runs and campaigns in a directory, as a text table and as data for the index
+//! page.
 
 use std::fmt::Write;
 
@@ -8,25 +9,26 @@ use rashomon_harness::results::{Results, VerdictWord};
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
+use crate::unclaimed;
 
-/// What has become of a run.
+/// The state of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// It goes on.
+    /// The run is in progress.
     Running,
-    /// It ended without results.
+    /// The run ended without writing results.
     Aborted,
-    /// Something was violated.
+    /// The run found a violation.
     Violation,
-    /// Nobody can tell.
+    /// The run's verdict is UNKNOWN.
     Unknown,
-    /// Nothing was violated.
+    /// The run found no violation.
     Valid,
 }
 
 impl State {
-    /// The word for it, as it is shown and searched for.
+    /// Returns the name used for display and filtering.
     pub fn as_str(self) -> &'static str {
         match self {
             State::Running => "running",
@@ -38,34 +40,34 @@ impl State {
     }
 }
 
-/// A run in a line.
+/// The summary of one run in the index.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its directory, below that of all runs.
+    /// Path of the run's directory, relative to the directory of all runs.
     pub run: String,
-    /// When it ended, in seconds since 1970.
+    /// Time at which the run ended, in seconds since the Unix epoch.
     pub at: u64,
-    /// What has become of it.
+    /// State of the run.
     pub state: State,
-    /// The store, with the bug that is planted in it.
+    /// Name of the store, including any planted bug.
     pub store: String,
-    /// What the clients did.
+    /// Name of the workload.
     pub workload: String,
-    /// The kinds of fault that struck.
+    /// The kinds of fault that were injected, separated by spaces.
     pub faults: String,
-    /// The seed.
+    /// The run's seed.
     pub seed: u64,
-    /// How many operations there were.
+    /// Number of operations in the history.
     pub operations: usize,
-    /// What kind of violation it has, if one.
+    /// The kind of violation. Empty if there is none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub cause: String,
-    /// What it came to, in a sentence.
+    /// One sentence that explains the verdict.
     pub why: String,
 }
 
 impl Entry {
-    /// The line of a run that has results.
+    /// Creates the entry for a finished run.
     pub fn of(run: String, at: u64, results: &Results) -> Self {
         let plan = &results.plan;
         let mut faults: Vec<&str> =
@@ -89,11 +91,11 @@ impl Entry {
             seed: plan.seed,
             operations: results.totals()[0],
             cause: Signature::of(results).map_or(String::new(), |kind| kind.to_string()),
-            why: results.why.clone(),
+            why: unclaimed::verdict_sentence(results.verdict, &results.why).to_owned(),
         }
     }
 
-    /// Whether all of these words stand somewhere in its line.
+    /// Returns `true` if each of `words` occurs in the entry's text fields or seed, ignoring case.
     pub fn has(&self, words: &[String]) -> bool {
         let Entry { run, store, workload, faults, seed, cause, why, .. } = self;
         let state = self.state.as_str();
@@ -103,57 +105,59 @@ impl Entry {
     }
 }
 
-/// A campaign, with how each of its runs ended.
+/// The summary of a campaign in the index, with the outcome of each run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Campaign {
-    /// Its directory, below that of all runs; empty if it is that one.
+    /// Path of the campaign's directory, relative to the directory of all runs. Empty if the two
+    /// are the same.
     pub run: String,
-    /// When a run of it last ended, in seconds since 1970.
+    /// Time at which the latest run ended, in seconds since the Unix epoch.
     pub at: u64,
-    /// What it came to.
+    /// The campaign's overall verdict.
     pub verdict: Ending,
-    /// The same in a sentence.
+    /// One sentence that explains the verdict.
     pub sentence: String,
     /// The first seed.
     pub first: u64,
-    /// A row for each store, workload and kinds of fault.
+    /// One row for each combination of store, workload and faults.
     pub rows: Vec<Seeds>,
-    /// Violations by kind.
+    /// Violations, grouped by kind.
     pub kinds: Vec<Found>,
 }
 
-/// How the runs of a cell ended, seed by seed.
+/// The outcome of each seed for one combination of store, workload and faults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Seeds {
     /// The store, the workload and the faults.
     pub name: [String; 3],
-    /// A sign a seed: `v`alid, `x` a violation, `?`, `!` for infrastructure, and `.` for what was not
-    /// tested.
+    /// One character per seed: `v` for valid, `x` for a violation, `?` for unknown, `!` for an
+    /// infrastructure or internal error, and `.` for not tested.
     pub signs: String,
 }
 
-/// A kind of violation.
+/// A kind of violation that a campaign found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Found {
-    /// Where and what it is.
+    /// The store and the violation's signature.
     pub title: String,
-    /// In how many runs.
+    /// Number of runs that had this violation.
     pub violations: u64,
-    /// Of how many.
+    /// Total number of runs against which `violations` is counted.
     pub runs: u64,
-    /// The first of them, in a sentence.
+    /// One sentence that describes the first occurrence.
     pub why: String,
-    /// The command that repeats it.
+    /// The command that reproduces the first occurrence.
     pub command: String,
-    /// Its directory, below that of all runs, if it was kept.
+    /// Path of the first occurrence's directory, relative to the directory of all runs. `None` if
+    /// it was not kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
 }
 
 impl Campaign {
-    /// The line of a campaign.
+    /// Creates the summary of a campaign.
     pub fn of(run: String, at: u64, plan: &Plan, records: &[Record], summary: &Summary) -> Self {
-        let below =
+        let relative_path =
             |name: &String| if run.is_empty() { name.clone() } else { format!("{run}/{name}") };
         let found = |kind: &rashomon_harness::campaign::Kind| Found {
             title: format!("{}: {}", kind.system, kind.signature),
@@ -161,7 +165,7 @@ impl Campaign {
             runs: kind.runs,
             why: short(&kind.first.why),
             command: kind.first.command.clone(),
-            run: kind.first.run.as_ref().map(below),
+            run: kind.first.run.as_ref().map(relative_path),
         };
         Campaign {
             at,
@@ -184,9 +188,9 @@ fn rows(plan: &Plan, records: &[Record]) -> Vec<Seeds> {
         let mut endings: Vec<Option<Ending>> = vec![None; length];
         let tested = runs.iter().filter(|run| run.cell == *cell && !run.untested);
         for run in tested {
-            // Of several runs with a seed, the worst.
-            let place = &mut endings[(run.seed - plan.first) as usize];
-            *place = (*place).max(Some(run.ending));
+            // If several runs share a seed, keep the worst outcome.
+            let slot = &mut endings[(run.seed - plan.first) as usize];
+            *slot = (*slot).max(Some(run.ending));
         }
         let sign = |ending| match ending {
             None => '.',
@@ -203,18 +207,18 @@ fn rows(plan: &Plan, records: &[Record]) -> Vec<Seeds> {
     plan.parts.iter().map(row).collect()
 }
 
-/// All that there is.
+/// The index of all runs and campaigns in a directory.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Home {
-    /// The directory.
+    /// Path of the directory.
     pub place: String,
-    /// The runs, the latest first.
+    /// The runs, newest first.
     pub runs: Vec<Entry>,
-    /// The campaigns, the latest first.
+    /// The campaigns, newest first.
     pub campaigns: Vec<Campaign>,
 }
 
-/// Runs as a table of text.
+/// Formats `entries` as a text table. `now` is in seconds since the Unix epoch.
 pub fn table(entries: &[&Entry], now: u64) -> String {
     let line = |entry: &&Entry| {
         let why = if entry.cause.is_empty() { &entry.why } else { &entry.cause };
@@ -232,18 +236,18 @@ pub fn table(entries: &[&Entry], now: u64) -> String {
         ]
         .map(crate::terminal::one_line)
     };
-    let head =
-        ["when", "", "store", "workload", "seed", "operations", "", "run"].map(str::to_owned);
-    let lines: Vec<[String; 8]> = [head].into_iter().chain(entries.iter().map(line)).collect();
+    let header = ["age", "verdict", "store", "workload", "seed", "operations", "cause", "run"]
+        .map(str::to_owned);
+    let lines: Vec<[String; 8]> = [header].into_iter().chain(entries.iter().map(line)).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max();
     let widths: Vec<usize> = (0..7).map(|column| width(column).unwrap_or(0)).collect();
     let mut text = String::new();
     for line in &lines {
         let mut row = String::new();
-        for (place, cell) in line.iter().enumerate() {
-            let width = widths.get(place).copied().unwrap_or(0);
-            // Numbers end where their column ends. Writing to a string cannot fail.
-            let _ = match place {
+        for (index, cell) in line.iter().enumerate() {
+            let width = widths.get(index).copied().unwrap_or(0);
+            // Right-align the numeric columns. Writing to a string cannot fail.
+            let _ = match index {
                 4 | 5 => write!(row, "{cell:>width$}  "),
                 _ => write!(row, "{cell:width$}  "),
             };
@@ -254,7 +258,7 @@ pub fn table(entries: &[&Entry], now: u64) -> String {
     text
 }
 
-/// So many seconds ago, roughly.
+/// Formats an age in the most suitable unit, such as `4 min`.
 fn ago(seconds: u64) -> String {
     match seconds {
         0..100 => format!("{seconds} s"),
@@ -284,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_are_a_table_and_words_choose_among_them() {
+    fn runs_are_listed_in_a_table_and_filtered_by_words() {
         let (one, other) = (entry("a", State::Violation), entry("bb", State::Valid));
         let text = table(&[&one, &other], 1_240);
         let line = "4 min  violation  raft with stale-read  register     7       2,407  stale read (linearizable)  a";

@@ -1,17 +1,17 @@
-//! What came out of a run, for terminals and browsers.
+//! Renders the results of a run for terminals and browsers.
 //!
-//! [`Results`](rashomon_harness::results::Results) is the data, and its JSON is for programs; everything
-//! here renders it. A new form is a file, and a line in [`save`] if every run is to have it.
+//! [`Results`](rashomon_harness::results::Results) holds the data, and programs read it as JSON. To
+//! add an output format, add a module, and call it from [`save`] if every run should produce it.
 //!
-//! | module | what it renders |
+//! | module | output |
 //! |---|---|
-//! | [`terminal`] | the end of a run, as text |
-//! | [`html`] | one page without anything to be fetched |
-//! | [`comparison`] | systems side by side, as text |
-//! | [`campaign`] | many runs, by kind of violation |
-//! | [`home`] | all runs of a directory |
-//! | [`topics`] | what the words mean that verdicts use |
-//! | [`cases`] | many verdicts, for continuous integration |
+//! | [`terminal`] | the summary of a run, as text |
+//! | [`html`] | a self-contained HTML report |
+//! | [`comparison`] | a comparison of stores, as text |
+//! | [`campaign`] | a campaign's results, grouped by kind of violation |
+//! | [`home`] | the index of all runs in a directory |
+//! | [`topics`] | the glossary |
+//! | [`cases`] | JUnit XML and Markdown, for continuous integration |
 
 pub mod campaign;
 pub mod cases;
@@ -21,6 +21,7 @@ pub mod html;
 mod stacks;
 pub mod terminal;
 pub mod topics;
+mod unclaimed;
 
 use std::fs;
 use std::io;
@@ -32,7 +33,7 @@ use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::version::Versioned;
 
-/// A file of a report could not be written.
+/// An error writing a report file.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write {0}")]
 pub struct SaveError(String, #[source] io::Error);
@@ -40,14 +41,14 @@ pub struct SaveError(String, #[source] io::Error);
 /// Writes `results.json` and `report.html` into the run's directory.
 ///
 /// # Errors
-/// When a file cannot be written.
+/// Fails if a file cannot be written.
 pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     let json = format!("{:#}", with_old_names(&Versioned::new(&judged.results))).into_bytes();
     let operations = html::Operations::of(&judged.history, judged.results.finding.as_ref());
     let page = html::render(&judged.results, &operations.with_messages(directory));
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {
         if let Err(error) = fs::write(&path, contents) {
-            // Half a file would be taken for a damaged run.
+            // Remove the partial file, which would make the run look corrupt.
             let _ = fs::remove_file(&path);
             return Err(SaveError(path.display().to_string(), error));
         }
@@ -55,8 +56,8 @@ pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     Ok(())
 }
 
-/// Who performed an operation.
-fn who(line: &OperationLine) -> String {
+/// Returns the display name of the client that performed an operation.
+fn client_name(line: &OperationLine) -> String {
     match (&line.client, line.process.checked_sub(FINAL_READERS)) {
         (Some(name), _) => terminal::one_line(name),
         (None, None) => format!("process {}", line.process),

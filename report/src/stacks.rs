@@ -3,8 +3,8 @@
 use rashomon_harness::results::{Coverage, OperationLine};
 use rashomon_harness::run::chronicle::FaultSpan;
 
-/// Returns the last `count` holds at crash points that began before the operations of `proof` ended, in order of
-/// time, each with its stack. Without a proof, these are the last of the run.
+/// Returns the last `count` crash points that were hit before the operations in `proof` completed,
+/// in time order, each with its stack. If `proof` is empty, returns the last ones of the run.
 pub(crate) fn last_hits<'a, 'p>(
     coverage: &'a Coverage,
     proof: impl IntoIterator<Item = &'p OperationLine>,

@@ -1,15 +1,15 @@
-//! The page's script and style. The sources are plain ES modules and one style sheet; the modules
-//! are joined into one, because a page opened from disk may not import its neighbours.
+//! The scripts and style sheets that are embedded in pages.
 //!
-//! Joining is leaving out: the lines that import, and the word `export`. That is sound as long as
-//! every module imports by name and on one line, only from modules before it, and no two modules
-//! declare the same name at top level; the tests hold the sources to that.
+//! The sources are plain ES modules. They are bundled into one script, because a page opened from
+//! disk cannot import other files. Bundling only removes `import` lines and the `export` keyword.
+//! This is correct if each import is by name, on one line and from an earlier module, and no two
+//! modules declare the same top-level name. The tests enforce these rules.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
-/// The modules, each after those that it imports.
+/// The report's modules, in dependency order.
 const MODULES: &[(&str, &str)] = &[
     ("format.js", include_str!("assets/format.js")),
     ("dom.js", include_str!("assets/dom.js")),
@@ -39,7 +39,7 @@ const MODULES: &[(&str, &str)] = &[
     ("main.js", include_str!("assets/main.js")),
 ];
 
-/// The modules of the page of all runs.
+/// The index page's modules, in dependency order.
 const HOME: &[(&str, &str)] = &[
     ("format.js", include_str!("assets/format.js")),
     ("dom.js", include_str!("assets/dom.js")),
@@ -50,26 +50,26 @@ const HOME: &[(&str, &str)] = &[
     ("home.js", include_str!("assets/home.js")),
 ];
 
-/// The style sheet.
+/// The report's style sheet.
 pub(super) const STYLE: &str = include_str!("assets/report.css");
 
-/// All modules of a report as one.
+/// Returns the report's bundled script.
 pub(super) fn script() -> String {
-    join(MODULES)
+    bundle(MODULES)
 }
 
-/// All modules of the page of all runs as one.
+/// Returns the index page's bundled script.
 pub(super) fn home_script() -> String {
-    join(HOME)
+    bundle(HOME)
 }
 
-/// What that page looks like: a report, and what only it has.
+/// Returns the index page's style sheet, which extends the report's.
 pub(super) fn home_style() -> String {
     [STYLE, include_str!("assets/home.css")].concat()
 }
 
-/// Joins modules without their indentation and comment lines, which every page would carry.
-fn join(modules: &[(&str, &str)]) -> String {
+/// Bundles `modules`, dropping indentation and comment lines to keep pages small.
+fn bundle(modules: &[(&str, &str)]) -> String {
     let mut script = String::new();
     for line in modules.iter().flat_map(|(_, source)| source.lines().map(str::trim_start)) {
         if !line.starts_with("import ") && !line.starts_with("//") {
@@ -80,8 +80,7 @@ fn join(modules: &[(&str, &str)]) -> String {
     script
 }
 
-/// What the page may do: run this script, use this style, and nothing else; above all it cannot
-/// reach any network.
+/// Returns a Content Security Policy that allows only `script` and `style`, and no network access.
 pub(super) fn policy(script: &str, style: &str) -> String {
     let hash = |source: &str| STANDARD.encode(Sha256::digest(source));
     format!(
@@ -100,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// The names that a module declares at top level, and whether it exports them.
+    /// Returns a module's top-level names, each with whether it is exported.
     fn declared(source: &str) -> BTreeMap<&str, bool> {
         let mut names = BTreeMap::new();
         for line in source.lines() {
@@ -108,8 +107,8 @@ mod tests {
                 Some(rest) => (true, rest),
                 None => (false, line),
             };
-            let words = ["async function ", "function ", "const ", "let ", "class "];
-            if let Some(rest) = words.iter().find_map(|word| line.strip_prefix(word)) {
+            let keywords = ["async function ", "function ", "const ", "let ", "class "];
+            if let Some(rest) = keywords.iter().find_map(|word| line.strip_prefix(word)) {
                 let end = rest.find(|c: char| !c.is_alphanumeric() && c != '_' && c != '$');
                 names.insert(&rest[..end.unwrap_or(rest.len())], exported);
             } else {
@@ -120,15 +119,15 @@ mod tests {
     }
 
     #[test]
-    fn modules_can_be_joined() {
-        [MODULES, HOME].into_iter().for_each(can_be_joined);
+    fn modules_can_be_bundled() {
+        [MODULES, HOME].into_iter().for_each(assert_can_be_bundled);
     }
 
-    fn can_be_joined(modules: &'static [(&str, &str)]) {
+    fn assert_can_be_bundled(modules: &'static [(&str, &str)]) {
         let mut before: BTreeMap<&str, BTreeMap<&str, bool>> = BTreeMap::new();
         let mut all = BTreeSet::new();
         for (file, source) in modules {
-            assert!(source.starts_with("// "), "{file} does not say what it is for");
+            assert!(source.starts_with("// "), "{file} has no header comment");
             assert!(source.lines().count() <= 200, "{file} is too long");
             for line in source.lines().filter(|line| line.starts_with("import")) {
                 let parts =
@@ -150,9 +149,9 @@ mod tests {
     }
 
     #[test]
-    fn every_module_is_there_and_small_and_none_can_end_its_element() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/html/assets");
-        let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
+    fn bundles_are_complete_small_and_safe_to_inline() {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/html/assets");
+        let files = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name());
         let files: BTreeSet<_> = files
             .filter_map(|name| name.into_string().ok())
             .filter(|name| name.ends_with(".js"))
@@ -170,10 +169,10 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_names_what_it_allows_by_hash() {
+    fn the_policy_allows_sources_by_hash() {
         let policy = policy("", "a");
         assert!(policy.starts_with("default-src 'none'; "), "{policy}");
-        // Of nothing, and of `a`, as every implementation of SHA-256 has it.
+        // The well-known SHA-256 digests of the empty string and of `a`.
         assert!(
             policy.contains("script-src 'sha256-47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU='")
         );
@@ -181,21 +180,21 @@ mod tests {
         assert!(!policy.contains("unsafe") && !policy.contains("connect-src"), "{policy}");
     }
 
-    /// The colours that a scheme's `:root` block declares, as linear red, green and blue.
+    /// Parses the colours in a `:root` block, as linear RGB.
     fn colours(block: &str) -> BTreeMap<&str, [f64; 3]> {
         let declared =
             block.lines().filter_map(|line| line.trim().strip_prefix("--")?.split_once(": #"));
-        let channel = |hex: &str, place: usize| {
-            let value = u8::from_str_radix(&hex[2 * place..2 * place + 2], 16).unwrap();
+        let channel = |hex: &str, index: usize| {
+            let value = u8::from_str_radix(&hex[2 * index..2 * index + 2], 16).unwrap();
             let share = f64::from(value) / 255.0;
             if share <= 0.04045 { share / 12.92 } else { ((share + 0.055) / 1.055).powf(2.4) }
         };
-        declared.map(|(name, hex)| (name, [0, 1, 2].map(|place| channel(hex, place)))).collect()
+        declared.map(|(name, hex)| (name, [0, 1, 2].map(|index| channel(hex, index)))).collect()
     }
 
-    /// WCAG 2.2, 1.4.3: words have at least 4.5 times the luminance of their ground, or the reverse.
+    /// WCAG 2.2, criterion 1.4.3, requires a contrast ratio of at least 4.5:1 for text.
     #[test]
-    fn words_can_be_read_in_both_schemes() {
+    fn text_has_enough_contrast_in_both_colour_schemes() {
         let luminance =
             |[red, green, blue]: [f64; 3]| 0.2126 * red + 0.7152 * green + 0.0722 * blue;
         let blocks: Vec<&str> = STYLE.split(":root {").skip(1).take(2).collect();
@@ -217,19 +216,19 @@ mod tests {
                 ("info-ink", "info"),
                 ("culprit-ink", "culprit"),
             ];
-            for (words, ground) in pairs {
-                let [a, b] = [words, ground].map(|name| luminance(colours[name]) + 0.05);
+            for (foreground, background) in pairs {
+                let [a, b] = [foreground, background].map(|name| luminance(colours[name]) + 0.05);
                 let contrast = (a / b).max(b / a);
-                assert!(contrast >= 4.5, "{words} on {ground}: {contrast:.2}");
+                assert!(contrast >= 4.5, "{foreground} on {background}: {contrast:.2}");
             }
         }
     }
 
-    /// The modules' own tests, under Node.js, which this project does not need for anything else.
+    /// Runs the JavaScript unit tests with Node.js.
     #[test]
-    fn modules_pass_their_own_tests() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/html/assets/tests");
-        let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    fn javascript_unit_tests_pass() {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/html/assets/tests");
+        let files = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
         let files: Vec<_> = files.collect();
         assert!(!files.is_empty());
         match Command::new("node").arg("--test").args(&files).output() {

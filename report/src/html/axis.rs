@@ -1,18 +1,19 @@
-//! The time below a plot. All plots of a page have the same.
+//! The time axis that the plots of a page share.
 
 use std::fmt::Write;
 
 pub(super) const WIDTH: f64 = 1180.0;
 pub(super) const LEFT: f64 = 62.0;
-/// Room for the names of lines.
+/// Right margin, which holds the labels of the lines.
 pub(super) const RIGHT: f64 = 66.0;
 
-/// Where a time is, in a run that ends at `end`; both in nanoseconds.
+/// Returns the x coordinate of `time` on an axis that ends at `end`. Both are in nanoseconds.
 pub(super) fn x(time: u64, end: u64) -> f64 {
     LEFT + (WIDTH - LEFT - RIGHT) * (time.min(end) as f64 / end as f64)
 }
 
-/// Draws the axis of a run that ends at `end`, with round numbers of seconds, minutes or hours.
+/// Draws an axis that ends at `end` nanoseconds, with ticks at round numbers of seconds, minutes or
+/// hours.
 pub(super) fn draw(svg: &mut String, end: u64, bottom: f64) {
     let _ = write!(svg, r#"<path class="axis" d="M{LEFT} {bottom}H{}"/>"#, WIDTH - RIGHT);
     let seconds = end as f64 / 1e9;
@@ -34,11 +35,11 @@ pub(super) fn draw(svg: &mut String, end: u64, bottom: f64) {
     }
 }
 
-/// The next of 1, 2 and 5 times a power of ten.
-pub(super) fn round_step(least: f64) -> f64 {
-    let power = 10_f64.powf(least.max(1e-9).log10().floor());
+/// Returns the smallest number of the form 1, 2 or 5 times a power of ten that is at least `minimum`.
+pub(super) fn round_step(minimum: f64) -> f64 {
+    let power = 10_f64.powf(minimum.max(1e-9).log10().floor());
     let steps = [1.0, 2.0, 5.0, 10.0].map(|step| step * power);
-    steps.into_iter().find(|&step| step >= least).unwrap_or(steps[3])
+    steps.into_iter().find(|&step| step >= minimum).unwrap_or(steps[3])
 }
 
 #[cfg(test)]
@@ -47,20 +48,24 @@ mod tests {
 
     #[test]
     fn steps_are_round() {
-        for (least, step) in [(0.03, 0.05), (1.0, 1.0), (1.1, 2.0), (2.5, 5.0), (7.0, 10.0)] {
-            assert!((round_step(least) - step).abs() < 1e-9, "{least}: {}", round_step(least));
+        for (minimum, step) in [(0.03, 0.05), (1.0, 1.0), (1.1, 2.0), (2.5, 5.0), (7.0, 10.0)] {
+            assert!(
+                (round_step(minimum) - step).abs() < 1e-9,
+                "{minimum}: {}",
+                round_step(minimum)
+            );
         }
     }
 
     #[test]
-    fn long_runs_are_told_in_minutes_and_hours() {
-        let drawn = |seconds: u64| {
+    fn long_runs_are_labelled_in_minutes_and_hours() {
+        let render = |seconds: u64| {
             let mut svg = String::new();
             draw(&mut svg, seconds * 1_000_000_000, 100.0);
             svg
         };
         for (seconds, last) in [(20, ">20 s<"), (3_600, ">60 min<"), (259_200, ">70 h<")] {
-            assert!(drawn(seconds).contains(last), "{}", drawn(seconds));
+            assert!(render(seconds).contains(last), "{}", render(seconds));
         }
     }
 }

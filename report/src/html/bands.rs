@@ -1,10 +1,10 @@
-//! Faults as bands behind a drawing. A kind of fault is told by its pattern, not by a colour.
+//! Draws faults as background bands. Kinds of fault differ by fill pattern, not by colour.
 
 use std::fmt::Write;
 
 use rashomon_harness::run::chronicle::FaultSpan;
 
-/// The patterns, by number; `assets/paint.js` draws the same.
+/// The SVG fill patterns. The timeline's script draws the same ones.
 const PATTERNS: [&str; 4] = [
     r#"<path d="M-2 10 10 -2M6 14 14 6"/>"#,
     r#"<path d="M0 4h12M4 0v12"/>"#,
@@ -12,7 +12,7 @@ const PATTERNS: [&str; 4] = [
     r#"<circle cx="3" cy="3" r="1.2"/><circle cx="9" cy="9" r="1.2"/>"#,
 ];
 
-/// The pattern of a kind of fault.
+/// Returns the index in `PATTERNS` for a kind of fault.
 pub(super) fn pattern(kind: &str) -> usize {
     match kind {
         "cut" => 0,
@@ -22,13 +22,13 @@ pub(super) fn pattern(kind: &str) -> usize {
     }
 }
 
-/// What every drawing of the page refers to: a pattern per kind, and the fading of a bar that has
-/// no end.
+/// Returns the SVG definitions that all diagrams share: the fault patterns, the hatching of failed
+/// operations and the gradient of indeterminate ones.
 pub(super) fn definitions() -> String {
     let mut svg =
         String::from(r#"<svg class="definitions" width="0" height="0" aria-hidden="true"><defs>"#);
     for (number, lines) in PATTERNS.iter().enumerate() {
-        // Writing to a string cannot fail, here and in every drawing.
+        // Writing to a string cannot fail.
         let _ = write!(
             svg,
             r#"<pattern id="pattern-{number}" class="pattern" width="12" height="12" patternUnits="userSpaceOnUse">{lines}</pattern>"#
@@ -40,7 +40,7 @@ pub(super) fn definitions() -> String {
     svg
 }
 
-/// The band of a fault over a stretch of a drawing.
+/// Returns the SVG band for `fault` in the given rectangle.
 pub(super) fn band(fault: &FaultSpan, x: f64, y: f64, width: f64, height: f64) -> String {
     let class = if fault.took_effect { "band" } else { "band missed" };
     let pattern = pattern(&fault.kind);
@@ -49,14 +49,14 @@ pub(super) fn band(fault: &FaultSpan, x: f64, y: f64, width: f64, height: f64) -
     )
 }
 
-/// Rows for intervals such that none overlap within a row; those that find no place among `most`
-/// rows share the last.
-pub(super) fn rows(intervals: &[(f64, f64)], most: usize) -> Vec<usize> {
+/// Assigns each interval to the first row in which it overlaps no other. Intervals that do not fit
+/// in `max_rows` rows share the last row.
+pub(super) fn rows(intervals: &[(f64, f64)], max_rows: usize) -> Vec<usize> {
     let mut ends: Vec<f64> = Vec::new();
-    let mut place = |&(from, to): &(f64, f64)| {
+    let mut assign = |&(from, to): &(f64, f64)| {
         let free = ends.iter().position(|&end| end <= from);
         let row = free.unwrap_or_else(|| {
-            if ends.len() < most {
+            if ends.len() < max_rows {
                 ends.push(f64::MIN);
             }
             ends.len() - 1
@@ -64,7 +64,7 @@ pub(super) fn rows(intervals: &[(f64, f64)], most: usize) -> Vec<usize> {
         ends[row] = ends[row].max(to);
         row
     };
-    intervals.iter().map(&mut place).collect()
+    intervals.iter().map(&mut assign).collect()
 }
 
 #[cfg(test)]

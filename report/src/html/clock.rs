@@ -1,18 +1,20 @@
-//! Which clock a history is drawn by: the recorded time, or, where events have none, their order.
+//! Chooses the time axis of a history: recorded timestamps, or the order of events if there are
+//! none.
 
 use rashomon_harness::results::OperationLine;
 
-/// What the horizontal axis measures.
+/// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Clock {
     /// Nanoseconds since the run began.
     Time,
-    /// Ranks of events; faults, which are known by their time only, have no place then.
+    /// Position of the event in the history. Faults have only timestamps, so they cannot be drawn
+    /// on this axis.
     Rank,
 }
 
 impl Clock {
-    /// Time if every operation has one, rank otherwise: half a clock orders nothing.
+    /// Returns `Time` if all operations have timestamps, and `Rank` otherwise.
     pub(super) fn of<'a>(mut operations: impl Iterator<Item = &'a OperationLine>) -> Self {
         let timed = |line: &OperationLine| {
             line.from_ns.is_some() && (line.to_ns.is_some() || line.ret.is_none())
@@ -20,7 +22,7 @@ impl Clock {
         if operations.all(timed) { Clock::Time } else { Clock::Rank }
     }
 
-    /// When an operation was invoked.
+    /// Returns the position of an operation's invocation.
     pub(super) fn from(self, line: &OperationLine) -> u64 {
         match self {
             Clock::Time => line.from_ns.unwrap_or(0),
@@ -28,7 +30,7 @@ impl Clock {
         }
     }
 
-    /// When it returned; `None` if nobody knows.
+    /// Returns the position of an operation's completion, or `None` if it is indeterminate.
     pub(super) fn to(self, line: &OperationLine) -> Option<u64> {
         match self {
             Clock::Time => line.to_ns,

@@ -271,7 +271,7 @@ fn example(
 ) {
     let plain = |line| Shown { line, role: None, culprit: false };
     let shown: Vec<Shown<'_>> = match &example.finding {
-        Some(finding) => shown::shown(finding),
+        Some(finding) => shown::of_finding(finding),
         None => example.operations.iter().map(plain).collect(),
     };
     let claim = if rung.given { "which it claims" } else { "which it does not claim" };

@@ -1,5 +1,5 @@
-//! Transactions that cannot all precede each other, drawn as a graph: each in a box, and an arrow to the next
-//! with how it depends on it (Adya's dependencies: wr, ww, rw). The last arrow leads back to the first.
+//! Draws a cycle of transactions as a graph, with a box per transaction and an arrow per dependency
+//! (Adya's wr, ww and rw).
 
 use std::fmt::Write;
 
@@ -7,14 +7,14 @@ use rashomon_checker::transactions::{Dependency, Participant, Step, Violation};
 
 use super::markup::{clip, text};
 
-/// Pixels for a character of the boxes' font, a line, the space inside a box, and between two.
-const CHARACTER: usize = 7;
-const LINE: usize = 18;
+/// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
+const CHAR_WIDTH: usize = 7;
+const LINE_HEIGHT: usize = 18;
 const PADDING: usize = 10;
 const GAP: usize = 124;
-/// More operations of a transaction are not drawn, nor longer ones.
-const MOST_LINES: usize = 8;
-const MOST_CHARACTERS: usize = 38;
+/// Maximum number of operations in a box, and maximum length of each.
+const MAX_LINES: usize = 8;
+const MAX_CHARACTERS: usize = 38;
 
 /// A transaction's box.
 struct Node {
@@ -27,17 +27,17 @@ impl Node {
     fn new(number: usize, transaction: &Participant) -> Self {
         let operations = &transaction.operations;
         let title = format!("T{}  line {}", number + 1, transaction.line);
-        let shown = operations.iter().take(MOST_LINES).map(|it| clip(it, MOST_CHARACTERS));
+        let shown = operations.iter().take(MAX_LINES).map(|it| clip(it, MAX_CHARACTERS));
         let mut lines: Vec<String> = [title].into_iter().chain(shown).collect();
-        if operations.len() > MOST_LINES {
-            lines.push(format!("and {} more", operations.len() - MOST_LINES));
+        if operations.len() > MAX_LINES {
+            lines.push(format!("and {} more", operations.len() - MAX_LINES));
         }
         let longest = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0);
-        Node { x: 0, width: longest * CHARACTER + 2 * PADDING, lines }
+        Node { x: 0, width: longest * CHAR_WIDTH + 2 * PADDING, lines }
     }
 
     fn height(&self) -> usize {
-        self.lines.len() * LINE + PADDING
+        self.lines.len() * LINE_HEIGHT + PADDING
     }
 
     fn draw(&self, svg: &mut String) {
@@ -46,13 +46,13 @@ impl Node {
             write!(svg, "<rect x=\"{x}\" y=\"1\" width=\"{width}\" height=\"{height}\" rx=\"6\"/>");
         for (number, line) in self.lines.iter().enumerate() {
             let class = if number == 0 { " class=\"title\"" } else { "" };
-            let (x, y) = (x + PADDING, (number + 1) * LINE);
+            let (x, y) = (x + PADDING, (number + 1) * LINE_HEIGHT);
             let _ = write!(svg, "<text{class} x=\"{x}\" y=\"{y}\">{}</text>", text(line));
         }
     }
 }
 
-/// The figure, with the reason of each arrow below it.
+/// Renders the graph, with a caption that explains each dependency.
 pub(super) fn figure(violation: &Violation) -> String {
     let order = order(violation);
     let mut nodes: Vec<Node> =
@@ -85,7 +85,7 @@ pub(super) fn figure(violation: &Violation) -> String {
     )
 }
 
-/// The transactions in the order of the circle, then those that are not in it.
+/// Returns the indices of the transactions in cycle order, followed by those outside the cycle.
 fn order(violation: &Violation) -> Vec<usize> {
     let mut order: Vec<usize> = violation.steps.iter().map(|step| step.from).collect();
     order.extend(
@@ -96,11 +96,11 @@ fn order(violation: &Violation) -> Vec<usize> {
     order
 }
 
-/// An arrow to the next box, or below all boxes back to an earlier one.
+/// Draws an arrow: straight to a later box, or below all boxes back to an earlier one.
 fn arrow(svg: &mut String, from: &Node, to: &Node, (dependency, height): (Dependency, usize)) {
     let name = reason(dependency);
     if from.x < to.x {
-        let (start, end, y) = (from.x + from.width, to.x, LINE + PADDING);
+        let (start, end, y) = (from.x + from.width, to.x, LINE_HEIGHT + PADDING);
         let (tip, middle) = (end - 7, (start + end) / 2);
         let _ = write!(
             svg,
@@ -123,12 +123,12 @@ fn arrow(svg: &mut String, from: &Node, to: &Node, (dependency, height): (Depend
     );
 }
 
-/// Why a transaction comes before the next.
+/// Returns the label of a dependency's arrow.
 fn reason(dependency: Dependency) -> &'static str {
     match dependency {
         Dependency::Wr => "wr: read by",
-        Dependency::Ww => "ww: replaced by",
-        Dependency::Rw => "rw: missed",
+        Dependency::Ww => "ww: overwritten",
+        Dependency::Rw => "rw: did not see",
         Dependency::Session | Dependency::RealTime => dependency.as_str(),
     }
 }
@@ -143,8 +143,9 @@ fn caption(violation: &Violation) -> String {
     for order in &violation.orders {
         let _ = write!(html, "<li>{}</li>", text(&order.claim));
     }
-    html += "</ul>wr: read what the other wrote · ww: overwrote it · rw: overwrote what the other had read. \
-             No transaction can come before itself.";
+    html += "</ul>An arrow from A to B means that A must come before B, so a cycle is impossible to order. \
+             wr: B read a value that A wrote · ww: B overwrote a value that A wrote · \
+             rw: B overwrote a value that A read.";
     html
 }
 
@@ -154,11 +155,11 @@ mod tests {
 
     use super::*;
 
-    fn drawn(history: &str, level: &str) -> String {
-        let history = read_bytes(history.as_bytes(), "test.jsonl").expect("it is a history");
+    fn render(history: &str, level: &str) -> String {
+        let history = read_bytes(history.as_bytes(), "test.jsonl").expect("a valid history");
         let report = check(&history, &Options::default());
-        let level = level.parse().expect("there is such a level");
-        figure(report.violation(level).expect("it is broken"))
+        let level = level.parse().expect("a known isolation level");
+        figure(report.violation(level).expect("the level is violated"))
     }
 
     fn transaction(process: u32, steps: &str) -> [String; 2] {
@@ -170,20 +171,23 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_has_an_arrow_for_each_step_and_one_leads_back() {
+    fn a_cycle_has_one_arrow_per_dependency() {
         let one = transaction(0, r#"[["r","x",null],["w","y","</svg>"]]"#);
         let other = transaction(1, r#"[["r","y",null],["w","x",1]]"#);
         let history = [&*one[0], &other[0], &one[1], &other[1]].concat();
-        let svg = drawn(&history, "serializable");
+        let svg = render(&history, "serializable");
         assert_eq!(svg.matches("class=\"tip\"").count(), 2, "{svg}");
-        assert_eq!(svg.matches("</svg>").count(), 1, "values stay text: {svg}");
-        assert!(svg.contains(">rw: missed</text>") && svg.contains("T1 read x = nil"), "{svg}");
+        assert_eq!(svg.matches("</svg>").count(), 1, "values are escaped: {svg}");
+        assert!(
+            svg.contains(">rw: did not see</text>") && svg.contains("T1 read x = nil"),
+            "{svg}"
+        );
     }
 
     #[test]
-    fn a_read_that_is_wrong_by_itself_is_told_in_a_sentence() {
+    fn an_anomaly_without_a_cycle_is_described_in_a_sentence() {
         let history = transaction(0, r#"[["r","x",7]]"#).concat();
-        let svg = drawn(&history, "read-committed");
+        let svg = render(&history, "read-committed");
         assert!(!svg.contains("class=\"tip\"") && svg.contains("never written"), "{svg}");
     }
 }

@@ -1,4 +1,4 @@
-//! What the page's script is told beside the operations.
+//! The metadata that the page's script needs in addition to the operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,27 +16,27 @@ use rashomon_harness::results::{OperationLine, Results};
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
 
-/// The data block `#report`; times in ticks of the operations' columns.
+/// The contents of the `#report` JSON block. Times are in ticks, as in the encoded operations.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Data {
-    /// Whether ticks are microseconds; they are ranks otherwise.
+    /// Whether ticks are microseconds. If `false`, they are event ranks.
     timed: bool,
-    /// The file that the operations are in.
+    /// Name of the history file.
     file: String,
-    /// Names of clients by process, where the recording has names.
+    /// Client names by process, if the history records them.
     clients: BTreeMap<u64, String>,
-    /// How far apart the processes of one client are numbered.
+    /// Difference between a client's successive process numbers.
     stride: u16,
-    /// From here on processes are those of a run's last reads.
+    /// Lowest process number used for final reads.
     final_readers: u64,
-    /// The operation that cannot be placed.
+    /// The operation that cannot be linearized.
     culprit: Option<u32>,
-    /// The operations shown with the violation, and each one's part in it.
+    /// The operations of the counterexample, each with its caption.
     shown: BTreeMap<u32, &'static str>,
-    /// The nodes that are known, in order.
+    /// Names of the nodes, in display order.
     nodes: Vec<String>,
-    /// How far their clocks were off, for those that a fault has changed.
+    /// Clock offsets over time, for each node that had a clock fault.
     clocks: BTreeMap<String, Vec<(i64, i64)>>,
     faults: Vec<FaultData>,
     leaders: Vec<LeaderData>,
@@ -53,7 +53,7 @@ struct FaultData {
     bit: bool,
     from: i64,
     to: Option<i64>,
-    /// Which nodes it concerned, how, and in words.
+    /// The affected nodes, each with its condition and a description.
     nodes: Vec<(String, Condition, String)>,
 }
 
@@ -66,14 +66,14 @@ struct LeaderData {
 
 impl Data {
     pub(super) fn new(
-        results: &Page<'_>,
+        page: &Page<'_>,
         shown: &[Shown<'_>],
         operations: &[OperationLine],
         clock: Clock,
     ) -> Self {
         let name = |line: &OperationLine| Some((line.process, plain(line.client.as_ref()?)));
-        let coverage = results.coverage;
-        let nodes = nodes(results, operations);
+        let coverage = page.coverage;
+        let nodes = nodes(page, operations);
         let fault = |fault: &FaultSpan| FaultData {
             id: fault.id,
             kind: plain(&fault.kind),
@@ -103,14 +103,14 @@ impl Data {
         };
         Data {
             timed,
-            file: results.run.map_or(results.name.clone(), Results::history_name),
+            file: page.run.map_or(page.name.clone(), Results::history_name),
             clients: operations.iter().filter_map(name).collect(),
-            stride: results.stride,
+            stride: page.stride,
             final_readers: FINAL_READERS,
-            culprit: results.finding.map(|finding| finding.explanation.operation.0),
+            culprit: page.finding.map(|finding| finding.explanation.operation.0),
             shown: shown.iter().map(|shown| (shown.line.id.0, shown.caption())).collect(),
             nodes: nodes.iter().filter(|_| timed).map(|node| plain(node)).collect(),
-            // Ranks and times do not go on one axis.
+            // Faults have only timestamps, so they cannot be drawn on an axis of ranks.
             clocks: nodes
                 .iter()
                 .filter(|_| timed)
@@ -123,27 +123,28 @@ impl Data {
     }
 }
 
-/// More nodes than this have no lanes of their own.
-const MOST_NODES: usize = 15;
+/// Maximum number of nodes that get lanes on the timeline.
+const MAX_NODES: usize = 15;
 
-/// The nodes of a run: those of its plan, or all that answered or led; none if there are many.
-fn nodes(results: &Page<'_>, operations: &[OperationLine]) -> Vec<String> {
-    let planned = results.run.into_iter().flat_map(|run| 1..=run.plan.nodes);
+/// Returns the nodes from the plan, and all that served an operation or were leader. Returns none
+/// if there are more than [`MAX_NODES`].
+fn nodes(page: &Page<'_>, operations: &[OperationLine]) -> Vec<String> {
+    let planned = page.run.into_iter().flat_map(|run| 1..=run.plan.nodes);
     let mut nodes: BTreeSet<String> = planned.map(|node| format!("n{node}")).collect();
-    // Nodes with names of their own replace the planned ones.
+    // If the nodes are not named n1, n2 and so on, use only the names that were observed.
     if operations.iter().filter_map(|line| line.node.as_ref()).any(|node| node == "n0")
-        || results.run.is_some_and(|run| run.plan.store.contains(",names="))
+        || page.run.is_some_and(|run| run.plan.store.contains(",names="))
     {
         nodes.clear();
     }
-    nodes.extend(results.coverage.leaders.iter().map(|leader| leader.node.clone()));
+    nodes.extend(page.coverage.leaders.iter().map(|leader| leader.node.clone()));
     for node in operations.iter().filter_map(|line| line.node.as_ref()) {
         if !nodes.contains(node) {
             nodes.insert(node.clone());
         }
     }
     let mut nodes: Vec<String> = nodes.into_iter().collect();
-    // n10 comes after n9.
+    // Sort by length first, so that n10 comes after n9.
     nodes.sort_by_key(|node| (node.len(), node.clone()));
-    if nodes.len() > MOST_NODES { Vec::new() } else { nodes }
+    if nodes.len() > MAX_NODES { Vec::new() } else { nodes }
 }

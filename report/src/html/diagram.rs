@@ -7,37 +7,38 @@ use std::fmt::Write;
 
 use super::markup::{clip, text};
 
-/// Widths of the times, of all lanes if their names fit, of one lane at most, and of the text beside them.
-const TIMES: usize = 88;
-const LANES: usize = 680;
-const LANE_MAX: usize = 136;
-const WORDS: usize = 620;
-/// The width of a character, rounded up.
-const CHARACTER: usize = 8;
-/// Heights of the names and of a row.
-const NAMES: usize = 24;
-const ROW: usize = 22;
-/// The most characters of a lane's name, of an arrow's label, and of the text beside a row.
+/// Widths in pixels: the time column, all lanes together if their names fit, one lane at most, and
+/// the description column.
+const TIME_WIDTH: usize = 88;
+const LANES_WIDTH: usize = 680;
+const MAX_LANE_WIDTH: usize = 136;
+const DESCRIPTION_WIDTH: usize = 620;
+/// Width of a character in pixels, rounded up.
+const CHAR_WIDTH: usize = 8;
+/// Heights in pixels of the header and of a row.
+const HEADER_HEIGHT: usize = 24;
+const ROW_HEIGHT: usize = 22;
+/// Maximum number of characters in a lane's name, an arrow's label and a row's description.
 const NAME_MAX: usize = 12;
 const LABEL_MAX: usize = 28;
-const WORDS_MAX: usize = 84;
+const DESCRIPTION_MAX: usize = 84;
 
-/// A participant.
+/// The lane of a node or client.
 pub(super) struct Lane {
     pub(super) name: String,
     pub(super) is_client: bool,
 }
 
-/// Something that happened. Lanes are given by their index.
+/// A message or an event. Lanes are identified by index.
 pub(super) struct Row {
-    /// Nanoseconds, for the order.
+    /// Time in nanoseconds, used to order the rows.
     pub(super) at: u64,
-    /// The time as it is shown.
+    /// The formatted time.
     pub(super) time: String,
     pub(super) class: &'static str,
     pub(super) mark: Mark,
-    pub(super) words: String,
-    /// The tooltip, if it is not empty.
+    pub(super) description: String,
+    /// Text of the tooltip. Empty for none.
     pub(super) details: String,
 }
 
@@ -46,85 +47,96 @@ pub(super) enum Mark {
         from: usize,
         to: usize,
         label: String,
-        end: End,
+        end: Delivery,
     },
     Dot(usize),
     /// A line across all lanes, with the row's text on it.
     Rule,
 }
 
-/// How a message ended.
+/// The outcome of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum Delivery {
     Arrived(u64),
     Lost,
     Unknown,
 }
 
-/// Returns the diagram in a box that scrolls below the names of the lanes.
+/// Renders the diagram in a scrolling box with a fixed header of lane names.
 pub(super) fn draw(lanes: &[Lane], mut rows: Vec<Row>) -> String {
     rows.sort_by_key(|row| row.at);
-    let even = (LANES / lanes.len().max(1)).min(LANE_MAX);
-    let (mut words, mut centres, mut names) = (TIMES, Vec::new(), String::new());
-    let height = (rows.len() + 1) * ROW;
+    let even_width = (LANES_WIDTH / lanes.len().max(1)).min(MAX_LANE_WIDTH);
+    let (mut text_x, mut centres, mut names) = (TIME_WIDTH, Vec::new(), String::new());
+    let height = (rows.len() + 1) * ROW_HEIGHT;
     let mut body = String::new();
     for lane in lanes {
         let name = clip(&lane.name, NAME_MAX);
-        let width = even.max(name.chars().count() * CHARACTER + 4);
-        let (x, class) = (words + width / 2, if lane.is_client { " outer" } else { "" });
+        let width = even_width.max(name.chars().count() * CHAR_WIDTH + 4);
+        let (x, class) = (text_x + width / 2, if lane.is_client { " outer" } else { "" });
         let _ =
             write!(names, "<text class=\"name{class}\" x=\"{x}\" y=\"16\">{}</text>", text(name));
         let _ = write!(body, "<path class=\"lane{class}\" d=\"M{x} 0V{height}\"/>");
         centres.push(x);
-        words += width;
+        text_x += width;
     }
-    words += 2 * CHARACTER;
+    text_x += 2 * CHAR_WIDTH;
     for (index, row) in rows.iter().enumerate() {
-        let y = index * ROW + ROW - 5;
+        let y = index * ROW_HEIGHT + ROW_HEIGHT - 5;
         let _ = write!(body, "<g class=\"{}\" transform=\"translate(0 {y})\">", row.class);
         if !row.details.is_empty() {
             let _ = write!(body, "<title>{}</title>", text(&row.details));
         }
         let _ = write!(body, "<text y=\"4\">{}</text>", text(&row.time));
-        let mut x = words;
+        let mut x = text_x;
         match &row.mark {
             Mark::Arrow { from, to, label, end } => {
                 let rows_later = match end {
-                    End::Arrived(at) => rows[index + 1..].partition_point(|row| row.at < *at),
-                    End::Lost | End::Unknown => 0,
+                    Delivery::Arrived(at) => rows[index + 1..].partition_point(|row| row.at < *at),
+                    Delivery::Lost | Delivery::Unknown => 0,
                 };
-                body += &arrow([centres[*from], centres[*to]], rows_later, label, *end, words);
+                body += &arrow([centres[*from], centres[*to]], rows_later, label, *end, text_x);
             }
             Mark::Dot(lane) => {
                 let _ = write!(body, "<circle cx=\"{}\" r=\"4.5\"/>", centres[*lane]);
             }
             Mark::Rule => {
-                let _ = write!(body, "<path d=\"M{TIMES} 8H{}\"/>", words + WORDS);
-                x = TIMES;
+                let _ =
+                    write!(body, "<path d=\"M{TIME_WIDTH} 8H{}\"/>", text_x + DESCRIPTION_WIDTH);
+                x = TIME_WIDTH;
             }
         }
-        let most = WORDS_MAX + (words - x) / CHARACTER;
-        let _ = write!(body, "<text x=\"{x}\" y=\"4\">{}</text></g>", text(clip(&row.words, most)));
+        let max_chars = DESCRIPTION_MAX + (text_x - x) / CHAR_WIDTH;
+        let _ = write!(
+            body,
+            "<text x=\"{x}\" y=\"4\">{}</text></g>",
+            text(clip(&row.description, max_chars))
+        );
     }
-    let width = words + WORDS;
+    let width = text_x + DESCRIPTION_WIDTH;
     format!(
         "<div class=\"diagram\" tabindex=\"0\">\
-         <svg class=\"messages names\" width=\"{width}\" height=\"{NAMES}\">{names}</svg>\
+         <svg class=\"messages names\" width=\"{width}\" height=\"{HEADER_HEIGHT}\">{names}</svg>\
          <svg class=\"messages\" width=\"{width}\" height=\"{height}\" role=\"group\" \
-         aria-label=\"Messages, a row each\">{body}</svg></div>"
+         aria-label=\"Message diagram, one row per message\">{body}</svg></div>"
     )
 }
 
 /// Returns an arrow between two horizontal positions, with its label kept left of `right`.
-fn arrow([from, to]: [usize; 2], rows_later: usize, label: &str, end: End, right: usize) -> String {
-    let (x, y) = (to as f64 - from as f64, (rows_later * ROW + ROW / 3) as f64);
+fn arrow(
+    [from, to]: [usize; 2],
+    rows_later: usize,
+    label: &str,
+    end: Delivery,
+    right: usize,
+) -> String {
+    let (x, y) = (to as f64 - from as f64, (rows_later * ROW_HEIGHT + ROW_HEIGHT / 3) as f64);
     let mut svg = match end {
-        End::Arrived(_) if from == to => {
+        Delivery::Arrived(_) if from == to => {
             format!(
                 "<path d=\"M{from} 0c24 0 24 {y} 0 {y}\"/><path class=\"tip\" d=\"M{to} {y}l7 -3v6z\"/>"
             )
         }
-        End::Arrived(_) => {
+        Delivery::Arrived(_) => {
             let (dx, dy) = (x / x.hypot(y), y / x.hypot(y));
             format!(
                 "<path d=\"M{from} 0L{to} {y}\"/><path class=\"tip\" d=\"M{to} {y}l{:.0} {:.0} {:.0} {:.0}z\"/>",
@@ -135,9 +147,9 @@ fn arrow([from, to]: [usize; 2], rows_later: usize, label: &str, end: End, right
             )
         }
         // The line stops just short of the receiver's lane.
-        End::Lost | End::Unknown => {
+        Delivery::Lost | Delivery::Unknown => {
             let stop = to as f64 - 9.0 * x.signum();
-            let cross = if end == End::Lost { "m-4 -4l8 8m0 -8l-8 8" } else { "" };
+            let cross = if end == Delivery::Lost { "m-4 -4l8 8m0 -8l-8 8" } else { "" };
             format!(
                 "<path class=\"open\" d=\"M{from} 0L{stop} {y}\"/><path d=\"M{stop} {y}{cross}\"/>"
             )
@@ -145,9 +157,9 @@ fn arrow([from, to]: [usize; 2], rows_later: usize, label: &str, end: End, right
     };
     if !label.is_empty() {
         let label = clip(label, LABEL_MAX);
-        let width = label.chars().count() * (CHARACTER - 1) + 4;
+        let width = label.chars().count() * (CHAR_WIDTH - 1) + 4;
         let x = if to < from { from.saturating_sub(width) } else { from + 4 };
-        let x = x.min(right.saturating_sub(width)).max(TIMES);
+        let x = x.min(right.saturating_sub(width)).max(TIME_WIDTH);
         let _ = write!(svg, "<text class=\"label\" x=\"{x}\" y=\"-5\">{}</text>", text(label));
     }
     svg

@@ -1,6 +1,8 @@
-//! The operations inside the page, small: one JSON array per column, times as differences, all of
-//! it compressed and spelt in base64. The browser undoes that with what it has built in
-//! (`assets/decode.js`); a hand-made binary layout would save a tenth and cost two decoders.
+//! Encodes operations compactly for embedding in the page: one JSON array per column, delta-encoded
+//! times, gzip, then base64.
+//!
+//! The browser decodes this with built-in APIs (`assets/decode.js`). A custom binary format would
+//! save about 10 % but need two decoders.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -17,39 +19,40 @@ use super::clock::Clock;
 use super::markup::{clip, plain};
 use rashomon_harness::results::OperationLine;
 
-/// Longer labels are cut; `history.jsonl` has the whole value.
-const LONGEST_LABEL: usize = 120;
+/// Maximum length of a label, in characters. The history file has the full value.
+const MAX_LABEL_CHARS: usize = 120;
 
-/// Columns of up to this many bytes get the best compression. It takes ten times as long as a fast one, which for
-/// large histories is longer than the check.
+/// Inputs up to this many bytes use the best compression level. That level is ten times slower than
+/// the fast one, and would take longer than the check for large histories.
 const BEST_COMPRESSION_BYTES: usize = 256 << 10;
 
 /// The columns, as `assets/decode.js` reads them.
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize, PartialEq))]
 struct Columns<'a> {
-    /// Numbers in the history, each as the difference from the one before.
+    /// Operation ids, delta-encoded.
     id: Vec<i64>,
-    /// Invocations, likewise; microseconds, or ranks.
+    /// Invocation times in ticks, delta-encoded.
     from: Vec<i64>,
-    /// Durations; -1 where the end is not known.
+    /// Durations in ticks, or -1 for an indeterminate operation.
     took: Vec<i64>,
     process: Vec<u64>,
-    /// Indices into `functions`; likewise the next two, where 0 means none.
+    /// Indices into `functions`. `key` and `node` index `keys` and `nodes` in the same way, with 0
+    /// for none.
     f: Vec<usize>,
     key: Vec<usize>,
     node: Vec<usize>,
-    /// A digit each: 0 ok, 1 fail, 2 info.
+    /// One digit per operation: 0 for ok, 1 for failed, 2 for indeterminate.
     outcome: String,
     label: Vec<Cow<'a, str>>,
-    /// Lines in the history file, as differences.
+    /// Line numbers in the history file, delta-encoded.
     line: Vec<i64>,
     functions: Vec<String>,
     keys: Vec<String>,
     nodes: Vec<String>,
 }
 
-/// Operations in base64, to be put into a script element of a type that is not run.
+/// Encodes `operations` as base64 text for a non-executable `<script>` element.
 pub(super) fn encode<'a>(
     operations: impl Iterator<Item = &'a OperationLine>,
     clock: Clock,
@@ -59,14 +62,14 @@ pub(super) fn encode<'a>(
     let level = if is_small { Compression::best() } else { Compression::fast() };
     let mut gzip = GzEncoder::new(Vec::new(), level);
     let gzip = gzip.write_all(&json).and_then(|()| gzip.finish());
-    STANDARD.encode(gzip.expect("memory can be written to"))
+    STANDARD.encode(gzip.expect("writing to a vector cannot fail"))
 }
 
 fn columns<'a>(operations: impl Iterator<Item = &'a OperationLine>, clock: Clock) -> Columns<'a> {
     let mut columns = Columns::default();
     let (mut functions, mut keys, mut nodes) =
-        (Names::new(None), Names::new(Some("")), Names::new(Some("")));
-    let (mut id, mut from, mut line) = (Deltas(0), Deltas(0), Deltas(0));
+        (Interner::new(None), Interner::new(Some("")), Interner::new(Some("")));
+    let (mut id, mut from, mut line) = (DeltaEncoder(0), DeltaEncoder(0), DeltaEncoder(0));
     for operation in operations {
         let start = tick(clock, clock.from(operation));
         columns.id.push(id.next(i64::from(operation.id.0)));
@@ -88,19 +91,20 @@ fn columns<'a>(operations: impl Iterator<Item = &'a OperationLine>, clock: Clock
     columns
 }
 
-/// Returns `text` cut to the longest label, and without control characters.
+/// Truncates `text` to [`MAX_LABEL_CHARS`] characters and replaces control characters.
 fn label(text: &str) -> Cow<'_, str> {
     let is_printable = |bytes: &[u8]| bytes.iter().all(|byte| matches!(byte, b' '..=b'~'));
-    match text.as_bytes().split_at_checked(LONGEST_LABEL) {
+    match text.as_bytes().split_at_checked(MAX_LABEL_CHARS) {
         None if is_printable(text.as_bytes()) => Cow::Borrowed(text),
         Some((head, [_, ..])) if is_printable(head) => {
-            [&text[..LONGEST_LABEL - 1], "…"].concat().into()
+            [&text[..MAX_LABEL_CHARS - 1], "…"].concat().into()
         }
-        _ => plain(&clip(text, LONGEST_LABEL)).into(),
+        _ => plain(&clip(text, MAX_LABEL_CHARS)).into(),
     }
 }
 
-/// A time as the page has it: microseconds are finer than any pixel.
+/// Converts a time to ticks: microseconds, which is enough resolution for the timeline, or an
+/// unchanged rank.
 pub(super) fn tick(clock: Clock, time: u64) -> i64 {
     let ticks = match clock {
         Clock::Time => time / 1_000,
@@ -109,25 +113,25 @@ pub(super) fn tick(clock: Clock, time: u64) -> i64 {
     i64::try_from(ticks).unwrap_or(i64::MAX)
 }
 
-/// Each number less the one before.
-struct Deltas(i64);
+/// A delta encoder, which holds the previous value.
+struct DeltaEncoder(i64);
 
-impl Deltas {
+impl DeltaEncoder {
     fn next(&mut self, number: i64) -> i64 {
         number - std::mem::replace(&mut self.0, number)
     }
 }
 
-/// Names numbered in the order in which they are met.
-struct Names<'a> {
+/// A string interner that numbers names in order of first appearance.
+struct Interner<'a> {
     names: Vec<String>,
     numbers: HashMap<&'a str, usize>,
 }
 
-impl<'a> Names<'a> {
-    /// With a name for number 0, if that is to mean something.
+impl<'a> Interner<'a> {
+    /// Creates an interner. If `first` is given, it reserves number 0.
     fn new(first: Option<&str>) -> Self {
-        Names { names: first.into_iter().map(str::to_owned).collect(), numbers: HashMap::new() }
+        Interner { names: first.into_iter().map(str::to_owned).collect(), numbers: HashMap::new() }
     }
 
     fn number(&mut self, name: &'a str) -> usize {
@@ -147,7 +151,7 @@ mod tests {
 
     use super::*;
 
-    /// What the page's decoder does, once more.
+    /// Decodes operations in the same way as `assets/decode.js`.
     fn decode(text: &str) -> Vec<OperationLine> {
         let bytes = STANDARD.decode(text).unwrap();
         let mut json = String::new();
@@ -189,17 +193,17 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_cut_and_lose_control_characters() {
-        for length in LONGEST_LABEL - 3..LONGEST_LABEL + 3 {
+    fn labels_are_truncated_and_sanitised() {
+        for length in MAX_LABEL_CHARS - 3..MAX_LABEL_CHARS + 3 {
             for end in ["", "ü", "üü", "\u{7}"] {
                 let text = "x".repeat(length) + end;
-                assert_eq!(label(&text), plain(&clip(&text, LONGEST_LABEL)), "{length} {end:?}");
+                assert_eq!(label(&text), plain(&clip(&text, MAX_LABEL_CHARS)), "{length} {end:?}");
             }
         }
     }
 
     #[test]
-    fn the_same_operations_come_out() {
+    fn operations_round_trip() {
         let line =
             |id: u32, process, key: Option<&str>, label: &str, outcome, from, to: Option<u64>| {
                 OperationLine {
@@ -226,7 +230,7 @@ mod tests {
             line(9, 1, Some("x"), "write", Outcome::Fail, 1 << 50, Some((1 << 50) + 4_096_000)),
         ];
         let mut expected = operations.to_vec();
-        // Microseconds are what the page has.
+        // The encoding has microsecond resolution.
         expected[3].from_ns = expected[3].from_ns.map(|ns| ns / 1_000 * 1_000);
         expected[3].to_ns = expected[3].to_ns.map(|ns| ns / 1_000 * 1_000);
         assert_eq!(decode(&encode(operations.iter(), Clock::Time)), expected);

@@ -1,5 +1,5 @@
-//! The page of all runs: what `rashomon serve` shows, and what `--site` writes. It has its data in itself, and
-//! links to reports beside it, so it is the same with and without a server.
+//! The index page of all runs, which `rashomon serve` serves and `--site` writes. It embeds its
+//! data and uses relative links, so it also works without a server.
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use super::markup::{json, text};
 use crate::home::Home;
 use rashomon_harness::figures::count;
 
-/// The page. A live one asks its server for news.
+/// Renders the index page. If `is_live`, the page subscribes to updates from its server.
 pub fn render(home: &Home, is_live: bool) -> String {
     let script = assets::home_script();
     let style = assets::home_style();
@@ -25,7 +25,7 @@ pub fn render(home: &Home, is_live: bool) -> String {
          <title>Runs · Rashomon</title><style>{style}</style></head><body class=\"home\"{live}>\
          <header><h1>Rashomon</h1><p class=\"place\">{}</p><p class=\"tally\" id=\"tally\"></p></header>\
          <main><section id=\"campaigns\"></section><section id=\"trend\"></section><section id=\"runs\"></section>\
-         <noscript><p>This page needs JavaScript; <code>rashomon runs</code> prints the same.</p></noscript></main>\
+         <noscript><p>This page needs JavaScript; <code>rashomon runs</code> lists the same runs in a terminal.</p></noscript></main>\
          <script type=\"application/json\" id=\"home\">{}</script><script>{script}</script></body></html>\n",
         assets::policy(&script, &style),
         text(&home.place),
@@ -34,7 +34,8 @@ pub fn render(home: &Home, is_live: bool) -> String {
     page
 }
 
-/// The page of a run's files: their names, and their lengths if they are no directories.
+/// Renders the listing of a run's directory. Each entry is a name and a size in bytes, or `None`
+/// for a subdirectory.
 pub fn render_files(run: &str, files: &[(String, Option<u64>)]) -> String {
     let style = assets::home_style();
     let mut page = String::new();
@@ -52,7 +53,7 @@ pub fn render_files(run: &str, files: &[(String, Option<u64>)]) -> String {
         run = text(run),
     );
     for (name, length) in files {
-        // What has a meaning in addresses is escaped, and `./` keeps a colon from being a scheme.
+        // Escape URL metacharacters. The leading `./` stops a colon from being read as a scheme.
         let link = name.replace('%', "%25").replace('?', "%3f").replace('#', "%23");
         let (end, length) = match length {
             Some(length) => ("", count(*length as usize)),
@@ -72,11 +73,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_without_a_server_cannot_reach_any_network() {
+    fn a_static_page_has_no_network_access() {
         let home = Home { place: "</script>".into(), ..Home::default() };
         let page = render(&home, false);
         assert!(!page.contains("connect-src") && !page.contains("data-live>"));
-        assert_eq!(page.matches("</script>").count(), 2, "what a run is called ends no element");
+        assert_eq!(page.matches("</script>").count(), 2, "a name must not close the element");
         assert!(render(&home, true).contains("connect-src 'self'"));
         let files = [("a\">?.txt".to_owned(), Some(1_000)), ("nodes".to_owned(), None)];
         let page = render_files("<run>", &files);

@@ -1,6 +1,7 @@
-//! The nodes' logs on a page: merged with faults, leaders and the operations of the violation, in order of time.
+//! Renders the nodes' logs, merged in time order with faults, leader changes and the
+//! counterexample's operations.
 //!
-//! A page has room for a part of them: the lines with alarming words, and those nearest to the violation.
+//! To limit its size, the page includes only suspicious lines and those closest to the violation.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -13,20 +14,23 @@ use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
 
 use super::markup::text;
-use super::{Operations, Page, escaped};
+use super::{Operations, Page, percent_encode};
 
-/// The most lines on a page, and the most bytes that are read of each log: after a violation, and otherwise.
+/// Maximum number of lines on the page and of bytes read from each log: first for a violation, then
+/// for other verdicts.
 const LIMITS: [(usize, u64); 2] = [(1_000, 8 << 20), (200, 256 << 10)];
-/// The most characters of a line.
-const WIDTH: usize = 400;
-/// The most lines that are repeated beside the violation, and the most events that are no log lines.
-const HIGHLIGHTS: usize = 5;
-const EVENTS: usize = 400;
-/// How long after the violation a line may still be about it, in nanoseconds.
+/// Maximum number of characters in a line.
+const MAX_LINE_CHARS: usize = 400;
+/// Maximum number of lines highlighted at the top of the page.
+const MAX_HIGHLIGHTS: usize = 5;
+/// Maximum number of faults and leader changes merged into the log.
+const MAX_EVENTS: usize = 400;
+/// Time after the violation during which a line may still be related to it, in nanoseconds.
 const AFTERMATH: u64 = 5_000_000_000;
 
-/// Parts of words that mark a line, by rank: a node gives up or discards data; something fails.
-const ALARMING: [&[&str]; 2] = [
+/// Substrings that mark a line as suspicious, in two levels of severity: a node aborts or discards
+/// data, and other errors.
+const SUSPICIOUS_WORDS: [&[&str]; 2] = [
     &[
         "rollback",
         "roll back",
@@ -58,30 +62,31 @@ struct Line {
     time_ns: u64,
     node: String,
     text: String,
-    /// The place in [`ALARMING`], for the first line of its kind at its node since the violation began.
-    rank: Option<usize>,
+    /// Index of the matching level in [`SUSPICIOUS_WORDS`]. Set only for a node's first such line since the
+    /// violation began, not for repetitions.
+    severity: Option<usize>,
 }
 
-/// The log lines that a page shows.
+/// The log lines selected for a page.
 pub(super) struct Logs<'a> {
     page: &'a Page<'a>,
     directory: &'a RunDir,
-    /// The operations of the violation.
+    /// The operations of the counterexample.
     evidence: Vec<&'a OperationLine>,
     focus: RangeInclusive<u64>,
     nodes: Vec<String>,
     lines: Vec<Line>,
-    /// The number of lines that were read and not chosen.
-    left_out: usize,
+    /// Number of lines that were read but not selected.
+    omitted: usize,
 }
 
-/// Returns a line without its digits, so that its repetitions are equal.
+/// Returns the start of `line` without digits, so that repetitions of a message compare equal.
 fn template(line: &str) -> String {
     line.chars().filter(|it| !it.is_ascii_digit()).take(120).collect()
 }
 
 impl<'a> Logs<'a> {
-    /// Reads the logs of the page's run. Returns `None` if it has none.
+    /// Reads the logs of the page's run. Returns `None` if there are none.
     pub(super) fn read(
         page: &'a Page<'a>,
         evidence: Vec<&'a OperationLine>,
@@ -93,25 +98,26 @@ impl<'a> Logs<'a> {
         let end = operations.lines().iter().filter_map(|it| it.to_ns).max().unwrap_or(0);
         let focus =
             times().min().zip(times().max()).map_or(end..=end, |(first, last)| first..=last);
-        let (most, bytes) = LIMITS[usize::from(page.verdict != VerdictWord::Violation)];
+        let (max_lines, bytes) = LIMITS[usize::from(page.verdict != VerdictWord::Violation)];
         let since = if evidence.is_empty() { 1 } else { *focus.start() };
         let mut lines = Vec::new();
         for node in &nodes {
             let mut seen = BTreeSet::new();
             for line in logs::read(directory, node, &focus, bytes).unwrap_or_default() {
-                let text: String = line.text.chars().take(WIDTH).collect();
+                let text: String = line.text.chars().take(MAX_LINE_CHARS).collect();
                 let is_in_time =
                     (since..=focus.end().saturating_add(AFTERMATH)).contains(&line.time_ns);
                 let lower = if is_in_time { text.to_ascii_lowercase() } else { String::new() };
-                let rank =
-                    ALARMING.iter().position(|words| words.iter().any(|it| lower.contains(it)));
-                let rank = rank.filter(|_| seen.insert(template(&text)));
-                lines.push(Line { time_ns: line.time_ns, node: node.clone(), text, rank });
+                let severity = SUSPICIOUS_WORDS
+                    .iter()
+                    .position(|words| words.iter().any(|it| lower.contains(it)));
+                let severity = severity.filter(|_| seen.insert(template(&text)));
+                lines.push(Line { time_ns: line.time_ns, node: node.clone(), text, severity });
             }
         }
         let anchors: Vec<u64> = times().chain([*focus.end()]).collect();
-        let chosen = choose(&lines, anchors, most);
-        let left_out = lines.len() - chosen.len();
+        let chosen = choose(&lines, anchors, max_lines);
+        let omitted = lines.len() - chosen.len();
         let mut lines: Vec<Line> = lines
             .into_iter()
             .enumerate()
@@ -119,23 +125,23 @@ impl<'a> Logs<'a> {
             .map(|it| it.1)
             .collect();
         lines.sort_by_key(|line| line.time_ns);
-        Some(Logs { page, directory, evidence, focus, nodes, lines, left_out })
+        Some(Logs { page, directory, evidence, focus, nodes, lines, omitted })
     }
 
-    /// Returns the alarming lines since the violation began, for the top of the page.
+    /// Renders the most suspicious lines since the violation began, for the top of the page.
     pub(super) fn highlights(&self) -> String {
         let is_involved =
             |line: &Line| self.evidence.iter().any(|it| it.node.as_ref() == Some(&line.node));
         let mut marked: Vec<(usize, &Line)> =
-            self.lines.iter().enumerate().filter(|(_, it)| it.rank.is_some()).collect();
-        marked.sort_by_key(|(_, line)| (line.rank, !is_involved(line)));
-        marked.truncate(HIGHLIGHTS);
+            self.lines.iter().enumerate().filter(|(_, it)| it.severity.is_some()).collect();
+        marked.sort_by_key(|(_, line)| (line.severity, !is_involved(line)));
+        marked.truncate(MAX_HIGHLIGHTS);
         marked.sort_by_key(|(number, _)| *number);
         if marked.is_empty() || self.page.verdict != VerdictWord::Violation {
             return String::new();
         }
         let mut html = String::from(
-            "<div class=\"log highlights\"><p>Log lines with alarming words, which may be unrelated:</p>",
+            "<div class=\"log highlights\"><p>Suspicious log lines, found by keyword. They may be unrelated to the violation:</p>",
         );
         for (number, line) in marked {
             let (at, node, line) =
@@ -148,7 +154,8 @@ impl<'a> Logs<'a> {
         html + "</div>"
     }
 
-    /// Returns faults, leaders and the operations of the violation: their times, classes, and texts.
+    /// Returns the time, CSS class and text of each fault, leader change and counterexample
+    /// operation.
     fn events(&self) -> Vec<(u64, &'static str, String)> {
         let mut events = Vec::new();
         for fault in &self.page.coverage.faults {
@@ -161,11 +168,12 @@ impl<'a> Logs<'a> {
         }
         let leaders = self.page.coverage.leaders.iter();
         events.extend(
-            leaders
-                .map(|it| (it.time_ns, "leader", format!("{} leads, term {}", it.node, it.term))),
+            leaders.map(|it| {
+                (it.time_ns, "leader", format!("{} is leader, term {}", it.node, it.term))
+            }),
         );
         events.sort_by_key(|(time, ..)| time.abs_diff(*self.focus.end()));
-        events.truncate(EVENTS);
+        events.truncate(MAX_EVENTS);
         for operation in &self.evidence {
             let at = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
             let key = operation.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
@@ -174,7 +182,7 @@ impl<'a> Logs<'a> {
                 Outcome::Fail => "failed",
                 Outcome::Info => "indeterminate",
             };
-            let label: String = operation.label.chars().take(WIDTH).collect();
+            let label: String = operation.label.chars().take(MAX_LINE_CHARS).collect();
             let time = operation.to_ns.or(operation.from_ns);
             events
                 .extend(time.map(|time| (time, "client", format!("{outcome}{at}{key}: {label}"))));
@@ -183,23 +191,22 @@ impl<'a> Logs<'a> {
     }
 
     pub(super) fn section(&self) -> String {
-        let link =
-            |node: &String| format!("<a href=\"nodes/{}/log\">{}</a>", escaped(node), text(node));
+        let link = |node: &String| {
+            format!("<a href=\"nodes/{}/log\">{}</a>", percent_encode(node), text(node))
+        };
         let links: Vec<String> = self.nodes.iter().map(link).collect();
-        let mut html = format!(
-            "<section id=\"logs\"><h2>Node logs</h2><p>The full logs: {}.",
-            links.join(", ")
-        );
+        let mut html =
+            format!("<section id=\"logs\"><h2>Node logs</h2><p>Full logs: {}.", links.join(", "));
         if let Some(start) = logs::start_of(self.directory) {
             let _ = write!(html, " The run began at {}.", utc(start));
         }
         if self.lines.is_empty() {
             return html + "</p></section>";
         }
-        let part = if self.left_out == 0 { "" } else { ", which are not all" };
+        let part = if self.omitted == 0 { "" } else { "an excerpt of " };
         let _ = write!(
             html,
-            " Below are {}{part}.</p><div class=\"log merged\" tabindex=\"0\">",
+            " Showing {part}{}.</p><div class=\"log merged\" tabindex=\"0\">",
             many(self.lines.len(), "line")
         );
         let row = |time: u64, attributes: String, source: &str, line: &str| {
@@ -213,7 +220,7 @@ impl<'a> Logs<'a> {
             )
         };
         let lines = self.lines.iter().enumerate().map(|(number, line)| {
-            let class = if line.rank.is_some() { "line alarming" } else { "line" };
+            let class = if line.severity.is_some() { "line alarming" } else { "line" };
             row(
                 line.time_ns,
                 format!("id=\"log-{number}\" class=\"{class}\""),
@@ -231,21 +238,22 @@ impl<'a> Logs<'a> {
     }
 }
 
-/// Returns the places of up to `most` lines: the alarming ones, and then those nearest to `anchors` or to one of them.
-fn choose(lines: &[Line], mut anchors: Vec<u64>, most: usize) -> BTreeSet<usize> {
-    let mut alarming: Vec<usize> =
-        (0..lines.len()).filter(|it| lines[*it].rank.is_some()).collect();
-    alarming.sort_by_key(|it| (lines[*it].rank, lines[*it].time_ns));
-    alarming.truncate(most / 4);
-    anchors.extend(alarming.iter().take(HIGHLIGHTS).map(|it| lines[*it].time_ns));
+/// Returns the indices of up to `max_lines` lines: suspicious lines first, then those closest in time to
+/// one of `anchors` or to a highlighted line.
+fn choose(lines: &[Line], mut anchors: Vec<u64>, max_lines: usize) -> BTreeSet<usize> {
+    let mut suspicious: Vec<usize> =
+        (0..lines.len()).filter(|it| lines[*it].severity.is_some()).collect();
+    suspicious.sort_by_key(|it| (lines[*it].severity, lines[*it].time_ns));
+    suspicious.truncate(max_lines / 4);
+    anchors.extend(suspicious.iter().take(MAX_HIGHLIGHTS).map(|it| lines[*it].time_ns));
     let mut nearest: Vec<usize> = (0..lines.len()).collect();
     nearest.sort_by_cached_key(|it| {
         anchors.iter().map(|anchor| anchor.abs_diff(lines[*it].time_ns)).min()
     });
-    let mut chosen: BTreeSet<usize> = alarming.into_iter().collect();
-    for place in nearest {
-        if chosen.len() < most {
-            chosen.insert(place);
+    let mut chosen: BTreeSet<usize> = suspicious.into_iter().collect();
+    for index in nearest {
+        if chosen.len() < max_lines {
+            chosen.insert(index);
         }
     }
     chosen

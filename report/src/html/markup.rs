@@ -1,5 +1,5 @@
-//! Text on its way into HTML. Histories carry whatever clients wrote and stores answered, so
-//! everything that is not markup of our own passes through one of the two functions here.
+//! Escaping for HTML. Histories contain arbitrary text from clients and stores, so every value must
+//! pass through [`text`] or [`json`] before it enters a page.
 
 use std::fmt::{self, Display, Write};
 use std::path::Path;
@@ -8,24 +8,24 @@ use serde::Serialize;
 
 use crate::topics;
 
-/// A value as HTML text, also inside a quoted attribute.
+/// Escapes a value for HTML content or a quoted attribute.
 pub(super) fn text<T: Display>(value: T) -> Text<T> {
     Text(value)
 }
 
-/// A word of a verdict, with what it means when a pointer rests on it or a key leads to it.
-pub(super) fn word(shown: &str, word: &str) -> String {
+/// Renders `label` with the glossary's definition of `word` as a tooltip, if there is one.
+pub(super) fn word(label: &str, word: &str) -> String {
     match topics::find(word) {
         Some(topic) => format!(
             "<span class=\"word\" tabindex=\"0\">{}<span class=\"tip\" role=\"tooltip\">{}</span></span>",
-            text(shown),
+            text(label),
             text(topic.text)
         ),
-        None => text(shown).to_string(),
+        None => text(label).to_string(),
     }
 }
 
-/// See [`text`].
+/// A value that is HTML-escaped when displayed. See [`text`].
 pub(super) struct Text<T>(T);
 
 impl<T: Display> Display for Text<T> {
@@ -44,19 +44,19 @@ impl Write for Escaping<'_, '_> {
             '>' => self.0.write_str("&gt;"),
             '"' => self.0.write_str("&quot;"),
             '\'' => self.0.write_str("&#39;"),
-            c => self.0.write_char(seen(c)),
+            c => self.0.write_char(sanitise(c)),
         })
     }
 }
 
-/// A text without what would act rather than be seen.
+/// Replaces control characters and bidirectional formatting characters in `text` with U+FFFD.
 pub(super) fn plain(text: &str) -> String {
-    text.chars().map(seen).collect()
+    text.chars().map(sanitise).collect()
 }
 
-/// A character, or the sign for one that cannot be shown: control characters are not allowed in
-/// HTML, and those that turn the direction of writing would rearrange the words around a value.
-fn seen(c: char) -> char {
+/// Returns `c`, or U+FFFD if it is unsafe to display. HTML forbids control characters, and
+/// bidirectional controls would reorder the surrounding text.
+fn sanitise(c: char) -> char {
     match c {
         '\n' | '\t' => c,
         '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => '\u{fffd}',
@@ -65,19 +65,18 @@ fn seen(c: char) -> char {
     }
 }
 
-/// A value as JSON that may stand in a `<script>` element: serde_json prints `</script>` as it is,
-/// and a value with that in it would end the element. JSON has `<` in strings only, where it may
-/// as well be spelt as an escape.
+/// Serialises `value` as JSON that is safe inside a `<script>` element. Every `<` is escaped, so
+/// that a string containing `</script>` cannot close the element.
 pub(super) fn json<T: Serialize>(value: &T) -> String {
     let json = serde_json::to_string(value).expect("keys are strings");
     json.replace('<', "\\u003c")
 }
 
-/// A text cut to a number of characters, with an ellipsis where something is missing.
-pub(super) fn clip(text: &str, most: usize) -> String {
-    match text.char_indices().nth(most) {
+/// Truncates `text` to at most `max_chars` characters, ending in an ellipsis if it was longer.
+pub(super) fn clip(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
         None => text.to_owned(),
-        Some(_) => text.chars().take(most.saturating_sub(1)).chain(['…']).collect(),
+        Some(_) => text.chars().take(max_chars.saturating_sub(1)).chain(['…']).collect(),
     }
 }
 
@@ -92,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn markup_becomes_text() {
+    fn markup_is_escaped() {
         let hostile = "</script><img src=x onerror='a'>&\"\u{0}";
         let escaped = text(hostile).to_string();
         assert_eq!(
@@ -105,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn json_cannot_end_its_element_and_reads_back() {
+    fn json_is_safe_in_a_script_element_and_round_trips() {
         let hostile = ["</script>", "<!--", "]]>", "\u{2028}", "\"\\"];
         let json = json(&hostile);
         assert!(!json.contains('<'), "{json}");

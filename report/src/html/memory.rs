@@ -1,4 +1,4 @@
-//! The memory of every process over the run: what leaks shows in hours, and not in a verdict.
+//! Plots each process's memory use over time, to reveal leaks that do not affect the verdict.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -10,20 +10,24 @@ use super::axis::{self, LEFT, RIGHT, WIDTH};
 use super::markup::text;
 
 const TOP: f64 = 10.0;
-const BOTTOM: f64 = 130.0;
-const HEIGHT: f64 = 154.0;
-/// Names of lines are at least so far apart.
-const LINE: f64 = 12.0;
+/// Minimum y coordinate of the time axis. The plot grows if its labels need more room.
+const MIN_BOTTOM: f64 = 130.0;
+const AXIS_HEIGHT: f64 = 24.0;
+/// Minimum vertical distance between two labels, in pixels.
+const LABEL_HEIGHT: f64 = 14.0;
 
-/// Draws the plot; `None` if memory was hardly looked at.
+/// Draws the plot. Returns `None` if there are fewer than two samples.
 pub(super) fn draw(readings: &[MemoryUse]) -> Option<String> {
     let end = readings.last().filter(|_| readings.len() > 1)?.time_ns.max(1);
-    let most = readings.iter().flat_map(|reading| reading.bytes.values()).max()?;
-    let y = |bytes: u64| BOTTOM - (BOTTOM - TOP) * (bytes as f64 / (*most).max(1) as f64);
+    let peak = readings.iter().flat_map(|reading| reading.bytes.values()).max()?;
+    let processes: BTreeSet<&String> = readings.iter().flat_map(|it| it.bytes.keys()).collect();
+    let bottom = MIN_BOTTOM.max(TOP + LABEL_HEIGHT * (processes.len() - 1) as f64);
+    let height = bottom + AXIS_HEIGHT;
+    let y = |bytes: u64| bottom - (bottom - TOP) * (bytes as f64 / (*peak).max(1) as f64);
     let mut svg = format!(
-        r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Memory of every process over the run">"#
+        r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Memory use of each process over time">"#
     );
-    for bytes in [most / 2, *most] {
+    for bytes in [peak / 2, *peak] {
         let (y, right) = (y(bytes), WIDTH - RIGHT);
         let _ = write!(
             svg,
@@ -33,48 +37,54 @@ pub(super) fn draw(readings: &[MemoryUse]) -> Option<String> {
             figures::size(usize::try_from(bytes).unwrap_or(usize::MAX)),
         );
     }
-    let processes: BTreeSet<&String> = readings.iter().flat_map(|it| it.bytes.keys()).collect();
-    let mut names = Vec::new();
+    let mut labels = Vec::new();
     for process in processes {
-        let place = |reading: &MemoryUse| {
+        let point = |reading: &MemoryUse| {
             let bytes = reading.bytes.get(process)?;
             Some((axis::x(reading.time_ns, end), y(*bytes)))
         };
         let class = if process == "rashomon" { "line p99" } else { "line" };
-        let _ = write!(svg, r#"<path class="{class}" d="{}"/>"#, path(readings.iter().map(place)));
-        names.extend(readings.iter().rev().find_map(place).map(|(_, y)| (y, process)));
+        let _ = write!(svg, r#"<path class="{class}" d="{}"/>"#, path(readings.iter().map(point)));
+        labels.extend(readings.iter().rev().find_map(point).map(|(_, y)| (y, process)));
     }
-    for (y, process) in apart(names) {
+    for (y, process) in spread_labels(labels, bottom) {
+        let class = if process == "rashomon" { "line-name p99" } else { "line-name" };
         let (x, process) = (WIDTH - RIGHT + 5.0, text(process));
-        let _ =
-            write!(svg, r#"<text class="line-name" x="{x}" y="{:.1}">{process}</text>"#, y + 4.0);
+        let _ = write!(svg, r#"<text class="{class}" x="{x}" y="{:.1}">{process}</text>"#, y + 4.0);
     }
-    axis::draw(&mut svg, end, BOTTOM);
+    axis::draw(&mut svg, end, bottom);
     svg += "</svg>";
     Some(svg)
 }
 
-/// A line through these places, with gaps where there is none.
-fn path(places: impl Iterator<Item = Option<(f64, f64)>>) -> String {
+/// Returns SVG path data through `points`, with a gap at each `None`.
+fn path(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     let (mut path, mut command) = (String::new(), 'M');
-    for place in places {
-        if let Some((x, y)) = place {
+    for point in points {
+        if let Some((x, y)) = point {
             let _ = write!(path, "{command}{x:.1} {y:.1}");
         }
-        command = if place.is_some() { 'L' } else { 'M' };
+        command = if point.is_some() { 'L' } else { 'M' };
     }
     path
 }
 
-/// The names of lines from the lowest up, none upon another.
-fn apart<T>(mut names: Vec<(f64, T)>) -> Vec<(f64, T)> {
-    names.sort_by(|a, b| b.0.total_cmp(&a.0));
-    let mut least = f64::INFINITY;
-    for (y, _) in &mut names {
-        *y = y.min(least);
-        least = *y - LINE;
+/// Moves `labels` apart vertically, keeping their order and keeping them between [`TOP`] and
+/// `bottom`. Returns them from the lowest to the highest.
+fn spread_labels<T>(mut labels: Vec<(f64, T)>, bottom: f64) -> Vec<(f64, T)> {
+    labels.sort_by(|a, b| b.0.total_cmp(&a.0));
+    let mut max_y = bottom;
+    for (y, _) in &mut labels {
+        *y = y.min(max_y);
+        max_y = *y - LABEL_HEIGHT;
     }
-    names
+    // The first pass may have pushed labels over the top edge, so push those back down.
+    let mut min_y = TOP;
+    for (y, _) in labels.iter_mut().rev() {
+        *y = y.max(min_y);
+        min_y = *y + LABEL_HEIGHT;
+    }
+    labels
 }
 
 #[cfg(test)]
@@ -99,10 +109,28 @@ mod tests {
     }
 
     #[test]
-    fn names_do_not_cover_each_other() {
+    fn labels_move_only_if_they_would_overlap() {
         assert_eq!(
-            apart(vec![(50.0, 'a'), (52.0, 'b'), (51.0, 'c'), (10.0, 'd')]),
-            [(52.0, 'b'), (40.0, 'c'), (28.0, 'a'), (10.0, 'd')]
+            spread_labels(vec![(70.0, 'a'), (72.0, 'b'), (71.0, 'c'), (10.0, 'd')], MIN_BOTTOM),
+            [(72.0, 'b'), (58.0, 'c'), (44.0, 'a'), (10.0, 'd')]
         );
+    }
+
+    #[test]
+    fn labels_of_nodes_with_equal_memory_stay_apart_and_inside_the_plot() {
+        let number_after = |text: &str, attribute: &str| -> f64 {
+            text.split_once(attribute).unwrap().1.split('"').next().unwrap().parse().unwrap()
+        };
+        for nodes in [3, 5, 25] {
+            let names: Vec<String> = (1..=nodes).map(|node| format!("n{node}")).collect();
+            let bytes: Vec<(&str, u64)> = names.iter().map(|name| (&**name, 10 << 20)).collect();
+            let svg = draw(&[reading(1, &bytes), reading(2, &bytes)]).unwrap();
+            let labels = svg.split("class=\"line-name").skip(1);
+            let baselines: Vec<f64> = labels.map(|label| number_after(label, " y=\"")).collect();
+            assert_eq!(baselines.len(), nodes);
+            assert!(baselines.is_sorted_by(|low, high| low - high >= LABEL_HEIGHT), "{svg}");
+            let inside = LABEL_HEIGHT..number_after(&svg, " height=\"");
+            assert!(baselines.iter().all(|y| inside.contains(y)), "{svg}");
+        }
     }
 }

@@ -1,21 +1,23 @@
-//! The report of a run: one HTML file that needs no network, no server and, for what matters most,
-//! no scripts.
+//! The HTML report of a run: one self-contained file that needs no network and no server.
 //!
-//! The verdict, the sentence, the picture of the violation, the tables and the plot are in the
-//! page as they are; scripts add the timeline of the whole run (`assets/`). Nothing from a history
-//! is ever markup: see `markup` for text, `data` and `encode` for what scripts read, which build
-//! text nodes only, and `assets` for the policy that forbids everything else.
+//! The verdict, the counterexample, the tables and the plots are static HTML and SVG. Scripts
+//! (`assets/`) add only the interactive parts, such as the timeline.
+//!
+//! Text from a history is never interpreted as markup. `markup` escapes it, the scripts insert the
+//! output of `data` and `encode` only as text nodes, and the policy in `assets` forbids any other
+//! script.
 
+mod allowed;
 mod assets;
 mod axis;
 mod bands;
-mod because;
 pub mod campaign;
 mod clients;
 mod clock;
 pub mod comparison;
 mod cycle;
 mod data;
+mod diagnosis;
 mod diagram;
 mod encode;
 pub mod home;
@@ -39,52 +41,54 @@ mod tests;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
+use allowed::AllowedAnomaly;
 pub use clients::stride;
 use markup::{text, word};
 pub use operations::Operations;
 use shown::Shown;
 
+use crate::unclaimed;
 use rashomon_harness::cause::Cause;
 use rashomon_harness::figures;
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, Finding, FunctionSummary, Results, VerdictWord};
 use rashomon_harness::script::Script;
 
-/// What a page is about: a run, or a history that somebody else recorded.
+/// The contents of a report, for a run or for an externally recorded history.
 #[derive(Clone, Debug)]
 pub struct Page<'a> {
-    /// What it is called: the run, or the file.
+    /// Name of the run or of the history file.
     pub name: String,
-    /// What was judged, in a few words.
+    /// A short description of what was checked, shown in the header.
     pub about: String,
     /// The verdict.
     pub verdict: VerdictWord,
-    /// The verdict in a sentence.
+    /// One sentence that explains the verdict.
     pub why: &'a str,
-    /// What may be the cause of a violation, if not the store.
+    /// A possible explanation of the violation other than a bug in the store.
     pub hint: Option<&'a str>,
-    /// The proof of a violation as text, where no figure shows it.
+    /// The checker's results as text, for details that no figure shows. May be empty.
     pub proof: &'a str,
-    /// The model that the history was judged by.
+    /// Name of the model that the history was checked against.
     pub model: &'a str,
-    /// Why no order explains the history, if none does.
+    /// The counterexample, if the history is not linearizable.
     pub finding: Option<&'a Finding>,
-    /// Why a guarantee was broken, as far as that is recorded.
+    /// The diagnosis of the violation, if there is one.
     pub cause: Option<&'a Cause>,
-    /// Whether the guarantees held that it was judged by.
+    /// The result for each guarantee that was checked.
     pub guarantees: &'a [Row],
-    /// What was really tested.
+    /// The faults, leader changes and reads that the history covers.
     pub coverage: &'a Coverage,
-    /// Counts and latencies, function by function.
+    /// Outcome counts and latencies for each operation type.
     pub functions: &'a [FunctionSummary],
-    /// How far apart the processes of one client are numbered.
+    /// Difference between a client's successive process numbers.
     pub stride: u16,
-    /// What only a run has: its plan, its files, and how the store recovered.
+    /// The run's results, including its plan and recovery. `None` for an external history.
     pub run: Option<&'a Results>,
 }
 
 impl<'a> Page<'a> {
-    /// The page of a run.
+    /// Creates the page for a run.
     pub fn of(results: &'a Results) -> Self {
         let plan = &results.plan;
         let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(" with bug {bug}"));
@@ -117,60 +121,67 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Whether one order was to explain everything.
-    fn is_to_be_linearizable(&self) -> bool {
+    /// Returns `false` if linearizability was checked but the store does not claim it.
+    fn claims_linearizability(&self) -> bool {
         self.guarantees.iter().all(|row| row.given || row.guarantee != LINEARIZABLE)
     }
 }
 
-/// The page for a run: its results, and the operations for the timeline.
+/// Renders the report of a run, with `operations` on its timeline.
 pub fn render(results: &Results, operations: &Operations) -> String {
     render_page(&Page::of(results), operations)
 }
 
-/// A page with operations for the timeline.
-pub fn render_page(results: &Page<'_>, operations: &Operations) -> String {
-    // An anomaly that the store allows must not illustrate another violation.
-    let is_relevant = results.verdict != VerdictWord::Violation
-        || guarantees::broken(results.guarantees)
-            .map_or(results.is_to_be_linearizable(), |row| row.guarantee == LINEARIZABLE);
-    let results = &Page { finding: results.finding.filter(|_| is_relevant), ..results.clone() };
-    let shown = match (results.finding, guarantees::broken(results.guarantees)) {
-        (Some(finding), _) => shown::shown(finding),
-        (None, Some(row)) => shown::proving(row),
+/// Renders a report, with `operations` on its timeline.
+pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
+    let allowed = AllowedAnomaly::of(page);
+    // Only a counterexample to a claimed guarantee may be presented as the violation.
+    let is_finding_decisive = guarantees::broken(page.guarantees)
+        .map_or(page.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
+    let page = &Page {
+        finding: page.finding.filter(|_| is_finding_decisive),
+        why: unclaimed::verdict_sentence(page.verdict, page.why),
+        ..page.clone()
+    };
+    let shown = match (page.finding, guarantees::broken(page.guarantees)) {
+        (Some(finding), _) => shown::of_finding(finding),
+        (None, Some(row)) => shown::of_row(row),
         (None, None) => Vec::new(),
     };
-    let mut page = String::new();
-    head(&mut page, results);
-    page += &bands::definitions();
-    verdict(&mut page, results);
-    page += "<main>";
-    let is_violation = results.verdict == VerdictWord::Violation;
+    let mut html = String::new();
+    head(&mut html, page);
+    html += &bands::definitions();
+    header(&mut html, page);
+    html += "<main>";
+    let is_violation = page.verdict == VerdictWord::Violation;
     let evidence = shown.iter().map(|it| it.line).filter(|_| is_violation).collect();
-    let logs = logs::Logs::read(results, evidence, operations);
-    violation(
-        &mut page,
-        results,
+    let logs = logs::Logs::read(page, evidence, operations);
+    explanation(
+        &mut html,
+        page,
         &shown,
         &logs.as_ref().map_or(String::new(), logs::Logs::highlights),
     );
-    page += &tables::findings(results);
-    // Of a violation the timeline tells more than figures.
-    let facts = tables::facts(results);
-    page += if is_violation { "" } else { &facts };
-    timeline(&mut page, operations);
-    page += &logs.as_ref().map_or(String::new(), logs::Logs::section);
-    page += &traffic::section(results, &shown, operations);
-    page += if is_violation { &facts } else { "" };
-    page += &tables::guarantees(results);
-    details(&mut page, results, &shown, operations);
-    page += "</main>";
-    scripts(&mut page, results, &shown, operations);
-    page += "</body></html>\n";
-    page
+    html.extend(allowed.as_ref().map(AllowedAnomaly::note));
+    html += &tables::findings(page);
+    // For a violation, the timeline matters more than the statistics, so it comes first.
+    let facts = tables::facts(page);
+    html += if is_violation { "" } else { &facts };
+    timeline(&mut html, operations);
+    html += &logs.as_ref().map_or(String::new(), logs::Logs::section);
+    html += &traffic::section(page, &shown, operations);
+    html += if is_violation { &facts } else { "" };
+    html += &tables::guarantees(page);
+    html.extend(allowed.map(|anomaly| anomaly.section(page)));
+    details(&mut html, page, &shown, operations);
+    html += "</main>";
+    scripts(&mut html, page, &shown, operations);
+    html += "</body></html>\n";
+    html
 }
 
-/// The verdict's class and its sign; a sign, because a colour alone tells some readers nothing.
+/// Returns a verdict's CSS class and SVG icon. The icon serves readers who cannot distinguish the
+/// colours.
 fn sign(verdict: VerdictWord) -> (&'static str, &'static str) {
     match verdict {
         VerdictWord::Valid => {
@@ -187,17 +198,17 @@ fn sign(verdict: VerdictWord) -> (&'static str, &'static str) {
     }
 }
 
-fn head(page: &mut String, results: &Page<'_>) {
-    let title = format!("{} · {}", results.verdict.as_str(), results.name);
-    begin(page, &title, results.verdict, &assets::script());
+fn head(html: &mut String, page: &Page<'_>) {
+    let title = format!("{} · {}", page.verdict.as_str(), page.name);
+    begin(html, &title, page.verdict, &assets::script());
 }
 
-/// Begins a page that may run this script and use the style, and nothing else.
-fn begin(page: &mut String, title: &str, verdict: VerdictWord, script: &str) {
+/// Writes the start of a page, with a policy that allows only `script` and the style sheet.
+fn begin(html: &mut String, title: &str, verdict: VerdictWord, script: &str) {
     let (class, _) = sign(verdict);
     // Writing to a string cannot fail.
     let _ = write!(
-        page,
+        html,
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta http-equiv=\"Content-Security-Policy\" content=\"{}\">\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
@@ -209,260 +220,269 @@ fn begin(page: &mut String, title: &str, verdict: VerdictWord, script: &str) {
     );
 }
 
-/// The bar that stays in sight: the verdict, and what it is about.
-fn verdict(page: &mut String, results: &Page<'_>) {
-    let (_, sign) = sign(results.verdict);
-    let cause = match (guarantees::broken(results.guarantees), results.finding) {
+/// Writes the sticky header: the verdict, its cause, and the name of the run.
+fn header(html: &mut String, page: &Page<'_>) {
+    let (_, sign) = sign(page.verdict);
+    let cause = match (guarantees::broken(page.guarantees), page.finding) {
         (Some(row), _) if row.guarantee != LINEARIZABLE => Some(&*row.guarantee),
-        (_, Some(finding)) if results.is_to_be_linearizable() => {
-            Some(finding.explanation.cause.as_str())
-        }
+        (_, Some(finding)) => Some(finding.explanation.cause.as_str()),
         _ => None,
     };
     let cause = cause.map_or(String::new(), |cause| {
         format!(" <span class=\"cause\">{}</span>", word(&cause.replace('-', " "), cause))
     });
     let _ = write!(
-        page,
+        html,
         "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{sign}</svg>{}{cause}</h1>\
          <p class=\"run\">{}<br><span>{}</span></p></header>",
-        word(results.verdict.as_str(), results.verdict.as_str()),
-        text(&results.name),
-        text(&results.about),
+        word(page.verdict.as_str(), page.verdict.as_str()),
+        text(&page.name),
+        text(&page.about),
     );
 }
 
-/// The sentence, the picture, and how to see it again.
-fn violation(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>], log_lines: &str) {
-    let _ = write!(page, "<p class=\"why\">{}</p>", text(results.why));
-    if let Some(hint) = results.hint {
-        let _ = write!(page, "<p>Hint: {}.</p>", text(hint));
+/// Writes the verdict's explanation and, for a violation, the counterexample and the command to
+/// reproduce it.
+fn explanation(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], log_lines: &str) {
+    let _ = write!(html, "<p class=\"why\">{}</p>", text(page.why));
+    if let Some(hint) = page.hint {
+        let _ = write!(html, "<p>Hint: {}.</p>", text(hint));
     }
-    *page += &because::told(results.cause);
-    *page += log_lines;
-    transactions(page, results);
-    if let Some(signal) = results.run.and_then(|run| run.stopped_by.as_ref()) {
-        let _ = write!(page, "<p>The run was ended early, by {}.</p>", text(signal));
-    }
-    if results.finding.is_some() && !results.is_to_be_linearizable() {
-        *page +=
-            "<p>An example of why the store is not linearizable, which it does not guarantee:</p>";
+    *html += &diagnosis::render(page.cause);
+    *html += log_lines;
+    transactions(html, page);
+    if let Some(signal) = page.run.and_then(|run| run.stopped_by.as_ref()) {
+        let _ = write!(html, "<p>The run was stopped early by {}.</p>", text(signal));
     }
     if !shown.is_empty() {
-        let caption = match results.finding {
-            Some(finding) => caption(finding, shown, results),
-            None => SCALE.to_owned(),
-        };
-        let _ = write!(
-            page,
-            "<figure class=\"wide\"><div class=\"scroll\">{}</div><figcaption>{caption}</figcaption></figure>",
-            picture::draw(shown, results.coverage),
-        );
+        *html += &counterexample_figure(page, page.finding, shown);
     }
-    crash_points(page, results, shown);
-    if results.verdict != VerdictWord::Valid {
-        again(page, results);
+    crash_points(html, page, shown);
+    if page.verdict != VerdictWord::Valid {
+        reproduce_command(html, page);
     }
-    *page += &results.finding.map_or(String::new(), steps::table);
-    *page += &results.run.map_or(String::new(), |run| messages::section(&run.messages, shown));
+    *html += &page.finding.map_or(String::new(), steps::table);
+    *html += &page.run.map_or(String::new(), |run| messages::section(&run.messages, shown));
 }
 
-/// The last crash points that were reached before a violation, with their stacks.
-fn crash_points(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>]) {
-    const HITS: usize = 5;
-    if results.verdict != VerdictWord::Violation {
+/// Writes the last crash points that were hit before a violation, with their stacks.
+fn crash_points(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>]) {
+    const MAX_HITS: usize = 5;
+    if page.verdict != VerdictWord::Violation {
         return;
     }
     let proof = shown.iter().map(|shown| shown.line);
-    for (fault, stack) in crate::stacks::last_hits(results.coverage, proof, HITS) {
+    for (fault, stack) in crate::stacks::last_hits(page.coverage, proof, MAX_HITS) {
         let (at, point) = (figures::instant(fault.from_ns), text(&fault.sentence));
-        let _ = write!(page, "<p>Crash point at {at}: <code>{point}</code></p>");
+        let _ = write!(html, "<p>Crash point at {at}: <code>{point}</code></p>");
         if !stack.is_empty() {
-            let _ = write!(page, "<pre>{}</pre>", text(&stack.join("\n")));
+            let _ = write!(html, "<pre>{}</pre>", text(&stack.join("\n")));
         }
     }
 }
 
-/// The transactions that break an isolation level: one that the system guarantees, or the weakest other.
-fn transactions(page: &mut String, results: &Page<'_>) {
-    let rows =
-        || results.guarantees.iter().filter_map(|row| Some((row, row.transactions.as_ref()?)));
-    let example = || rows().next().filter(|_| results.verdict != VerdictWord::Violation);
-    let row = rows().find(|(row, _)| row.given).or_else(example);
-    if let Some((row, violation)) = row {
-        if !row.given {
-            let level = text(&row.guarantee);
-            let _ = write!(
-                page,
-                "<p>An example of why {level} does not hold, which the store does not guarantee:</p>"
-            );
-        }
-        *page += &cycle::figure(violation);
+/// Writes the transactions that violate a claimed isolation level, and the results for all levels.
+fn transactions(html: &mut String, page: &Page<'_>) {
+    let mut claimed = page.guarantees.iter().filter(|row| row.given);
+    if let Some(violation) = claimed.find_map(|row| row.transactions.as_ref()) {
+        *html += &cycle::figure(violation);
     }
-    if !results.proof.is_empty() {
-        let proof = text(results.proof);
+    if !page.proof.is_empty() {
+        let proof = text(page.proof);
         let _ = write!(
-            page,
-            "<details><summary>All levels, as text</summary><pre>{proof}</pre></details>"
+            html,
+            "<details><summary>Results for all isolation levels</summary><pre>{proof}</pre></details>"
         );
     }
 }
 
-fn again(page: &mut String, results: &Page<'_>) {
-    if let Some(run) = results.run {
+fn reproduce_command(html: &mut String, page: &Page<'_>) {
+    if let Some(run) = page.run {
         let _ = write!(
-            page,
+            html,
             "<p class=\"again\"><span>Reproduce</span> <code id=\"command\">{}</code></p>",
             text(&run.reproduce)
         );
     }
 }
 
-/// How to read the picture.
-const SCALE: &str = "Order and overlap are exact, lengths are not to scale.";
+/// Renders the figure of a counterexample. `finding` is `None` for guarantees other than
+/// linearizability.
+fn counterexample_figure(
+    page: &Page<'_>,
+    finding: Option<&Finding>,
+    shown: &[Shown<'_>],
+) -> String {
+    let caption = finding.map_or(SCALE_NOTE.to_owned(), |finding| caption(finding, shown, page));
+    format!(
+        "<figure class=\"wide\"><div class=\"scroll\">{}</div>\
+         <figcaption>{caption}</figcaption></figure>",
+        picture::draw(shown, page.coverage),
+    )
+}
 
-fn caption(finding: &Finding, shown: &[Shown<'_>], results: &Page<'_>) -> String {
+/// Caption that explains the time axis of a counterexample.
+const SCALE_NOTE: &str =
+    "The order and overlap of the bars are exact, but their lengths are not to scale.";
+
+fn caption(finding: &Finding, shown: &[Shown<'_>], page: &Page<'_>) -> String {
     let explanation = &finding.explanation;
-    let mut words = String::new();
+    let mut sentences = String::new();
     let key = shown.iter().find(|shown| shown.culprit).and_then(|shown| shown.line.key.as_ref());
     if let Some(key) = key {
         let _ = write!(
-            words,
-            "Key <code>{}</code>, with the model <code>{}</code>. ",
+            sentences,
+            "Key <code>{}</code>, checked against the <code>{}</code> model. ",
             text(key),
-            text(results.model)
+            text(page.model)
         );
     }
     if let Some(start) = &explanation.start {
-        let _ = write!(words, "At first it is certainly <code>{}</code>. ", text(&start.state));
+        let _ = write!(sentences, "Starting state: <code>{}</code>. ", text(&start.state));
     }
     let list = |list: &[String]| {
         let codes = list.iter().map(|item| format!("<code>{}</code>", text(item)));
         codes.collect::<Vec<_>>().join(", ")
     };
-    if !explanation.legal.is_empty() {
-        let _ = write!(words, "Legal results: {}. ", list(&explanation.legal));
-    } else if !explanation.states.is_empty() {
-        let _ = write!(words, "Possible states before it: {}. ", list(&explanation.states));
+    let (label, values) = match explanation.legal.is_empty() {
+        true => ("Possible states before the marked operation", &explanation.states),
+        false => ("Valid results for the marked operation", &explanation.legal),
+    };
+    if !values.is_empty() {
+        let _ = write!(sentences, "{label}: {}. ", list(values));
     }
-    words += &extent(explanation.minimal.len(), shown.len(), explanation.is_minimal);
-    words += SCALE;
+    if values.len() > 1 {
+        sentences += "They come from the full history, so they may depend on operations that are \
+                      not drawn here. ";
+    }
+    sentences +=
+        &describe_minimality(explanation.minimal.len(), shown.len(), explanation.is_minimal);
+    sentences += SCALE_NOTE;
     if !explanation.also_violated.is_empty() {
         let link = |key: &String| {
             let filter = format!("key:{key}");
-            format!("<a href=\"#filter={}\"><code>{}</code></a>", escaped(&filter), text(key))
+            format!(
+                "<a href=\"#filter={}\"><code>{}</code></a>",
+                percent_encode(&filter),
+                text(key)
+            )
         };
         let keys: Vec<String> = explanation.also_violated.iter().map(link).collect();
-        let _ = write!(words, " Also violated: {}.", keys.join(", "));
+        let _ = write!(sentences, " Other keys that are not linearizable: {}.", keys.join(", "));
     }
-    words
+    sentences
 }
 
-/// A text as a part of an address.
-fn escaped(text: &str) -> String {
-    let mut address = String::new();
+/// Percent-encodes `text` for use in a URL.
+fn percent_encode(text: &str) -> String {
+    let mut encoded = String::new();
     for byte in text.bytes() {
         match byte {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b':' => {
-                address.push(char::from(byte));
+                encoded.push(char::from(byte));
             }
             _ => {
-                let _ = write!(address, "%{byte:02X}");
+                let _ = write!(encoded, "%{byte:02X}");
             }
         }
     }
-    address
+    encoded
 }
 
-/// How the operations of the picture relate to the minimal history: its own, and those that only
-/// help to tell why; or too many to draw.
-fn extent(minimal: usize, shown: usize, is_minimal: bool) -> String {
+/// Describes how the `shown` operations relate to the `minimal` ones of the counterexample. The
+/// figure may add operations that explain the cause, or omit some if there are too many.
+fn describe_minimality(minimal: usize, shown: usize, is_minimal: bool) -> String {
     let operations = figures::many(minimal, "operation");
-    let alone = match minimal.cmp(&shown) {
-        Ordering::Less => format!("Of these, {operations} alone are a violation"),
-        Ordering::Equal => format!("These {operations} alone are a violation"),
+    let subject = match minimal.cmp(&shown) {
+        Ordering::Less => format!("Of these, {operations}"),
+        Ordering::Equal if minimal == 1 => "This operation".to_owned(),
+        Ordering::Equal => format!("These {operations}"),
         Ordering::Greater => {
-            return format!("The latest of {operations} that alone are a violation. ");
+            return format!("The counterexample has {operations}; only the latest are drawn. ");
         }
     };
-    alone + if is_minimal { ", and none can be left out. " } else { "; fewer might do. " }
+    let verb = if minimal == 1 { "forms" } else { "form" };
+    match is_minimal {
+        true => format!("{subject} {verb} a minimal counterexample. "),
+        false => format!("{subject} {verb} a counterexample, which may not be minimal. "),
+    }
 }
 
-/// The place of the timeline, which scripts fill.
-fn timeline(page: &mut String, operations: &Operations) {
+/// Writes the container for the timeline, which the script fills.
+fn timeline(html: &mut String, operations: &Operations) {
     let range = operations.range();
-    *page += "<section id=\"timeline\"><h2>Timeline</h2>";
+    *html += "<section id=\"timeline\"><h2>Timeline</h2>";
     if range.len() < operations.count() {
         let _ = write!(
-            page,
-            "<p>Operations {} to {} of {}: a page with all of them would be slow to open.</p>",
+            html,
+            "<p>Showing operations {} to {} of {}, because a page with all of them would be slow to open.</p>",
             figures::count(range.start + 1),
             figures::count(range.end),
             figures::count(operations.count()),
         );
     }
-    *page += "<p class=\"needs-script\">The timeline of the whole run needs JavaScript; \
-              everything else on this page does not.</p></section>";
+    *html += "<p class=\"needs-script\">The timeline needs JavaScript. \
+              The rest of this page works without it.</p></section>";
 }
 
-fn details(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) {
+fn details(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) {
     if !shown.is_empty() {
         let table = tables::operations(shown);
-        let what = if results.is_to_be_linearizable() { "violation" } else { "example" };
         let _ = write!(
-            page,
-            "<section><h2>The operations of the {what}</h2><div class=\"scroll\">{table}</div></section>"
+            html,
+            "<section><h2>Operations in the counterexample</h2><div class=\"scroll\">{table}</div></section>"
         );
     }
-    if let Some(plot) = plot::draw(operations.buckets(), results.coverage) {
+    if let Some(plot) = plot::draw(operations.buckets(), page.coverage) {
         let _ = write!(
-            page,
+            html,
             "<section id=\"plot\"><h2>Latency and throughput</h2><figure><div class=\"scroll\">{plot}</div><figcaption>\
-             Above: latency of the operations that happened, by invocation. Below: operations per second, \
-             <i class=\"key ok\"></i> ok, <i class=\"key fail\"></i> fail, <i class=\"key info\"></i> info. \
-             Hatched: faults. Dashed: a new leader.</figcaption></figure></section>"
+             Top: latency of ok operations, by time of invocation. Bottom: operations per second, \
+             <i class=\"key ok\"></i> ok, <i class=\"key fail\"></i> failed, <i class=\"key info\"></i> indeterminate. \
+             Shaded bands are faults, and dashed vertical lines are leader changes.</figcaption></figure></section>"
         );
     }
-    if let Some(plot) = memory::draw(&results.coverage.memory) {
+    if let Some(plot) = memory::draw(&page.coverage.memory) {
         let _ = write!(
-            page,
+            html,
             "<section id=\"memory\"><h2>Memory</h2><figure><div class=\"scroll\">{plot}</div><figcaption>\
-             Of every node with all its processes, and of the test without them.</figcaption></figure></section>"
+             Memory use of each node, including its child processes. \
+             The dashed line is Rashomon itself.</figcaption></figure></section>"
         );
     }
     let _ = write!(
-        page,
+        html,
         "<section><h2>Operations</h2><div class=\"scroll\">{}</div></section>\
          <section><h2>Faults</h2><div class=\"scroll\">{}</div></section>",
-        tables::functions(results),
-        tables::faults(results.coverage),
+        tables::functions(page),
+        tables::faults(page.coverage),
     );
-    if let Some(run) = results.run {
-        *page += "<section><h2>Plan</h2>";
-        if results.verdict == VerdictWord::Valid {
-            again(page, results);
+    if let Some(run) = page.run {
+        *html += "<section><h2>Plan</h2>";
+        if page.verdict == VerdictWord::Valid {
+            reproduce_command(html, page);
         }
         if let Ok(plan) = toml::to_string(&run.plan) {
-            let _ = write!(page, "<pre>{}</pre>", text(plan));
+            let _ = write!(html, "<pre>{}</pre>", text(plan));
         }
         let history = run.history_name();
         let _ = write!(
-            page,
-            "<p>Beside this page: <a href=\"{history}\">{history}</a>, \
+            html,
+            "<p>Files of this run: <a href=\"{history}\">{history}</a>, \
              <a href=\"results.json\">results.json</a>, <a href=\"plan.toml\">plan.toml</a>.</p></section>"
         );
     }
 }
 
-/// The data blocks and the script. Blocks of a type that is not JavaScript are never run.
-fn scripts(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) {
+/// Writes the data blocks and the script. Browsers never execute blocks of a non-JavaScript type.
+fn scripts(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) {
     let (lines, clock) = (operations.lines(), operations.clock());
     let _ = write!(
-        page,
+        html,
         "<script type=\"application/json\" id=\"report\">{}</script>\n\
          <script type=\"text/plain\" id=\"operations\">{}</script>\n\
          <script type=\"module\">{}</script>\n",
-        markup::json(&data::Data::new(results, shown, lines, clock)),
+        markup::json(&data::Data::new(page, shown, lines, clock)),
         encode::encode(lines.iter(), clock),
         assets::script(),
     );

@@ -1,6 +1,8 @@
-//! The operations of a page: those of its timeline one by one, and what can be plotted of all.
+//! The operations of a report: a window of them for the timeline, and aggregates of all for the
+//! plots.
 //!
-//! A run of days has more operations than a browser can show, or than memory can hold with all their labels.
+//! A run that lasts days has more operations than a browser can display, or than fit in memory with
+//! their labels.
 
 use std::ops::Range;
 
@@ -11,29 +13,31 @@ use rashomon_harness::run::run_dir::RunDir;
 use super::clock::Clock;
 use super::plot::Buckets;
 
-/// More operations than this are not put into a page: it would take browsers seconds to open.
-const MOST: usize = 1_200_000;
+/// Maximum number of operations on a page. With more, browsers take seconds to open it.
+const MAX_OPERATIONS: usize = 1_200_000;
 
-/// What a page needs to know of the operations.
+/// The operation data needed to render a report.
 #[derive(Debug)]
 pub struct Operations {
-    /// Those of the timeline, which come after so many others.
+    /// The operations on the timeline.
     lines: Vec<OperationLine>,
-    before: usize,
-    /// How many there are.
+    /// Index in the history of the first operation in `lines`.
+    first_index: usize,
+    /// Total number of operations in the history.
     count: usize,
     clock: Clock,
     buckets: Option<Buckets>,
-    /// The run whose logs and message record are shown with them.
+    /// Directory of the run whose logs and messages the report includes.
     directory: Option<RunDir>,
 }
 
 impl Operations {
-    /// Those of a history: all, or as many as a page can have, around the violation if there is one.
+    /// Collects the operations of `history`. If there are too many for one page, keeps those around
+    /// the counterexample, or else the first ones.
     pub fn of(history: &History, finding: Option<&Finding>) -> Self {
         let culprit = finding.map_or(0, |finding| finding.explanation.operation.0 as usize);
-        let range = window(history.len(), culprit, MOST);
-        let line = |place: usize| OperationLine::of(history, OpId(place as u32));
+        let range = window(history.len(), culprit, MAX_OPERATIONS);
+        let line = |index: usize| OperationLine::of(history, OpId(index as u32));
         let lines = range.clone().map(line).collect();
         let times = || history.operations().map(Times::of);
         Self::new(lines, range.start, times)
@@ -51,13 +55,13 @@ impl Operations {
 
     fn new<All: ExactSizeIterator<Item = Times>>(
         lines: Vec<OperationLine>,
-        before: usize,
+        first_index: usize,
         all: impl Fn() -> All,
     ) -> Self {
         let is_timed = all().all(|times| times.are_known());
         Operations {
             lines,
-            before,
+            first_index,
             directory: None,
             count: all().len(),
             clock: if is_timed { Clock::Time } else { Clock::Rank },
@@ -65,40 +69,41 @@ impl Operations {
         }
     }
 
-    /// Those of the timeline.
+    /// Returns the operations on the timeline.
     pub(super) fn lines(&self) -> &[OperationLine] {
         &self.lines
     }
 
-    /// Which of all operations these are.
+    /// Returns the indices in the history of the operations on the timeline.
     pub(super) fn range(&self) -> Range<usize> {
-        self.before..self.before + self.lines.len()
+        self.first_index..self.first_index + self.lines.len()
     }
 
-    /// How many there are.
+    /// Returns the total number of operations in the history.
     pub(super) fn count(&self) -> usize {
         self.count
     }
 
-    /// What orders them: half a clock orders nothing.
+    /// Returns the time axis, which uses timestamps only if all operations have them.
     pub(super) fn clock(&self) -> Clock {
         self.clock
     }
 
-    /// Latencies and rates of all; `None` without times, or with hardly an operation.
+    /// Returns the latencies and rates of all operations, or `None` if timestamps are missing or
+    /// there are too few operations.
     pub(super) fn buckets(&self) -> Option<&Buckets> {
         self.buckets.as_ref()
     }
 }
 
-/// At most `most` of `all` operations, with the one at `middle` in the middle where that is possible.
-pub(super) fn window(all: usize, middle: usize, most: usize) -> Range<usize> {
-    let length = all.min(most);
-    let start = middle.saturating_sub(length / 2).min(all - length);
+/// Returns a range of at most `limit` of the indices `0..all`, centred on `middle` where possible.
+pub(super) fn window(total: usize, middle: usize, limit: usize) -> Range<usize> {
+    let length = total.min(limit);
+    let start = middle.saturating_sub(length / 2).min(total - length);
     start..start + length
 }
 
-/// When an operation was invoked and returned, as far as it was recorded.
+/// An operation's outcome, and its invocation and completion times if they were recorded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) outcome: Outcome,

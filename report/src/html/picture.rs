@@ -1,5 +1,5 @@
-//! The picture of a violation: a lane for each process, a bar for each operation, and behind them
-//! the faults and the changes of leader that fell into the same time.
+//! Draws a counterexample as SVG: a lane per process, a bar per operation, and concurrent faults
+//! and leader changes in the background.
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use super::clock::Clock;
 use super::markup::{clip, text};
 use super::shown::Shown;
 use super::warp::{Key, Span, Warp};
-use crate::who;
+use crate::client_name;
 use rashomon_checker::history::Outcome;
 use rashomon_harness::figures;
 use rashomon_harness::results::{Coverage, OperationLine};
@@ -16,30 +16,30 @@ use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
 
 /// Width for which the picture is laid out, in pixels.
 const WIDTH: f64 = 1180.0;
-/// Left margin for the lanes' names.
+/// Left margin, which holds the lane names.
 const GUTTER: f64 = 116.0;
-/// Space at the right for what has no end.
+/// Right margin, into which open-ended bars extend.
 const MARGIN: f64 = 14.0;
-const BAR: f64 = 20.0;
-/// Height of a lane, and of one with words below its bars.
-const LANE: f64 = 28.0;
-const CAPTIONED_LANE: f64 = 42.0;
-/// Height of a row of faults or leaders.
-const ROW: f64 = 18.0;
-const AXIS: f64 = 24.0;
-/// Advance of a character of a label and of a caption, both of fixed width.
-const CHARACTER: f64 = 7.3;
-const SMALL_CHARACTER: f64 = 6.1;
-const LONGEST_LABEL: usize = 34;
+const BAR_HEIGHT: f64 = 20.0;
+/// Height of a lane, without and with captions below its bars.
+const LANE_HEIGHT: f64 = 28.0;
+const CAPTIONED_LANE_HEIGHT: f64 = 42.0;
+/// Height of a row of fault or leader labels.
+const ROW_HEIGHT: f64 = 18.0;
+const AXIS_HEIGHT: f64 = 24.0;
+/// Character widths of the monospaced fonts for labels and for captions.
+const CHAR_WIDTH: f64 = 7.3;
+const SMALL_CHAR_WIDTH: f64 = 6.1;
+const MAX_LABEL_CHARS: usize = 34;
 
-/// Draws the operations of a violation with what happened around them.
+/// Draws the operations of a counterexample, with the faults and leader changes that overlap them.
 pub(super) fn draw(shown: &[Shown<'_>], coverage: &Coverage) -> String {
     let picture = Picture::new(shown, coverage);
     let (width, height) = (picture.width(), picture.height());
     let mut svg = String::new();
     let _ = write!(
         svg,
-        r#"<svg class="picture" viewBox="0 0 {width:.0} {height:.0}" width="{width:.0}" height="{height:.0}" role="group" aria-label="The operations of the violation, a lane for each process, time from left to right">"#
+        r#"<svg class="picture" viewBox="0 0 {width:.0} {height:.0}" width="{width:.0}" height="{height:.0}" role="group" aria-label="The counterexample, with one lane per process and time from left to right">"#
     );
     picture.faults(&mut svg);
     picture.lanes(&mut svg);
@@ -62,7 +62,7 @@ struct Picture<'a> {
 
 struct Lane {
     process: u64,
-    who: String,
+    name: String,
     node: Option<String>,
     y: f64,
     height: f64,
@@ -74,8 +74,8 @@ impl<'a> Picture<'a> {
         let spans: Vec<Span> = shown.iter().map(|shown| span(clock, shown)).collect();
         let first = spans.iter().map(|span| span.from.0).min().unwrap_or(0);
         let last = spans.iter().map(|span| span.to.unwrap_or(span.from).0).max().unwrap_or(0);
-        let drawn = clock == Clock::Time;
-        let in_view = |from: u64, to: u64| drawn && from <= last && first <= to;
+        let is_timed = clock == Clock::Time;
+        let in_view = |from: u64, to: u64| is_timed && from <= last && first <= to;
         let faults: Vec<_> = coverage
             .faults
             .iter()
@@ -93,11 +93,11 @@ impl<'a> Picture<'a> {
             .map(|time| (time, 0))
             .collect();
         let warp = Warp::new(&spans, &marks, WIDTH - GUTTER - MARGIN);
-        let stretch = |fault: &&FaultSpan| {
+        let extent = |fault: &&FaultSpan| {
             let to = fault.to_ns.map_or(f64::MAX, |to| warp.at((to, 0)));
             (warp.at((fault.from_ns, 0)), to)
         };
-        let intervals: Vec<_> = faults.iter().map(stretch).collect();
+        let intervals: Vec<_> = faults.iter().map(extent).collect();
         let fault_rows = rows(&intervals, 3);
         let mut picture =
             Picture { shown, clock, warp, lanes: Vec::new(), faults, fault_rows, leaders };
@@ -106,11 +106,11 @@ impl<'a> Picture<'a> {
     }
 
     fn fault_height(&self) -> f64 {
-        self.fault_rows.iter().max().map_or(0.0, |&row| (row + 1) as f64 * ROW)
+        self.fault_rows.iter().max().map_or(0.0, |&row| (row + 1) as f64 * ROW_HEIGHT)
     }
 
     fn lanes_top(&self) -> f64 {
-        let leaders = if self.leaders.is_empty() { 0.0 } else { ROW };
+        let leaders = if self.leaders.is_empty() { 0.0 } else { ROW_HEIGHT };
         self.fault_height() + leaders + 4.0
     }
 
@@ -119,7 +119,7 @@ impl<'a> Picture<'a> {
     }
 
     fn height(&self) -> f64 {
-        self.bottom() + AXIS
+        self.bottom() + AXIS_HEIGHT
     }
 
     fn width(&self) -> f64 {
@@ -130,8 +130,9 @@ impl<'a> Picture<'a> {
         GUTTER + self.warp.at(key)
     }
 
-    /// From where to where a fault is drawn: to the margin if it outlasts the operations.
-    fn stretch(&self, fault: &FaultSpan) -> (f64, f64) {
+    /// Returns the left and right edges of a fault's band. A fault that outlasts the operations
+    /// extends to the margin.
+    fn extent(&self, fault: &FaultSpan) -> (f64, f64) {
         let from = self.x((fault.from_ns, 0));
         let last = self
             .shown
@@ -149,19 +150,20 @@ impl<'a> Picture<'a> {
     fn faults(&self, svg: &mut String) {
         let bottom = self.bottom();
         for (fault, &row) in self.faults.iter().zip(&self.fault_rows) {
-            let (from, to) = self.stretch(fault);
-            let y = row as f64 * ROW;
+            let (from, to) = self.extent(fault);
+            let y = row as f64 * ROW_HEIGHT;
             svg.push_str(&band(fault, from, y, to - from, bottom - y));
-            let room = ((to - from - 8.0) / SMALL_CHARACTER).max(0.0) as usize;
-            let words = [&fault.sentence, &fault.done, &fault.kind];
-            let words = words.into_iter().find(|words| words.chars().count() <= room);
-            let words = words.map_or_else(|| clip(&fault.sentence, room), String::clone);
+            let room = ((to - from - 8.0) / SMALL_CHAR_WIDTH).max(0.0) as usize;
+            let candidates = [&fault.sentence, &fault.done, &fault.kind];
+            let fault_label = candidates.into_iter().find(|label| label.chars().count() <= room);
+            let fault_label =
+                fault_label.map_or_else(|| clip(&fault.sentence, room), String::clone);
             let _ = write!(
                 svg,
                 r#"<text class="fault-name" x="{:.1}" y="{:.1}">{}<title>{}</title></text>"#,
                 from + 4.0,
                 y + 12.5,
-                text(words),
+                text(fault_label),
                 text(&fault.sentence)
             );
         }
@@ -169,13 +171,13 @@ impl<'a> Picture<'a> {
 
     fn lanes(&self, svg: &mut String) {
         for lane in &self.lanes {
-            let middle = lane.y + LANE / 2.0;
+            let middle = lane.y + LANE_HEIGHT / 2.0;
             let _ = write!(
                 svg,
                 r#"<path class="lane" d="M{GUTTER} {middle:.1}H{:.1}"/><text class="lane-name" x="0" y="{:.1}">{}"#,
                 self.width(),
                 middle + 4.0,
-                text(clip(&lane.who, 14)),
+                text(clip(&lane.name, 14)),
             );
             if let Some(node) = &lane.node {
                 let _ = write!(
@@ -189,29 +191,29 @@ impl<'a> Picture<'a> {
     }
 
     fn leaders(&self, svg: &mut String) {
-        let mut free = f64::MIN;
+        let mut next_free_x = f64::MIN;
         for leader in &self.leaders {
             let x = self.x((leader.time_ns, 0));
             let top = self.fault_height();
-            let words = format!("{} leads, term {}", leader.node, leader.term);
+            let leader_label = format!("{} is leader, term {}", leader.node, leader.term);
             let _ = write!(
                 svg,
                 r#"<g class="leader"><path d="M{x:.1} {:.1}V{:.1}"/><title>{} from {}</title>"#,
                 top + 3.0,
                 self.bottom(),
-                text(&words),
+                text(&leader_label),
                 figures::instant(leader.time_ns),
             );
-            let end = x + 12.0 + words.chars().count() as f64 * SMALL_CHARACTER;
-            if x > free && end < self.width() {
-                free = end;
+            let end = x + 12.0 + leader_label.chars().count() as f64 * SMALL_CHAR_WIDTH;
+            if x > next_free_x && end < self.width() {
+                next_free_x = end;
                 let _ = write!(
                     svg,
                     r#"<path class="flag" d="M{x:.1} {:.1}l7 4-7 4z"/><text x="{:.1}" y="{:.1}">{}</text>"#,
                     top + 3.0,
                     x + 10.0,
                     top + 12.0,
-                    text(words),
+                    text(leader_label),
                 );
             }
             svg.push_str("</g>");
@@ -225,29 +227,33 @@ impl<'a> Picture<'a> {
                 continue;
             };
             let span = span(self.clock, shown);
-            let (from, y) = (self.x(span.from), lane.y + (LANE - BAR) / 2.0);
+            let (from, y) = (self.x(span.from), lane.y + (LANE_HEIGHT - BAR_HEIGHT) / 2.0);
             let to = span.to.map_or(self.width(), |to| self.x(to));
-            let words = label(shown.line);
+            let bar_label = label(shown.line);
             let _ = write!(
                 svg,
-                r##"<a class="{}" href="#op={}"><title>{}</title><rect x="{from:.1}" y="{y:.1}" width="{:.1}" height="{BAR}" rx="3"/>"##,
+                r##"<a class="{}" href="#op={}"><title>{}</title><rect x="{from:.1}" y="{y:.1}" width="{:.1}" height="{BAR_HEIGHT}" rx="3"/>"##,
                 classes(shown),
                 shown.line.id.0,
                 text(title(shown)),
                 to - from,
             );
-            // The end of an open bar fades, and a word belongs where it is solid.
+            // An open-ended bar fades out, so put its label in the solid part.
             let middle = match span.to {
                 Some(_) => f64::midpoint(from, to),
-                None => from + span.needs / 2.0,
+                None => from + span.min_width / 2.0,
             };
-            let _ =
-                write!(svg, r#"<text x="{middle:.1}" y="{:.1}">{}</text>"#, y + 14.2, text(words));
+            let _ = write!(
+                svg,
+                r#"<text x="{middle:.1}" y="{:.1}">{}</text>"#,
+                y + 14.2,
+                text(bar_label)
+            );
             if !shown.caption().is_empty() {
                 let _ = write!(
                     svg,
                     r#"<text class="caption" x="{middle:.1}" y="{:.1}">{}</text>"#,
-                    y + BAR + 11.5,
+                    y + BAR_HEIGHT + 11.5,
                     shown.caption(),
                 );
             }
@@ -255,7 +261,7 @@ impl<'a> Picture<'a> {
         }
     }
 
-    /// The times of the bars' ends, as many as fit.
+    /// Draws the time axis, labelling as many invocation and completion times as fit.
     fn axis(&self, svg: &mut String) {
         let bottom = self.bottom();
         let _ =
@@ -275,20 +281,20 @@ impl<'a> Picture<'a> {
             points.push((span.from, important));
             points.extend(span.to.map(|to| (to, important)));
         }
-        // What the proof speaks of has the first choice of place.
+        // Label the operations that prove the cause first.
         points.sort_by_key(|&(key, important)| (!important, key));
-        let half = 29.0;
+        let half_label_width = 29.0;
         let mut taken: Vec<f64> = Vec::new();
         for (key, _) in points {
             let x = self.x(key);
-            let place = x.clamp(GUTTER + half - 6.0, self.width() - half);
+            let label_x = x.clamp(GUTTER + half_label_width - 6.0, self.width() - half_label_width);
             let _ = write!(svg, r#"<path class="axis" d="M{x:.1} {bottom:.1}v4"/>"#);
-            if taken.iter().all(|other| (other - place).abs() > 2.0 * half) {
-                taken.push(place);
+            if taken.iter().all(|other| (other - label_x).abs() > 2.0 * half_label_width) {
+                taken.push(label_x);
                 let time = figures::instant(key.0);
                 let _ = write!(
                     svg,
-                    r#"<text class="tick" x="{place:.1}" y="{:.1}">{time}</text>"#,
+                    r#"<text class="tick" x="{label_x:.1}" y="{:.1}">{time}</text>"#,
                     bottom + 16.0
                 );
             }
@@ -296,7 +302,7 @@ impl<'a> Picture<'a> {
     }
 }
 
-/// Lanes in the order in which their processes first act.
+/// Returns one lane per process, in order of first invocation.
 fn lanes(shown: &[Shown<'_>], top: f64) -> Vec<Lane> {
     let mut lanes: Vec<Lane> = Vec::new();
     let mut y = top;
@@ -307,11 +313,11 @@ fn lanes(shown: &[Shown<'_>], top: f64) -> Vec<Lane> {
         }
         let own = || shown.iter().filter(|shown| shown.line.process == process);
         let captioned = own().any(|shown| !shown.caption().is_empty());
-        let height = if captioned { CAPTIONED_LANE } else { LANE };
-        // A node belongs to the lane's name only if the process spoke to no other.
+        let height = if captioned { CAPTIONED_LANE_HEIGHT } else { LANE_HEIGHT };
+        // Name the node only if all of the process's operations went to it.
         let node = first.line.node.clone();
         let node = node.filter(|node| own().all(|shown| shown.line.node.as_ref() == Some(node)));
-        lanes.push(Lane { process, who: who(first.line), node, y, height });
+        lanes.push(Lane { process, name: client_name(first.line), node, y, height });
         y += height;
     }
     lanes
@@ -319,18 +325,18 @@ fn lanes(shown: &[Shown<'_>], top: f64) -> Vec<Lane> {
 
 fn span(clock: Clock, shown: &Shown<'_>) -> Span {
     let line = shown.line;
-    let label = label(line).chars().count() as f64 * CHARACTER + 16.0;
-    let caption = shown.caption().chars().count() as f64 * SMALL_CHARACTER + 10.0;
-    let needs = label.max(caption) + if line.ret.is_none() { 40.0 } else { 0.0 };
+    let label = label(line).chars().count() as f64 * CHAR_WIDTH + 16.0;
+    let caption = shown.caption().chars().count() as f64 * SMALL_CHAR_WIDTH + 10.0;
+    let min_width = label.max(caption) + if line.ret.is_none() { 40.0 } else { 0.0 };
     Span {
         from: (clock.from(line), line.call),
         to: clock.to(line).map(|to| (to, line.ret.unwrap_or(u32::MAX))),
-        needs,
+        min_width,
     }
 }
 
 fn label(line: &OperationLine) -> String {
-    clip(&line.label, LONGEST_LABEL)
+    clip(&line.label, MAX_LABEL_CHARS)
 }
 
 fn classes(shown: &Shown<'_>) -> String {
@@ -347,10 +353,10 @@ fn classes(shown: &Shown<'_>) -> String {
     format!("op {outcome}{part}")
 }
 
-/// Everything about an operation in one line, for a pointer that rests on it.
+/// Returns the tooltip of an operation.
 fn title(shown: &Shown<'_>) -> String {
     let line = shown.line;
-    let mut title = format!("{}, {}", line.label, who(line));
+    let mut title = format!("{}, {}", line.label, client_name(line));
     for (word, value) in [(" on ", &line.key), (" at ", &line.node)] {
         if let Some(value) = value {
             title += word;

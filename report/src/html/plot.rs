@@ -1,5 +1,5 @@
-//! Latency and throughput over the run, with the faults behind them: how the store fared, not
-//! only whether it lied. Static, so that it is there without scripts and on paper.
+//! Plots latency and throughput over time, with faults in the background. The plot is static SVG,
+//! so that it works without scripts and in print.
 
 use std::fmt::Write;
 
@@ -15,17 +15,17 @@ use rashomon_harness::results::Coverage;
 const LATENCY: Panel = Panel { top: 8.0, height: 132.0 };
 const RATE: Panel = Panel { top: 156.0, height: 56.0 };
 const HEIGHT: f64 = 236.0;
-/// A bucket should hold about so many operations: fewer have no percentiles worth drawing.
+/// Target number of operations per bucket. With fewer, the percentiles are not meaningful.
 const PER_BUCKET: usize = 20;
 
-/// Draws the plot; `None` if there is nothing to draw.
+/// Draws the plot. Returns `None` if there are no buckets or no ok operations.
 pub(super) fn draw(buckets: Option<&Buckets>, coverage: &Coverage) -> Option<String> {
     let buckets = buckets?;
     let latency = LatencyScale::of(buckets)?;
     let mut svg = String::new();
     let _ = write!(
         svg,
-        r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Latency and operations per second over the run; the figures are in the tables">"#
+        r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Latency and operations per second over time; the tables below give the totals">"#
     );
     faults(&mut svg, buckets, coverage);
     latency.grid(&mut svg);
@@ -48,17 +48,18 @@ impl Panel {
     }
 }
 
-/// The operations of a stretch of time, by their invocation.
+/// The operations invoked during one time interval.
 #[derive(Clone, Debug, Default)]
 struct Bucket {
-    /// Of those that happened, in order.
+    /// Latencies of the ok operations in nanoseconds, sorted.
     latencies: Vec<u64>,
     fail: usize,
     info: usize,
 }
 
 impl Bucket {
-    /// By nearest rank; `None` if nothing happened.
+    /// Returns a latency percentile by the nearest-rank method, or `None` if no operation
+    /// succeeded.
     fn quantile(&self, percent: usize) -> Option<u64> {
         self.latencies.get((self.latencies.len() * percent).div_ceil(100).max(1) - 1).copied()
     }
@@ -68,7 +69,7 @@ impl Bucket {
     }
 }
 
-/// All operations, by time.
+/// All operations, grouped into equal time intervals.
 #[derive(Debug)]
 pub(super) struct Buckets {
     buckets: Vec<Bucket>,
@@ -77,7 +78,8 @@ pub(super) struct Buckets {
 }
 
 impl Buckets {
-    /// `None` if there is hardly an operation.
+    /// Groups `operations` by invocation time. Returns `None` if there are fewer than
+    /// [`PER_BUCKET`].
     pub(super) fn of<All: ExactSizeIterator<Item = Times>>(
         operations: impl Fn() -> All,
     ) -> Option<Self> {
@@ -87,12 +89,12 @@ impl Buckets {
         }
         let ends = operations().flat_map(|times| [times.from, times.to]).flatten();
         let end = ends.max().unwrap_or(0).max(1);
-        let number = (count / PER_BUCKET).clamp(20, 160);
-        let mut buckets = vec![Bucket::default(); number];
+        let bucket_count = (count / PER_BUCKET).clamp(20, 160);
+        let mut buckets = vec![Bucket::default(); bucket_count];
         for Times { outcome, from, to } in operations() {
             let from = from.unwrap_or(0);
-            let place = (u128::from(from) * number as u128 / u128::from(end)) as usize;
-            let bucket = &mut buckets[place.min(number - 1)];
+            let index = (u128::from(from) * bucket_count as u128 / u128::from(end)) as usize;
+            let bucket = &mut buckets[index.min(bucket_count - 1)];
             match (outcome, to) {
                 (Outcome::Ok, Some(to)) => bucket.latencies.push(to.saturating_sub(from)),
                 (Outcome::Fail, _) => bucket.fail += 1,
@@ -107,7 +109,7 @@ impl Buckets {
         axis::x(time, self.end)
     }
 
-    /// The left edge of a bucket.
+    /// Returns the x coordinate of a bucket's left edge.
     fn edge(&self, bucket: usize) -> f64 {
         LEFT + (WIDTH - LEFT - RIGHT) * (bucket as f64 / self.buckets.len() as f64)
     }
@@ -127,7 +129,7 @@ fn faults(svg: &mut String, buckets: &Buckets, coverage: &Coverage) {
         let x = buckets.x(leader.time_ns);
         let _ = write!(
             svg,
-            r#"<g class="leader"><path d="M{x:.1} {}V{}"/><title>{} leads, term {}, from {}</title></g>"#,
+            r#"<g class="leader"><path d="M{x:.1} {}V{}"/><title>{} is leader, term {}, from {}</title></g>"#,
             LATENCY.top,
             RATE.bottom(),
             text(&leader.node),
@@ -137,7 +139,7 @@ fn faults(svg: &mut String, buckets: &Buckets, coverage: &Coverage) {
     }
 }
 
-/// A logarithmic scale that spans what was measured.
+/// A logarithmic scale that spans the measured latencies.
 struct LatencyScale {
     low: f64,
     high: f64,
@@ -156,7 +158,7 @@ impl LatencyScale {
         LATENCY.bottom() - LATENCY.height * share
     }
 
-    /// Lines at the powers of ten, and at 2 and 5 times them where these are few.
+    /// Draws grid lines at powers of ten, and also at 2 and 5 times those if the range is narrow.
     fn grid(&self, svg: &mut String) {
         let fine = self.high - self.low < 1.5;
         let steps: &[u64] = if fine { &[1, 2, 5] } else { &[1] };
@@ -168,14 +170,14 @@ impl LatencyScale {
                     continue;
                 }
                 let (y, right) = (self.y(ns), WIDTH - RIGHT);
-                let words = match ns {
+                let label = match ns {
                     1_000_000_000.. => format!("{} s", ns / 1_000_000_000),
                     1_000_000.. => format!("{} ms", ns / 1_000_000),
                     _ => format!("{} µs", ns as f64 / 1e3),
                 };
                 let _ = write!(
                     svg,
-                    r#"<path class="grid" d="M{LEFT} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{words}</text>"#,
+                    r#"<path class="grid" d="M{LEFT} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{label}</text>"#,
                     LEFT - 6.0,
                     y + 4.0,
                 );
@@ -183,23 +185,23 @@ impl LatencyScale {
         }
     }
 
-    /// A line with gaps where nothing happened.
+    /// Draws the line of one percentile, with gaps where no operation succeeded.
     fn line(
         &self,
         svg: &mut String,
         name: &str,
         buckets: &Buckets,
-        of: impl Fn(&Bucket) -> Option<u64>,
+        quantile: impl Fn(&Bucket) -> Option<u64>,
     ) {
         let mut path = String::new();
         let mut last = None;
         let mut pen_down = false;
-        for (place, bucket) in buckets.buckets.iter().enumerate() {
-            let value = of(bucket);
+        for (index, bucket) in buckets.buckets.iter().enumerate() {
+            let value = quantile(bucket);
             if let Some(ns) = value {
-                let (from, to, y) = (buckets.edge(place), buckets.edge(place + 1), self.y(ns));
+                let (from, to, y) = (buckets.edge(index), buckets.edge(index + 1), self.y(ns));
                 let command = if pen_down { 'L' } else { 'M' };
-                // A bucket is a step, so that one between two gaps can be seen.
+                // Draw each bucket as a horizontal step, so that an isolated bucket is visible.
                 let _ = write!(path, "{command}{from:.1} {y:.1}H{to:.1}");
                 last = Some((to, y));
             }
@@ -210,22 +212,22 @@ impl LatencyScale {
                 svg,
                 r#"<path class="line {name}" d="{path}"/><text class="line-name {name}" x="{:.1}" y="{:.1}">{name}</text>"#,
                 x + 5.0,
-                // The greater quantile is never the lower line, so that the names keep apart.
+                // p99 is never below p50, so these offsets keep the two labels apart.
                 if name == "p99" { y + 1.0 } else { y + 10.0 },
             );
         }
     }
 }
 
-/// Operations per second, stacked by outcome.
+/// Draws operations per second as bars, stacked by outcome.
 fn rates(svg: &mut String, buckets: &Buckets) {
-    let most = buckets.buckets.iter().map(Bucket::count).max().unwrap_or(0).max(1);
-    for (place, bucket) in buckets.buckets.iter().enumerate() {
-        let (from, to) = (buckets.edge(place), buckets.edge(place + 1));
+    let max_count = buckets.buckets.iter().map(Bucket::count).max().unwrap_or(0).max(1);
+    for (index, bucket) in buckets.buckets.iter().enumerate() {
+        let (from, to) = (buckets.edge(index), buckets.edge(index + 1));
         let mut y = RATE.bottom();
         let parts = [("ok", bucket.latencies.len()), ("fail", bucket.fail), ("info", bucket.info)];
         for (class, count) in parts.into_iter().filter(|&(_, count)| count > 0) {
-            let height = RATE.height * count as f64 / most as f64;
+            let height = RATE.height * count as f64 / max_count as f64;
             y -= height;
             let _ = write!(
                 svg,
@@ -234,7 +236,7 @@ fn rates(svg: &mut String, buckets: &Buckets) {
             );
         }
     }
-    let rate = most as f64 / buckets.seconds();
+    let rate = max_count as f64 / buckets.seconds();
     let _ = write!(
         svg,
         r#"<text class="tick end" x="{x:.1}" y="{:.1}">{rate:.0}/s</text><text class="tick end" x="{x:.1}" y="{:.1}">0</text>"#,
@@ -249,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_of_a_bucket_are_members() {
+    fn quantiles_use_the_nearest_rank() {
         let bucket = Bucket { latencies: (1..=200).collect(), ..Bucket::default() };
         assert_eq!((bucket.quantile(50), bucket.quantile(99)), (Some(100), Some(198)));
         assert_eq!(Bucket::default().quantile(50), None);

@@ -1,13 +1,13 @@
-//! A run's message record in memory, with each message joined to its outcome.
+//! Loads a run's message record, and matches each sent message with its delivery or loss.
 
 use std::collections::BTreeMap;
 
 use rashomon_harness::run::messages::{Event, read};
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::diagram::End;
+use super::diagram::Delivery;
 
-/// A message. Times are those of the record.
+/// A recorded message. Times use the record's clock, not the history's.
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) id: u64,
@@ -18,10 +18,10 @@ pub(super) struct Message {
     pub(super) via: Option<String>,
     pub(super) kind: String,
     pub(super) body: String,
-    /// The length of the body before it was cut off.
+    /// Length of the body in bytes, before truncation.
     pub(super) bytes: usize,
-    pub(super) end: End,
-    /// Why it was lost.
+    pub(super) end: Delivery,
+    /// The reason why the message was lost, if it was.
     pub(super) reason: String,
 }
 
@@ -37,13 +37,13 @@ impl Message {
 
 #[derive(Debug, Default)]
 pub(super) struct Record {
-    /// In the order in which they were sent.
+    /// The messages, in the order in which they were sent.
     pub(super) messages: Vec<Message>,
-    /// The time that the history calls zero.
+    /// The record time that corresponds to time zero in the history.
     pub(super) origin: u64,
-    /// For each node of the history, its name in messages.
+    /// Maps each node's name in the history to its name in messages.
     pub(super) nodes: BTreeMap<String, String>,
-    /// Why events are missing, by the index of the next message.
+    /// The reason for each gap in the record, keyed by the index of the next message.
     pub(super) gaps: BTreeMap<usize, String>,
 }
 
@@ -58,31 +58,31 @@ impl Record {
         match event {
             Event::Begin { time_ns, nodes } => (self.origin, self.nodes) = (time_ns, nodes),
             Event::Send { time_ns: sent, id, src, dest, via, kind, body, bytes } => {
-                let (end, reason) = (End::Unknown, String::new());
+                let (end, reason) = (Delivery::Unknown, String::new());
                 let message = Message { id, sent, src, dest, via, kind, body, bytes, end, reason };
                 self.messages.push(message);
             }
-            Event::Recv { time_ns, id } => self.end(id, End::Arrived(time_ns), String::new()),
-            Event::Lost { id, reason, .. } => self.end(id, End::Lost, reason),
+            Event::Recv { time_ns, id } => self.end(id, Delivery::Arrived(time_ns), String::new()),
+            Event::Lost { id, reason, .. } => self.end(id, Delivery::Lost, reason),
             Event::Gap { reason } => _ = self.gaps.insert(self.messages.len(), reason),
             _ => {}
         }
     }
 
-    fn end(&mut self, id: u64, end: End, reason: String) {
+    fn end(&mut self, id: u64, end: Delivery, reason: String) {
         if let Ok(index) = self.messages.binary_search_by_key(&id, |message| message.id) {
             let message = &mut self.messages[index];
             (message.end, message.reason) = (end, reason);
         }
     }
 
-    /// Returns the index of the first message that was sent at or after this time of the history.
+    /// Returns the index of the first message sent at or after the history time `time_ns`.
     pub(super) fn index_at(&self, time_ns: u64) -> usize {
         let time = self.origin.saturating_add(time_ns);
         self.messages.partition_point(|message| message.sent < time)
     }
 
-    /// Returns the name in messages of a node of the history.
+    /// Translates a node's name in the history to its name in messages.
     pub(super) fn name<'a>(&'a self, node: &'a str) -> &'a str {
         self.nodes.get(node).map_or(node, String::as_str)
     }

@@ -1,4 +1,4 @@
-//! The operations that a violation is shown with: those of its minimal history and of its proof.
+//! Selects the operations to display for a counterexample, and their captions.
 
 use rashomon_checker::explain::{Explanation, Role};
 use rashomon_checker::history::OpId;
@@ -6,23 +6,24 @@ use rashomon_checker::history::OpId;
 use rashomon_harness::guarantees::Row;
 use rashomon_harness::results::{Finding, OperationLine};
 
-/// An operation and its part in the violation.
+/// An operation to display, with its role in the counterexample.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shown<'a> {
     /// The operation.
     pub(super) line: &'a OperationLine,
-    /// What it contributes to the proof; `None` if it only belongs to the minimal history.
+    /// The operation's role in the proof of the cause, if it has one.
     pub(super) role: Option<Role>,
-    /// Whether this is the operation that cannot be placed.
+    /// Whether this is the operation that cannot be linearized.
     pub(super) culprit: bool,
 }
 
-/// So many operations can be looked at; a minimal history rarely has ten, but a search for it that
-/// ran out of time may have left thousands.
-const MOST: usize = 60;
+/// Maximum number of operations to display. A minimal counterexample rarely has ten, but thousands
+/// may remain if minimisation ran out of time.
+const MAX_OPERATIONS: usize = 60;
 
-/// Everything to show for a finding, by invocation: the proof, and of the rest the latest.
-pub(super) fn shown(finding: &Finding) -> Vec<Shown<'_>> {
+/// Returns the operations of a linearizability counterexample, in invocation order. If there are
+/// too many, drops the earliest ones that are not part of the proof.
+pub(super) fn of_finding(finding: &Finding) -> Vec<Shown<'_>> {
     let explanation = &finding.explanation;
     let mut shown: Vec<Shown<'_>> = finding
         .shown()
@@ -33,11 +34,11 @@ pub(super) fn shown(finding: &Finding) -> Vec<Shown<'_>> {
             culprit: finding.is_stuck(line),
         })
         .collect();
-    let mut too_many = shown.len().saturating_sub(MOST);
+    let mut excess = shown.len().saturating_sub(MAX_OPERATIONS);
     shown.retain(|shown| {
-        let proves = shown.culprit || shown.role.is_some();
-        let keep = proves || too_many == 0;
-        too_many -= usize::from(!keep);
+        let is_in_proof = shown.culprit || shown.role.is_some();
+        let keep = is_in_proof || excess == 0;
+        excess -= usize::from(!keep);
         keep
     });
     shown
@@ -48,27 +49,28 @@ fn role(explanation: &Explanation, id: OpId) -> Option<Role> {
     evidence.map(|evidence| evidence.role)
 }
 
-/// What proves that another guarantee is broken: all of it, since no operation stands out.
-pub(super) fn proving(row: &Row) -> Vec<Shown<'_>> {
-    let lines = row.operations.iter().take(MOST);
+/// Returns the operations of a counterexample to any other guarantee. None of them is marked.
+pub(super) fn of_row(row: &Row) -> Vec<Shown<'_>> {
+    let lines = row.operations.iter().take(MAX_OPERATIONS);
     lines.map(|line| Shown { line, role: None, culprit: false }).collect()
 }
 
 impl Shown<'_> {
-    /// A few words on its part, to stand below its bar.
+    /// Returns the caption below the operation's bar, which describes its role.
     pub(super) fn caption(&self) -> &'static str {
         match self.role {
-            _ if self.culprit => "cannot be placed",
-            Some(Role::Made) => "made what was seen",
-            Some(Role::Saw) => "saw the same",
-            Some(Role::Newer) => "newer",
-            Some(Role::Took) => "took the same value",
-            Some(Role::Missed) => "not seen",
+            _ if self.culprit => "cannot be linearized",
+            Some(Role::Made) => "wrote the observed value",
+            Some(Role::Saw) => "observed the same value",
+            Some(Role::Cleared) => "overwrote the value",
+            Some(Role::Newer) => "has a newer value",
+            Some(Role::Took) => "replaced the same value",
+            Some(Role::Missed) => "update that was missed",
             Some(Role::Failed) => "failed",
-            Some(Role::Later) => "began later",
-            Some(Role::Same) => "did the same",
-            Some(Role::Other) => "another value",
-            Some(_) => "evidence",
+            Some(Role::Later) => "invoked too late",
+            Some(Role::Same) => "conflicting operation",
+            Some(Role::Other) => "part of the conflict",
+            Some(_) => "part of the proof",
             None => "",
         }
     }

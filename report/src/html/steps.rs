@@ -1,5 +1,6 @@
-//! The longest legal order of a violation's operations as a table, a row for each step: the state after it, and
-//! why no other operation could come next. `assets/steps.js` goes through the rows.
+//! Renders the longest valid order of a counterexample's operations as a table. Each row has the
+//! state after one step, and the reasons why the alternatives fail. `assets/steps.js` steps through
+//! the rows.
 
 use std::fmt::Write;
 
@@ -7,49 +8,49 @@ use rashomon_checker::explain::{Other, Step};
 use rashomon_checker::history::OpId;
 
 use super::markup::{clip, text};
-use crate::who;
+use crate::client_name;
 use rashomon_harness::results::{Finding, OperationLine};
 
-/// Longer labels are cut.
-const LONGEST_LABEL: usize = 80;
+/// Maximum length of a label, in characters.
+const MAX_LABEL_CHARS: usize = 80;
 
-/// The table, or nothing if the order is not known.
+/// Renders the table. Returns an empty string if the checker recorded no order.
 pub(super) fn table(finding: &Finding) -> String {
     let order = &finding.explanation.order;
     if order.is_empty() {
         return String::new();
     }
-    let told = Told { finding };
-    let returned = finding.minimal.iter().filter(|line| told.returned(line));
-    let all = returned.clone().count();
-    let is_placed = |line: &&OperationLine| order.iter().any(|it| it.operation == Some(line.id));
+    let renderer = StepRenderer { finding };
+    let completed = finding.minimal.iter().filter(|line| renderer.is_completed(line));
+    let all = completed.clone().count();
+    let is_ordered = |line: &&OperationLine| order.iter().any(|it| it.operation == Some(line.id));
     let mut html = format!(
-        "<section id=\"steps\"><h2>Step by step</h2><p>The longest legal order has {} of the {all} operations. \
-         The last row says why it cannot go on.</p><div class=\"scroll\"><table><thead><tr>\
-         <th class=\"number\">Step</th><th>Operation</th><th>State after it</th>\
-         <th>What else could come next</th></tr></thead><tbody>",
-        returned.filter(is_placed).count(),
+        "<section id=\"steps\"><h2>Step by step</h2><p>The longest valid order contains {} of the {all} completed operations. \
+         The last row shows why it cannot be extended.</p><div class=\"scroll\"><table><thead><tr>\
+         <th class=\"number\">Step</th><th>Operation</th><th>Resulting state</th>\
+         <th>Alternatives for the next step</th></tr></thead><tbody>",
+        completed.filter(is_ordered).count(),
     );
     for (number, step) in order.iter().enumerate() {
         let _ = write!(
             html,
             "<tr data-op=\"{}\"><td class=\"number\">{number}</td><td>{}</td><td><code>{}</code></td><td>{}</td></tr>",
             step.operation.map_or(String::new(), |id| id.0.to_string()),
-            step.operation.map_or("at first".to_owned(), |id| told.operation(id)),
+            step.operation.map_or("start".to_owned(), |id| renderer.operation(id)),
             text(&step.state),
-            told.others(step, all),
+            renderer.alternatives(step, all),
         );
     }
     html + "</tbody></table></div></section>"
 }
 
-struct Told<'a> {
+struct StepRenderer<'a> {
     finding: &'a Finding,
 }
 
-impl Told<'_> {
-    /// Whether an operation had returned when the one that cannot be placed did.
-    fn returned(&self, line: &OperationLine) -> bool {
+impl StepRenderer<'_> {
+    /// Returns `true` if `line` completed no later than the operation that cannot be linearized.
+    fn is_completed(&self, line: &OperationLine) -> bool {
         let stuck = self.finding.minimal.iter().find(|line| self.finding.is_stuck(line));
         line.ret.is_some_and(|ret| stuck.is_none_or(|stuck| Some(ret) <= stuck.ret))
     }
@@ -57,25 +58,26 @@ impl Told<'_> {
     fn operation(&self, id: OpId) -> String {
         let line = self.finding.minimal.iter().find(|line| line.id == id);
         line.map_or(String::new(), |line| {
-            let label = clip(&line.label, LONGEST_LABEL);
-            format!("<code>{}</code> <small>{}</small>", text(label), text(who(line)))
+            let label = clip(&line.label, MAX_LABEL_CHARS);
+            format!("<code>{}</code> <small>{}</small>", text(label), text(client_name(line)))
         })
     }
 
-    /// What could have come after a step instead of the next one, and why it did not.
-    fn others(&self, step: &Step, all: usize) -> String {
+    /// Renders the other operations that could have followed `step`, each with the reason why it
+    /// fails.
+    fn alternatives(&self, step: &Step, all: usize) -> String {
         let other = |Other { operation, reaches }: &Other| {
             let (class, why) = match reaches {
                 None => ("refused", format!("but the state is <code>{}</code>", text(&step.state))),
                 Some(reaches) => {
-                    ("possible", format!("but then at most {reaches} of {all} have a place"))
+                    ("possible", format!("but then at most {reaches} of {all} can be ordered"))
                 }
             };
-            let told = self.operation(*operation);
-            format!("<li class=\"{class}\" data-op=\"{}\">{told}, {why}</li>", operation.0)
+            let label = self.operation(*operation);
+            format!("<li class=\"{class}\" data-op=\"{}\">{label}, {why}</li>", operation.0)
         };
         match step.others.is_empty() {
-            true => "nothing: the others began later".to_owned(),
+            true => "none: real-time order allows no other operation".to_owned(),
             false => format!("<ul>{}</ul>", step.others.iter().map(other).collect::<String>()),
         }
     }

@@ -1,4 +1,4 @@
-//! What was tested, and how the store fared, in tables.
+//! The report's tables: statistics, findings, guarantees, faults and operations.
 
 use std::fmt::Write;
 
@@ -8,46 +8,47 @@ use rashomon_checker::verdict::Finding;
 use super::Page;
 use super::markup::{clip, text, word};
 use super::shown::Shown;
-use crate::who;
+use crate::{client_name, unclaimed};
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{Before, Kept, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
 use rashomon_harness::run::chronicle::FaultSpan;
 
-/// Longer labels are cut in tables.
-const LONGEST_LABEL: usize = 200;
+/// Maximum length of a label in a table, in characters.
+const MAX_LABEL_CHARS: usize = 200;
 
-/// The figures that tell a test from an idle run, in one line.
-pub(super) fn facts(results: &Page<'_>) -> String {
-    let ended = |of: fn(&FunctionSummary) -> usize| results.functions.iter().map(of).sum::<usize>();
-    let (ok, fail, info) = (ended(|it| it.ok), ended(|it| it.fail), ended(|it| it.info));
+/// Renders a line of statistics that shows how much the run tested.
+pub(super) fn facts(page: &Page<'_>) -> String {
+    let total = |of: fn(&FunctionSummary) -> usize| page.functions.iter().map(of).sum::<usize>();
+    let (ok, fail, info) = (total(|it| it.ok), total(|it| it.fail), total(|it| it.info));
     let operations = ok + fail + info;
-    let coverage = results.coverage;
+    let coverage = page.coverage;
     let effective = coverage.faults.iter().filter(|fault| fault.took_effect).count();
     let faults = match coverage.faults.len() {
         0 => "no faults".to_owned(),
         faults => format!("{effective} of {} took effect", many(faults, "fault")),
     };
-    // In the last reads every node leads in turn.
-    let worked = results.run.map_or(u128::MAX, |run| run.plan.time_limit().as_nanos());
-    let leaders = coverage.leaders.iter().filter(|it| u128::from(it.time_ns) <= worked);
+    // Ignore leader changes after the workload, because the final reads transfer leadership to each
+    // node in turn.
+    let workload_ns = page.run.map_or(u128::MAX, |run| run.plan.time_limit().as_nanos());
+    let leaders = coverage.leaders.iter().filter(|it| u128::from(it.time_ns) <= workload_ns);
     let elections = match leaders.count().checked_sub(1) {
-        Some(elections) => (many(elections, "election"), "after the first".to_owned()),
+        Some(elections) => (many(elections, "election"), "after the initial one".to_owned()),
         None => ("elections".to_owned(), "unknown".to_owned()),
     };
     let mut facts = vec![
         (
             many(operations, "operation"),
-            format!("{} ok, {} fail, {} info", count(ok), count(fail), count(info)),
+            format!("{} ok, {} failed, {} indeterminate", count(ok), count(fail), count(info)),
         ),
-        (faults, format!("{} under one", many(coverage.overlapping, "operation"))),
+        (faults, format!("{} overlapped a fault", many(coverage.overlapping, "operation"))),
         elections,
-        (many(coverage.successful_reads, "read"), "answered".to_owned()),
+        (many(coverage.successful_reads, "read"), "succeeded".to_owned()),
     ];
-    facts.extend(results.run.map(recovery));
-    let warnings = results.run.into_iter().flat_map(|run| &run.warnings);
+    facts.extend(page.run.map(recovery));
+    let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
     facts.extend(warnings.map(|warning| ("documented".to_owned(), warning.clone())));
-    let figures = results.run.into_iter().flat_map(|run| &run.figures);
+    let figures = page.run.into_iter().flat_map(|run| &run.figures);
     facts.extend(figures.map(|figure| ("measured".to_owned(), figure.clone())));
     let mut html = String::from("<ul class=\"facts\">");
     for (figure, rest) in facts {
@@ -60,15 +61,17 @@ fn recovery(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),
         (None, Some(missing)) => ("not recovered".to_owned(), missing.clone()),
-        (None, None) => ("recovery unknown".to_owned(), "the run ended first".to_owned()),
+        (None, None) => {
+            ("recovery unknown".to_owned(), "the run ended before recovery was checked".to_owned())
+        }
     }
 }
 
 /// Lists the findings that are not about a guarantee, with their details.
-pub(super) fn findings(results: &Page<'_>) -> String {
-    let rows = results.guarantees.iter().filter(|row| row.is_finding());
+pub(super) fn findings(page: &Page<'_>) -> String {
+    let rows = page.guarantees.iter().filter(|row| row.is_finding());
     let findings: Vec<Finding> = rows.filter_map(Finding::of_row).collect();
-    if findings.iter().all(|it| it.message == results.why && it.details.is_empty()) {
+    if findings.iter().all(|it| it.message == page.why && it.details.is_empty()) {
         return String::new();
     }
     let mut html = String::from("<section id=\"findings\"><h2>Findings</h2>");
@@ -82,24 +85,24 @@ pub(super) fn findings(results: &Page<'_>) -> String {
     html + "</section>"
 }
 
-/// Which guarantees held, with the operations that prove one broken; nothing where there is only one,
-/// which the page tells of anyway.
-pub(super) fn guarantees(results: &Page<'_>) -> String {
-    let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
+/// Renders the result for each guarantee, with counterexamples. Returns an empty string if only one
+/// guarantee was checked, because the verdict already covers it.
+pub(super) fn guarantees(page: &Page<'_>) -> String {
+    let rows = || page.guarantees.iter().filter(|row| !row.is_finding());
     if rows().count() < 2 {
         return String::new();
     }
-    // Those that are given, or did not hold, are of interest; the others can be unfolded.
-    let is_told = |row: &&Row| row.given || row.verdict == Kept::Violated;
-    let (told, others): (Vec<&Row>, Vec<&Row>) = rows().partition(is_told);
+    // Show the guarantees that are claimed or were not met, and collapse the rest.
+    let is_prominent = |row: &&Row| row.given || row.verdict == Kept::Violated;
+    let (prominent, others): (Vec<&Row>, Vec<&Row>) = rows().partition(is_prominent);
     let mut html = String::from("<section id=\"guarantees\"><h2>Guarantees</h2>");
-    if !told.is_empty() {
-        html += &guarantee_table(&told);
+    if !prominent.is_empty() {
+        html += &guarantee_table(&prominent);
     }
     if !others.is_empty() {
         let _ = write!(
             html,
-            "<details><summary>{} that the store does not give</summary>{}</details>",
+            "<details><summary>{} that the store does not claim</summary>{}</details>",
             many(others.len(), "other guarantee"),
             guarantee_table(&others)
         );
@@ -110,22 +113,23 @@ pub(super) fn guarantees(results: &Page<'_>) -> String {
 fn guarantee_table(rows: &[&Row]) -> String {
     let mut html = String::from(
         "<div class=\"scroll\"><table><thead><tr><th>Guarantee</th>\
-         <th>Given</th><th>Held</th><th>Why</th></tr></thead><tbody>",
+         <th>Claimed</th><th>Result</th><th>Details</th></tr></thead><tbody>",
     );
     for row in rows {
-        let given = if row.given { "yes" } else { "no" };
+        let claimed = if row.given { "yes" } else { "no" };
         let why = match (&row.why, row.tested) {
             (Some(why), _) => why.clone(),
             (None, Some(0)) => "never tested".to_owned(),
+            (None, Some(1)) => "tested once".to_owned(),
             (None, tested) => {
                 tested.map_or(String::new(), |tested| format!("tested {tested} times"))
             }
         };
         let _ = write!(
             html,
-            "<tr><td>{}</td><td>{given}</td><td>{}</td><td>{}{}</td></tr>",
+            "<tr><td>{}</td><td>{claimed}</td><td>{}</td><td>{}{}</td></tr>",
             word(&row.guarantee, &row.guarantee),
-            row.verdict.as_str(),
+            unclaimed::status(row),
             text(why),
             evidence(row),
         );
@@ -133,30 +137,31 @@ fn guarantee_table(rows: &[&Row]) -> String {
     html + "</tbody></table></div>"
 }
 
-/// The circle in which operations come before each other, each step with its reason.
+/// Renders a cycle of ordering constraints, each with its reason.
 pub(super) fn cycle(cycle: &[Before]) -> String {
     if cycle.is_empty() {
         return String::new();
     }
     let mut html = String::from("<ol class=\"cycle\">");
     for Before { from, to, reason } in cycle {
-        let told = |line: &OperationLine| {
-            let label = clip(&line.label, LONGEST_LABEL);
-            let key = line.key.as_ref().map_or(String::new(), |key| format!(" of {key}"));
-            format!("{label}{key} ({}, line {})", who(line), line.told_line())
+        let describe = |line: &OperationLine| {
+            let label = clip(&line.label, MAX_LABEL_CHARS);
+            let key = line.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
+            format!("{label}{key} ({}, line {})", client_name(line), line.told_line())
         };
         let _ = write!(
             html,
             "<li>{} <em>{}</em> {}</li>",
-            text(told(from)),
+            text(describe(from)),
             reason.as_str(),
-            text(told(to)),
+            text(describe(to)),
         );
     }
     html + "</ol>"
 }
 
-/// The operations that prove a guarantee broken. Those of linearizability and transactions have a picture.
+/// Lists the operations of a counterexample. Those for linearizability and isolation levels are
+/// omitted, because they have a figure.
 fn evidence(row: &Row) -> String {
     if row.guarantee == LINEARIZABLE || row.transactions.is_some() || row.operations.is_empty() {
         return String::new();
@@ -164,21 +169,22 @@ fn evidence(row: &Row) -> String {
     let mut html = String::from("<ul>");
     for line in &row.operations {
         let node = line.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
-        let label = clip(&line.label, LONGEST_LABEL);
-        let told = format!("{}{node}: {label} (line {})", who(line), line.told_line());
-        let _ = write!(html, "<li>{}</li>", text(told));
+        let label = clip(&line.label, MAX_LABEL_CHARS);
+        let description =
+            format!("{}{node}: {label} (line {})", client_name(line), line.told_line());
+        let _ = write!(html, "<li>{}</li>", text(description));
     }
     html + "</ul>" + &cycle(&row.cycle)
 }
 
-/// Every fault, whether it took effect, and which leaders followed.
+/// Renders the table of faults, with their effects and the leaders elected during them.
 pub(super) fn faults(coverage: &Coverage) -> String {
     if coverage.faults.is_empty() {
-        return "<p>No fault struck.</p>".to_owned();
+        return "<p>No faults were injected.</p>".to_owned();
     }
     let mut html = String::from(
         "<table><thead><tr><th class=\"number\">From</th><th class=\"number\">To</th><th>Fault</th><th>Took effect</th>\
-         <th>Observed</th><th>Elected meanwhile</th></tr></thead><tbody>",
+         <th>Observed effect</th><th>Leaders elected</th></tr></thead><tbody>",
     );
     for fault in &coverage.faults {
         let to = fault.to_ns.map_or("the end".to_owned(), instant);
@@ -203,18 +209,18 @@ pub(super) fn faults(coverage: &Coverage) -> String {
 fn elected(fault: &FaultSpan, coverage: &Coverage) -> String {
     let during = fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX);
     let leaders = coverage.leaders.iter().filter(|leader| during.contains(&leader.time_ns));
-    let words = leaders.map(|leader| format!("{} (term {})", leader.node, leader.term));
-    words.collect::<Vec<_>>().join(", ")
+    let names = leaders.map(|leader| format!("{} (term {})", leader.node, leader.term));
+    names.collect::<Vec<_>>().join(", ")
 }
 
-/// Counts and latencies by function.
-pub(super) fn functions(results: &Page<'_>) -> String {
-    let mut html = String::from("<table><thead><tr><th>Function</th>");
-    for head in ["ok", "fail", "info", "p50", "p99", "slowest"] {
+/// Renders outcome counts and latencies for each operation type.
+pub(super) fn functions(page: &Page<'_>) -> String {
+    let mut html = String::from("<table><thead><tr><th>Operation</th>");
+    for head in ["ok", "failed", "indeterminate", "p50 latency", "p99 latency", "max latency"] {
         let _ = write!(html, "<th class=\"number\">{head}</th>");
     }
     html += "</tr></thead><tbody>";
-    for function in results.functions {
+    for function in page.functions {
         let _ = write!(html, "<tr><td>{}</td>", text(&function.f));
         let counts = [function.ok, function.fail, function.info].map(count);
         let latency = match function.latency {
@@ -229,20 +235,21 @@ pub(super) fn functions(results: &Page<'_>) -> String {
     html + "</tbody></table>"
 }
 
-/// The operations of a violation in words: the picture for those who cannot see it.
+/// Renders a counterexample's operations as a table, which is the accessible alternative to its
+/// figure.
 pub(super) fn operations(shown: &[Shown<'_>]) -> String {
     let mut html = String::from(
         "<table><thead><tr><th>Process</th><th>Node</th><th>Key</th><th>Operation</th><th>Outcome</th>\
-         <th class=\"number\">Invoked</th><th class=\"number\">Returned</th><th class=\"number\">Lines</th>\
-         <th>Part</th></tr></thead><tbody>",
+         <th class=\"number\">Invoked</th><th class=\"number\">Completed</th><th class=\"number\">History lines</th>\
+         <th>Role</th></tr></thead><tbody>",
     );
     for shown in shown {
         let line = shown.line;
         let (class, outcome) = match line.outcome {
             _ if shown.culprit => (" class=\"culprit\"", "ok"),
             Outcome::Ok => ("", "ok"),
-            Outcome::Fail => ("", "fail"),
-            Outcome::Info => ("", "info"),
+            Outcome::Fail => ("", "failed"),
+            Outcome::Info => ("", "indeterminate"),
         };
         let from = line.from_ns.map_or(String::new(), instant);
         let to = match (line.to_ns, line.ret) {
@@ -255,10 +262,10 @@ pub(super) fn operations(shown: &[Shown<'_>]) -> String {
             "<tr id=\"op={}\"{class}><td>{}</td><td>{}</td><td><code>{}</code></td><td><code>{}</code></td><td>{outcome}</td>\
              <td class=\"number\">{from}</td><td class=\"number\">{to}</td><td class=\"number\">{}</td><td>{}</td></tr>",
             line.id.0,
-            text(who(line)),
+            text(client_name(line)),
             text(line.node.as_deref().unwrap_or_default()),
             text(line.key.as_deref().unwrap_or_default()),
-            text(clip(&line.label, LONGEST_LABEL)),
+            text(clip(&line.label, MAX_LABEL_CHARS)),
             lines(shown),
             shown.caption(),
         );
@@ -266,7 +273,7 @@ pub(super) fn operations(shown: &[Shown<'_>]) -> String {
     html + "</tbody></table>"
 }
 
-/// Where an operation stands in the history file: its invocation and its completion.
+/// Formats the line numbers of an operation's invocation and completion in the history file.
 fn lines(shown: &Shown<'_>) -> String {
     match (shown.line.line, shown.line.end_line) {
         (0, _) => String::new(),

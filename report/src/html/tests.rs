@@ -1,4 +1,4 @@
-//! Whole pages: what is on them, that nothing from a history becomes markup, and how large they are.
+//! Tests of whole pages: their contents, escaping and size.
 
 use std::path::PathBuf;
 
@@ -57,8 +57,8 @@ fn render(results: &Results, operations: &[OperationLine]) -> String {
     super::render(results, &Operations::from(operations))
 }
 
-/// What ten clients may have done within half a minute, a register of their own each: in the order of
-/// invocation, none of a client's operations overlapping another of the same process.
+/// Generates `count` operations by ten clients over about 30 seconds, in invocation order. A
+/// process's operations never overlap.
 fn operations(count: u32, seed: u64) -> Vec<OperationLine> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut free = [0_u64; 10];
@@ -193,9 +193,9 @@ fn valid() -> (Results, Vec<OperationLine>) {
     (results(VerdictWord::Valid, "1,500 operations are linearizable", &operations), operations)
 }
 
-/// A store that is not linearizable and need not be, and breaks a guarantee that it gives.
+/// The store does not claim linearizability, but violates a guarantee that it does claim.
 #[test]
-fn guarantees_are_listed_with_what_proves_them_broken() {
+fn guarantees_are_listed_with_their_counterexamples() {
     let (mut results, operations) = stale_read(HOSTILE);
     results.verdict = VerdictWord::Violation;
     let row = |guarantee, given, verdict| Row {
@@ -223,22 +223,44 @@ fn guarantees_are_listed_with_what_proves_them_broken() {
     let page = render(&results, &operations);
     for part in [
         "</span></td><td>yes</td><td>held</td><td>tested 12 times</td>",
-        "</span></td><td>no</td><td>violated</td>",
+        "</span></td><td>no</td><td>not met</td>",
         "<span class=\"cause\"><span class=\"word\" tabindex=\"0\">monotonic reads<",
         "<li>process ",
     ] {
         assert!(page.contains(part), "{part}");
     }
-    assert!(!page.contains("<img src=x"), "hostile text stays text");
-    // The stale read is allowed, so it is shown only if it cannot be taken for the violation.
-    assert!(!page.contains("which it does not guarantee"));
+    assert!(!page.contains("<img src=x"), "hostile text is escaped");
+    // The stale read is allowed, so it is omitted where it could be mistaken for the violation.
+    assert!(!page.contains("id=\"allowed\""));
     results.guarantees.pop();
     results.verdict = VerdictWord::Valid;
-    assert!(render(&results, &operations).contains("which it does not guarantee"));
+    assert!(render(&results, &operations).contains("id=\"allowed\""));
 }
 
-/// A read of an old leader, long after another value was acknowledged. `text` stands wherever a
-/// history's own text may.
+#[test]
+fn an_allowed_anomaly_is_not_presented_as_a_failure() {
+    let (mut results, operations) = stale_read("");
+    results.verdict = VerdictWord::Valid;
+    results.why = "convergence held".into();
+    results.messages.clear();
+    results.guarantees = vec![
+        Row::new(LINEARIZABLE, false, Kept::Violated),
+        Row::new("convergence", true, Kept::Held),
+    ];
+    let page = render(&results, &operations);
+    let main = &page[page.find("<main>").unwrap()..page.find("</main>").unwrap()];
+    let (summary, example) = main.split_once("<section id=\"allowed\">").unwrap();
+    assert!(summary.contains("Note: the history is not linearizable"), "{summary}");
+    assert!(!summary.contains("culprit") && !summary.contains("read 41"), "{summary}");
+    assert!(example.contains("read 41") && example.contains("class=\"picture\""), "{example}");
+    assert!(!main.to_lowercase().contains("violat"), "{main}");
+    // The timeline marks nothing, and the style sheet replaces the colour of violations.
+    assert!(page.contains("\"culprit\":null,\"shown\":{}"));
+    assert!(page.contains("#allowed { --culprit: var(--ink);"));
+}
+
+/// Returns a run in which a deposed leader serves a stale read. `text` is appended to every string
+/// that can come from a history.
 fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
     let mut operations = operations(1_500, 2);
     let mut rows = [
@@ -298,12 +320,12 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
     .unwrap();
     let minimal = operations.iter().filter(|line| chosen.contains(&line.id)).cloned().collect();
     results.finding = Some(Finding { explanation, minimal, beside: Vec::new() });
-    let message = |ms, from: &str, fate, said: &str| MessageLine {
+    let message = |ms, from: &str, fate, body: &str| MessageLine {
         time_ns: ms * MS,
         from: format!("{from}{text}"),
         to: format!("n4{text}"),
         fate,
-        text: format!("{said}{text}"),
+        text: format!("{body}{text}"),
     };
     results.messages = vec![
         message(5_470, "n1", MessageFate::Arrived, "Vote"),
@@ -326,7 +348,7 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
     (results, operations)
 }
 
-/// The tags of a page in their order, without attributes; what scripts and styles hold is no markup.
+/// Returns the names of a page's tags in order, skipping the contents of scripts and styles.
 fn tags(page: &str) -> Vec<&str> {
     let mut tags = Vec::new();
     let mut rest = page;
@@ -343,7 +365,7 @@ fn tags(page: &str) -> Vec<&str> {
 }
 
 #[test]
-fn elements_nest() {
+fn elements_are_properly_nested() {
     let (results, operations) = stale_read("");
     let page = render(&results, &operations);
     let mut open = Vec::new();
@@ -360,17 +382,17 @@ fn elements_nest() {
 
 #[test]
 fn nothing_from_a_history_becomes_markup() {
-    // As long, because drawings leave out what finds no room.
+    // Use text of the same length, because figures omit labels that do not fit.
     let (results, operations) = stale_read(&"x".repeat(HOSTILE.chars().count()));
-    let calm = render(&results, &operations);
+    let harmless = render(&results, &operations);
     let (results, operations) = stale_read(HOSTILE);
     let page = render(&results, &operations);
-    let differ = tags(&page).into_iter().zip(tags(&calm)).find(|(left, right)| left != right);
+    let differ = tags(&page).into_iter().zip(tags(&harmless)).find(|(left, right)| left != right);
     assert_eq!(differ, None);
-    assert_eq!(tags(&page).len(), tags(&calm).len());
+    assert_eq!(tags(&page).len(), tags(&harmless).len());
     assert!(!page.contains("<img") && page.contains("&lt;img src=x onerror=alert(1)&gt;"));
     assert_eq!(page.matches("</script").count(), 3);
-    // In an address of this page it is spelt in another way, and is nothing but a filter.
+    // The text also appears once in a filter link, where it is percent-encoded.
     let (page, address) =
         (page.replace("%20onerror%3D", ""), page.matches("%20onerror%3D").count());
     assert_eq!(address, 1);
@@ -378,7 +400,7 @@ fn nothing_from_a_history_becomes_markup() {
 }
 
 #[test]
-fn what_matters_is_there_without_scripts() {
+fn the_essentials_are_present_without_scripts() {
     let (results, operations) = stale_read("");
     let page = render(&results, &operations);
     let first_script = page.find("<script").unwrap();
@@ -391,37 +413,38 @@ fn what_matters_is_there_without_scripts() {
         "class=\"op ok proof\"",
         "class=\"op info\"",
         "no messages between n3 (leader)",
-        "n1 leads, term 2",
-        "Legal results: <code>52</code>, <code>57</code>",
-        "These 4 operations alone are a violation, and none can be left out.",
+        "n1 is leader, term 2",
+        "Valid results for the marked operation: <code>52</code>, <code>57</code>",
+        "may depend on operations that are not drawn here",
+        "These 4 operations form a minimal counterexample.",
         ", 748</td>",
         "rashomon test --store raft",
         "--bug stale-read",
         "stopped 118 messages",
         "at 14s kill random 1",
-        "The longest legal order has 2 of the 3 operations.",
-        "<code>write 57</code> <small>process 22</small>, but then at most 2 of 3 have a place",
+        "The longest valid order contains 2 of the 3 completed operations.",
+        "<code>write 57</code> <small>process 22</small>, but then at most 2 of 3 can be ordered",
         "<code>read -&gt; 41</code> <small>process 13</small>, but the state is <code>52</code>",
-        ">lost in the cut: Beat</text>",
-        "read -&gt; 41 begins</text>",
+        ">dropped by a partition: Beat</text>",
+        "read -&gt; 41 invoked</text>",
     ] {
         assert!(page.contains(needle), "{needle} is missing");
     }
 }
 
 #[test]
-fn a_history_without_times_is_drawn_by_order() {
+fn a_history_without_timestamps_is_drawn_in_event_order() {
     let (mut results, mut operations) = stale_read("");
-    let bare = |line: &mut OperationLine| (line.from_ns, line.to_ns) = (None, None);
-    operations.iter_mut().for_each(bare);
-    results.finding.as_mut().unwrap().minimal.iter_mut().for_each(bare);
+    let remove_times = |line: &mut OperationLine| (line.from_ns, line.to_ns) = (None, None);
+    operations.iter_mut().for_each(remove_times);
+    results.finding.as_mut().unwrap().minimal.iter_mut().for_each(remove_times);
     let page = render(&results, &operations);
     assert!(page.contains("order of events") && page.contains("\"timed\":false"));
     assert!(!page.contains("class=\"band\"") && !page.contains("class=\"plot\""));
 }
 
 #[test]
-fn what_is_too_much_for_a_page_is_left_out_far_from_the_violation() {
+fn the_window_is_centred_on_the_violation() {
     assert_eq!(window(3, 1, 10), 0..3);
     assert_eq!(window(100, 50, 10), 45..55);
     assert_eq!(window(100, 2, 10), 0..10);
@@ -430,35 +453,35 @@ fn what_is_too_much_for_a_page_is_left_out_far_from_the_violation() {
 }
 
 #[test]
-fn of_a_large_history_the_proof_and_the_latest_are_drawn() {
+fn a_large_counterexample_keeps_its_proof_and_latest_operations() {
     let (mut results, operations) = stale_read("");
     let finding = results.finding.as_mut().unwrap();
     let others =
         operations[..200].iter().filter(|line| !finding.explanation.minimal.contains(&line.id));
     finding.minimal.extend(others.cloned());
     finding.explanation.minimal = finding.minimal.iter().map(|line| line.id).collect();
-    let drawn = shown::shown(finding);
+    let drawn = shown::of_finding(finding);
     assert_eq!(drawn.len(), 60);
     assert_eq!(drawn.iter().filter(|shown| shown.role.is_some()).count(), 3);
     assert!(drawn.iter().any(|shown| shown.culprit));
     assert!(drawn.is_sorted_by_key(|shown| shown.line.call));
     let page = render(&results, &operations);
     assert_eq!(page.matches("<a class=\"op ").count(), 60);
-    assert!(page.contains("The latest of 20"), "it says how many there are");
+    assert!(page.contains("The counterexample has 20"), "the caption gives the total");
 }
 
 #[test]
-fn nothing_at_all_can_be_rendered() {
+fn an_empty_history_can_be_rendered() {
     let results = results(VerdictWord::Unknown, "no read succeeded, so nothing was tested", &[]);
     let page = render(&results, &[]);
     assert!(page.contains("UNKNOWN") && page.contains("nothing was tested"));
     assert!(!page.contains("class=\"picture\"") && !page.contains("class=\"plot\""));
 }
 
-/// Every kind of page; to look at them, name a directory in `RASHOMON_REPORT_PAGES`.
+/// Renders every kind of page. To inspect them, set `RASHOMON_REPORT_PAGES` to a directory.
 #[test]
-fn pages_keep_to_their_size() {
-    let kept = std::env::var_os("RASHOMON_REPORT_PAGES").map(PathBuf::from);
+fn pages_stay_within_their_size_limits() {
+    let output_directory = std::env::var_os("RASHOMON_REPORT_PAGES").map(PathBuf::from);
     let many = operations(100_000, 3);
     let large = results(VerdictWord::Valid, "100,000 operations are linearizable", &many);
     let unknown = results(VerdictWord::Unknown, "no read succeeded, so nothing was tested", &[]);
@@ -469,15 +492,15 @@ fn pages_keep_to_their_size() {
         ("unknown", (unknown, Vec::new()), 100_000),
         ("large", (large, many), 1_500_000),
     ];
-    for (name, (results, operations), most) in pages {
+    for (name, (results, operations), max_bytes) in pages {
         let page = render(&results, &operations);
         assert!(
-            page.len() <= most,
+            page.len() <= max_bytes,
             "{name}: {} bytes for {} operations",
             page.len(),
             operations.len()
         );
-        if let Some(directory) = &kept {
+        if let Some(directory) = &output_directory {
             std::fs::write(directory.join(name).with_extension("html"), page).unwrap();
         }
     }

@@ -1,4 +1,5 @@
-//! The diagrams of a run's message record. A long record is shown in excerpts, which bounds the size of the page.
+//! Draws diagrams of a run's message record. A long record is shown in excerpts, to limit the size
+//! of the page.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -7,26 +8,29 @@ use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::broken;
 use rashomon_harness::results::{OperationLine, VerdictWord};
 
-use super::diagram::{End, Lane, Mark, Row, draw};
+use super::diagram::{Delivery, Lane, Mark, Row, draw};
 use super::markup::{clip, text};
-use super::messages::ends;
+use super::messages::operation_rows;
 use super::record::{Message, Record};
 use super::shown::Shown;
 use super::{Operations, Page};
 
-/// A run with at most this many messages is shown whole; a longer one begins with half as many.
-const WHOLE: usize = 2_000;
-/// The number of messages in the other excerpts.
-const EXCERPT: usize = 200;
-/// The number of messages for a whole counterexample, and the most on each side of one of its events.
-const COUNTEREXAMPLE: usize = 1_200;
-const SIDE_MAX: usize = 40;
-/// With more nodes than this, a counterexample shows only the messages of its own nodes.
+/// A run with at most this many messages is shown in full. For a longer run, the first excerpt has
+/// half this many.
+const MAX_FULL_RUN: usize = 2_000;
+/// Number of messages in each of the other excerpts.
+const EXCERPT_MESSAGES: usize = 200;
+/// Number of messages shown around a counterexample, and the maximum on each side of one invocation
+/// or completion.
+const COUNTEREXAMPLE_MESSAGES: usize = 1_200;
+const MAX_PER_SIDE: usize = 40;
+/// With more nodes than this, a counterexample shows only the messages of the nodes involved in it.
 const FEW_NODES: usize = 5;
-/// The characters of all bodies in one diagram. The longest bodies are cut off to fit.
-const BODIES: usize = 200_000;
+/// Maximum total length of the message bodies in one diagram. The longest bodies are truncated to
+/// fit.
+const BODY_BUDGET: usize = 200_000;
 
-/// Returns the section, or nothing if the run has no message record.
+/// Renders the section. Returns an empty string if the run has no message record.
 pub(super) fn section(page: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) -> String {
     let record = operations.directory().map(Record::read).unwrap_or_default();
     let all = &record.messages;
@@ -53,44 +57,47 @@ pub(super) fn section(page: &Page<'_>, shown: &[Shown<'_>], operations: &Operati
     let (title, indices) = view.counterexample();
     add(&title, indices);
     let start = record.index_at(0);
-    let is_whole = all.len() - start <= WHOLE;
+    let is_whole = all.len() - start <= MAX_FULL_RUN;
     let around = |index: Option<usize>| {
-        let first = index.map(|index| index.saturating_sub(EXCERPT / 2));
-        first.map_or(Vec::new(), |first| (first..all.len()).take(EXCERPT).collect())
+        let first = index.map(|index| index.saturating_sub(EXCERPT_MESSAGES / 2));
+        first.map_or(Vec::new(), |first| (first..all.len()).take(EXCERPT_MESSAGES).collect())
     };
     if is_whole {
         add("The whole run", (start..all.len()).collect());
     } else {
-        add("The start of the run", (start..start + WHOLE / 2).collect());
+        add("The start of the run", (start..start + MAX_FULL_RUN / 2).collect());
         add("Around the first error", around(all.iter().position(Message::is_error)));
-        add("Around the first lost message", around(all.iter().position(|it| it.end == End::Lost)));
-        add("The end of the run", (all.len() - EXCERPT..all.len()).collect());
+        add(
+            "Around the first lost message",
+            around(all.iter().position(|it| it.end == Delivery::Lost)),
+        );
+        add("The end of the run", (all.len() - EXCERPT_MESSAGES..all.len()).collect());
     }
-    add("Setup, before the first operation", (0..start.min(EXCERPT)).collect());
+    add("Setup, before the first operation", (0..start.min(EXCERPT_MESSAGES)).collect());
     html + "</section>"
 }
 
-/// Returns the operations of the violation. Those of a cycle of transactions are known by their lines.
+/// Returns the operations of the violation. Transactions in a cycle are looked up by line number.
 fn evidence<'a>(
     page: &Page<'_>,
     shown: &[Shown<'a>],
     operations: &'a Operations,
 ) -> Vec<Shown<'a>> {
-    let mut given = page.guarantees.iter().filter(|row| row.given);
-    if let Some(cycle) = given.find_map(|row| row.transactions.as_ref()) {
+    let mut claimed = page.guarantees.iter().filter(|row| row.given);
+    if let Some(cycle) = claimed.find_map(|row| row.transactions.as_ref()) {
         return at_lines(&cycle.transactions.iter().map(|it| it.line).collect(), operations);
     }
-    if page.is_to_be_linearizable() {
+    if page.claims_linearizability() {
         return shown.to_vec();
     }
-    // `shown` may be an example of non-linearizability, which is no violation for this system.
+    // `shown` may be a linearizability counterexample, which is not a violation for this store.
     let lines = broken(page.guarantees).into_iter().flat_map(|row| &row.operations);
     at_lines(&lines.map(|it| it.line).collect(), operations)
 }
 
 fn at_lines<'a>(lines: &BTreeSet<u32>, operations: &'a Operations) -> Vec<Shown<'a>> {
     let is_named = |it: &&OperationLine| lines.contains(&it.line) || lines.contains(&it.end_line);
-    let named = operations.lines().iter().filter(is_named).take(EXCERPT / 2);
+    let named = operations.lines().iter().filter(is_named).take(EXCERPT_MESSAGES / 2);
     named.map(|line| Shown { line, role: None, culprit: false }).collect()
 }
 
@@ -109,10 +116,10 @@ impl View<'_> {
         let all = &self.record.messages;
         let mut html = format!(
             "<section id=\"messages\"><h2>Messages</h2><p>{} in <code>messages/</code>: {} lost, {}. \
-             Time runs downwards; point at a message to see its body. Blue: to or from a client. \
-             Magenta: an error. Orange and crossed: lost.",
+             Time runs downwards. Hover over a message to see its body. Client messages are blue, \
+             errors are magenta, and lost messages are orange and end in a cross.",
             many(all.len(), "message"),
-            count(all.iter().filter(|it| it.end == End::Lost).count()),
+            count(all.iter().filter(|it| it.end == Delivery::Lost).count()),
             many(all.iter().filter(|it| it.is_error()).count(), "error"),
         );
         for reason in self.record.gaps.values().collect::<BTreeSet<_>>().into_iter().take(5) {
@@ -121,15 +128,16 @@ impl View<'_> {
         html + "</p>"
     }
 
-    /// Returns a title and the messages before and after each invocation and completion of the evidence.
+    /// Returns a title, and the indices of the messages around each invocation and completion in
+    /// the counterexample.
     fn counterexample(&self) -> (String, Vec<usize>) {
         let Record { messages, nodes, .. } = self.record;
         let mut title = "Around the counterexample".to_owned();
         let is_filtered = nodes.len() > FEW_NODES;
         if is_filtered {
-            title += ", to or from the node of each operation";
+            title += ", only for the nodes involved";
         }
-        let side = (COUNTEREXAMPLE / (4 * self.evidence.len().max(1))).min(SIDE_MAX);
+        let side = (COUNTEREXAMPLE_MESSAGES / (4 * self.evidence.len().max(1))).min(MAX_PER_SIDE);
         let mut chosen = BTreeSet::new();
         for Shown { line, .. } in self.evidence {
             let node = line.node.as_ref().filter(|_| is_filtered).map(|it| self.record.name(it));
@@ -147,7 +155,7 @@ impl View<'_> {
         (title, chosen.into_iter().collect())
     }
 
-    /// Draws the messages at `indices`, which ascend and are not empty.
+    /// Draws the messages at `indices`, which must be ascending and non-empty.
     fn diagram(&self, indices: &[usize]) -> String {
         let Record { messages, origin, nodes, gaps } = self.record;
         let chosen: Vec<&Message> = indices.iter().map(|index| &messages[*index]).collect();
@@ -159,22 +167,23 @@ impl View<'_> {
         names.dedup();
         let lane = |name: &str| names.iter().position(|it| *it == name);
 
-        let longest = body_limit(chosen.iter().map(|it| it.body.len()).collect());
+        let max_body_chars = body_limit(chosen.iter().map(|it| it.body.len()).collect());
         let mut rows = Vec::new();
         for (position, (&index, message)) in indices.iter().zip(&chosen).enumerate() {
             if let Some(previous) = position.checked_sub(1).map(|position| indices[position]) {
                 let skipped = index - previous - 1;
-                // A few skipped messages are those of other nodes, which the title mentions.
-                let is_notable = skipped > SIDE_MAX || skipped > 0 && nodes.len() <= FEW_NODES;
+                // Do not annotate short gaps that come from filtering by node, because the title
+                // mentions the filter.
+                let is_notable = skipped > MAX_PER_SIDE || skipped > 0 && nodes.len() <= FEW_NODES;
                 let note = match gaps.range(previous + 1..=index).next() {
                     Some((_, reason)) => Some(format!("messages are missing: {reason}")),
                     None => is_notable.then(|| format!("{} not shown", many(skipped, "message"))),
                 };
                 let at = messages[previous].sent;
-                rows.extend(note.map(|words| rule(at, String::new(), words)));
+                rows.extend(note.map(|description| rule(at, String::new(), description)));
             }
             let ends = lane(message.sender()).zip(lane(&message.dest));
-            rows.extend(ends.map(|ends| self.arrow(message, ends, longest)));
+            rows.extend(ends.map(|ends| self.arrow(message, ends, max_body_chars)));
         }
 
         // A completion is recorded just after its message, so the span extends to the next message.
@@ -184,63 +193,68 @@ impl View<'_> {
         let mut notes = Vec::new();
         for shown in self.evidence {
             let lane = shown.line.node.as_ref().and_then(|node| lane(self.record.name(node)));
-            notes.extend(lane.into_iter().flat_map(|lane| ends(shown, lane, *origin)));
+            notes.extend(lane.into_iter().flat_map(|lane| operation_rows(shown, lane, *origin)));
         }
         for fault in &self.page.coverage.faults {
-            for (time, what) in [(Some(fault.from_ns), "fault"), (fault.to_ns, "healed")] {
-                let words = format!("{what}: {}", fault.sentence);
-                notes.extend(time.map(|it| rule(it.saturating_add(*origin), instant(it), words)));
+            for (time, event) in [(Some(fault.from_ns), "fault"), (fault.to_ns, "healed")] {
+                let description = format!("{event}: {}", fault.sentence);
+                notes.extend(
+                    time.map(|it| rule(it.saturating_add(*origin), instant(it), description)),
+                );
             }
         }
-        rows.extend(notes.into_iter().filter(|row| (from..=to).contains(&row.at)).take(WHOLE));
+        rows.extend(
+            notes.into_iter().filter(|row| (from..=to).contains(&row.at)).take(MAX_FULL_RUN),
+        );
         let lanes =
             names.iter().map(|it| Lane { name: (*it).to_owned(), is_client: is_client(it) });
         draw(&lanes.collect::<Vec<_>>(), rows)
     }
 
-    fn arrow(&self, message: &Message, (from, to): (usize, usize), longest: usize) -> Row {
+    fn arrow(&self, message: &Message, (from, to): (usize, usize), max_body_chars: usize) -> Row {
         let Message { id, sent, src, dest, body, bytes, end, .. } = message;
         let class = match end {
-            End::Lost => "lost",
+            Delivery::Lost => "lost",
             _ if message.is_error() => "error",
             _ if is_client(src) || is_client(dest) => "outer",
             _ => "inner",
         };
         let outcome = match end {
-            End::Arrived(at) => format!("delivered after {}", span(at.saturating_sub(*sent))),
-            End::Lost => format!("lost: {}", message.reason),
-            End::Unknown => "no delivery was recorded".to_owned(),
+            Delivery::Arrived(at) => format!("delivered after {}", span(at.saturating_sub(*sent))),
+            Delivery::Lost => format!("lost: {}", message.reason),
+            Delivery::Unknown => "no delivery was recorded".to_owned(),
         };
         let via = message.via.as_ref().map_or(String::new(), |via| format!(" via {via}"));
-        let visible = clip(body, longest);
+        let visible = clip(body, max_body_chars);
         let mut details = format!("#{id} {src} → {dest}{via}, {outcome}\n{visible}");
         if visible != *body || body.len() < *bytes {
-            let _ = write!(details, "\n(cut off: the body has {})", many(*bytes, "byte"));
+            let _ = write!(details, "\n(truncated: the full body has {})", many(*bytes, "byte"));
         }
         let time = match sent.checked_sub(self.record.origin) {
             Some(time) => instant(time),
             None => format!("-{}", instant(self.record.origin - sent)),
         };
-        let prefix = if *end == End::Lost { "lost: " } else { "" };
+        let prefix = if *end == Delivery::Lost { "lost: " } else { "" };
         Row {
             at: *sent,
             time,
             class,
             mark: Mark::Arrow { from, to, label: message.kind.clone(), end: *end },
-            words: format!("{prefix}{src}→{dest} {visible}"),
+            description: format!("{prefix}{src}→{dest} {visible}"),
             details,
         }
     }
 }
 
-fn rule(at: u64, time: String, words: String) -> Row {
-    Row { at, time, class: "rule", mark: Mark::Rule, words, details: String::new() }
+fn rule(at: u64, time: String, description: String) -> Row {
+    Row { at, time, class: "rule", mark: Mark::Rule, description, details: String::new() }
 }
 
-/// Returns the greatest length to which bodies of these lengths can be cut so that they fit into [`BODIES`].
+/// Returns the largest length limit at which bodies of the given `lengths` fit into [`BODY_BUDGET`] in
+/// total.
 fn body_limit(mut lengths: Vec<usize>) -> usize {
     lengths.sort_unstable();
-    let mut left = BODIES;
+    let mut left = BODY_BUDGET;
     for (index, length) in lengths.iter().enumerate() {
         let share = left / (lengths.len() - index);
         if *length > share {
@@ -248,5 +262,5 @@ fn body_limit(mut lengths: Vec<usize>) -> usize {
         }
         left -= length;
     }
-    BODIES
+    BODY_BUDGET
 }

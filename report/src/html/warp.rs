@@ -1,41 +1,42 @@
-//! Time bent to fit words: order and overlap are exact, distances only hint at how long it was.
+//! A non-linear time axis that preserves order and overlap, and makes every bar wide enough for its
+//! label.
 //!
-//! A violation may take seconds and its operations milliseconds each, so that on a straight axis
-//! they would be slivers. The idea of bending the axis around the operations is Porcupine's
-//! (its visualiser); here a gap grows with the logarithm of its duration, and a bar is never
-//! shorter than its label.
+//! A counterexample may span seconds while its operations take milliseconds, so a linear axis would
+//! make them too thin to see. The idea comes from Porcupine's visualiser. Here, a gap grows with
+//! the logarithm of its duration.
 
-/// A point of a history: a time, and the rank that orders what has the same time.
+/// A point in a history: a time, and the event's rank, which breaks ties.
 pub(super) type Key = (u64, u32);
 
-/// A bar to be placed.
+/// A bar to lay out on the axis.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) from: Key,
-    /// `None` if it has no known end.
+    /// End of the bar, or `None` if it is open-ended.
     pub(super) to: Option<Key>,
-    /// The width that its words need, in pixels.
-    pub(super) needs: f64,
+    /// Width that the bar's label needs, in pixels.
+    pub(super) min_width: f64,
 }
 
-/// A bent axis.
+/// A mapping from points in a history to x coordinates.
 #[derive(Debug)]
 pub(super) struct Warp {
     stops: Vec<(Key, f64)>,
     width: f64,
 }
 
-/// The shortest gap between two points, in pixels.
-const SHORTEST_GAP: f64 = 7.0;
-/// What a tenfold duration adds, in pixels.
+/// Minimum gap between two points, in pixels.
+const MIN_GAP: f64 = 7.0;
+/// Pixels added to a gap for each tenfold increase in its duration.
 const PER_DECADE: f64 = 9.0;
-/// Durations up to here, in nanoseconds, make the shortest gap.
-const SHORTEST_TIME: f64 = 1e4;
-/// How much wider than necessary an axis may become to fill its place.
-const MOST_STRETCH: f64 = 2.4;
+/// Durations up to this many nanoseconds get the minimum gap.
+const MIN_GAP_NS: f64 = 1e4;
+/// Maximum factor by which the axis is stretched to fill the available width.
+const MAX_STRETCH: f64 = 2.4;
 
 impl Warp {
-    /// Places spans and further points on about `available` pixels; more if they need it.
+    /// Lays out `spans` and the extra points `marks` in `available` pixels, or more if the labels
+    /// need it.
     pub(super) fn new(spans: &[Span], marks: &[Key], available: f64) -> Self {
         let ends = spans.iter().flat_map(|span| [Some(span.from), span.to]).flatten();
         let mut keys: Vec<Key> = ends.chain(marks.iter().copied()).collect();
@@ -43,18 +44,18 @@ impl Warp {
         keys.dedup();
         let mut warp = Warp { stops: Vec::with_capacity(keys.len()), width: 0.0 };
         let mut x = 0.0_f64;
-        let mut before: Option<Key> = None;
+        let mut previous: Option<Key> = None;
         for key in keys {
-            x += before.map_or(0.0, |before| gap(key.0 - before.0));
+            x += previous.map_or(0.0, |previous| gap(key.0 - previous.0));
             for span in spans.iter().filter(|span| span.to == Some(key)) {
-                x = x.max(warp.at(span.from) + span.needs);
+                x = x.max(warp.at(span.from) + span.min_width);
             }
             warp.stops.push((key, x));
-            before = Some(key);
+            previous = Some(key);
         }
         let open = spans.iter().filter(|span| span.to.is_none());
-        warp.width = open.map(|span| warp.at(span.from) + span.needs).fold(x, f64::max);
-        warp.stretch((available / warp.width.max(1.0)).clamp(1.0, MOST_STRETCH));
+        warp.width = open.map(|span| warp.at(span.from) + span.min_width).fold(x, f64::max);
+        warp.stretch((available / warp.width.max(1.0)).clamp(1.0, MAX_STRETCH));
         warp
     }
 
@@ -65,31 +66,31 @@ impl Warp {
         }
     }
 
-    /// Where a point is drawn; what lies outside is drawn at the near end.
+    /// Returns the x coordinate of `key`. A point outside the axis maps to the nearer end.
     pub(super) fn at(&self, key: Key) -> f64 {
         match self.stops.binary_search_by_key(&key, |&(key, _)| key) {
-            Ok(place) => self.stops[place].1,
+            Ok(index) => self.stops[index].1,
             Err(0) => 0.0,
-            Err(place) => self.stops.get(place).map_or(self.width, |&(_, x)| x),
+            Err(index) => self.stops.get(index).map_or(self.width, |&(_, x)| x),
         }
     }
 
-    /// The whole width, in pixels.
+    /// Returns the total width, in pixels.
     pub(super) fn width(&self) -> f64 {
         self.width
     }
 }
 
 fn gap(duration: u64) -> f64 {
-    SHORTEST_GAP + PER_DECADE * (duration as f64 / SHORTEST_TIME).max(1.0).log10()
+    MIN_GAP + PER_DECADE * (duration as f64 / MIN_GAP_NS).max(1.0).log10()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn span(from: u64, to: Option<u64>, needs: f64) -> Span {
-        Span { from: (from, from as u32), to: to.map(|to| (to, to as u32)), needs }
+    fn span(from: u64, to: Option<u64>, min_width: f64) -> Span {
+        Span { from: (from, from as u32), to: to.map(|to| (to, to as u32)), min_width }
     }
 
     #[test]
@@ -117,10 +118,10 @@ mod tests {
     }
 
     #[test]
-    fn a_small_history_fills_its_place_within_reason() {
+    fn a_narrow_axis_is_stretched_up_to_a_limit() {
         let narrow = Warp::new(&[span(0, Some(1), 100.0)], &[], 0.0).width();
         assert!((Warp::new(&[span(0, Some(1), 100.0)], &[], 150.0).width() - 150.0).abs() < 1e-9);
         let wide = Warp::new(&[span(0, Some(1), 100.0)], &[], 10_000.0).width();
-        assert!(wide <= narrow * MOST_STRETCH + 1e-9);
+        assert!(wide <= narrow * MAX_STRETCH + 1e-9);
     }
 }

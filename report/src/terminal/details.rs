@@ -1,19 +1,19 @@
-//! Everything about a run as plain text: what clients did, each fault, each guarantee, and the proof.
+//! The `--verbose` details of a run: operation counts, faults, guarantees and the counterexample.
 
 use std::fmt::{self, Write};
 use std::time::Duration;
 
-use crate::who;
+use crate::{client_name, unclaimed};
 use rashomon_checker::explain::diagram::{self, Bar, Style};
 use rashomon_harness::figures::size;
 use rashomon_harness::guarantees::{Kept, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, Finding, OperationLine, Results, VerdictWord};
 use rashomon_harness::run::chronicle::{LeaderChange, MemoryUse};
 
-/// The widest drawing; wider ones are listed instead.
+/// Maximum width of a diagram, in columns. If it would be wider, the operations are listed instead.
 const WIDTH: usize = 120;
 
-/// Everything about a run but its verdict, as plain text.
+/// Formats all details of a run as plain text, except the verdict line.
 pub(super) fn all(results: &Results) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -25,11 +25,11 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
     let [operations, ok, fail, info] = results.totals();
     let plan = &results.plan;
     writeln!(out)?;
-    let outcomes = format!("{ok} done, {fail} refused, {info} unknown");
+    let outcomes = format!("{ok} ok, {fail} failed, {info} indeterminate");
     field(out, "operations", &format!("{operations}: {outcomes}"))?;
     for function in &results.functions {
         let (ok, fail, info) = (function.ok, function.fail, function.info);
-        let counts = format!("{ok} done, {fail} refused, {info} unknown");
+        let counts = format!("{ok} ok, {fail} failed, {info} indeterminate");
         let latency = function.latency.map_or(String::new(), |latency| {
             let ms = |ns: u64| ns as f64 / 1e6;
             let (p50, p99, max) = (ms(latency.p50_ns), ms(latency.p99_ns), ms(latency.max_ns));
@@ -40,11 +40,11 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
     coverage(out, &results.coverage, plan.time_limit())?;
     let recovery = match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => format!(
-            "every fault healed, every node served and all agreed {:.1} s after the work ended",
+            "all nodes were serving and in agreement {:.1} s after the workload ended",
             ms as f64 / 1e3
         ),
-        (None, Some(missing)) => format!("none: {missing}"),
-        (None, None) => "unknown: the run ended first".to_owned(),
+        (None, Some(missing)) => format!("did not recover: {missing}"),
+        (None, None) => "unknown: the run ended before recovery was checked".to_owned(),
     };
     field(out, "recovery", &recovery)?;
     if let Some(memory) = memory(&results.coverage.memory) {
@@ -53,8 +53,8 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
     for warning in &results.warnings {
         field(out, "documented", warning)?;
     }
-    for (place, figure) in results.figures.iter().enumerate() {
-        field(out, if place == 0 { "figures" } else { "" }, figure)?;
+    for (index, figure) in results.figures.iter().enumerate() {
+        field(out, if index == 0 { "measured" } else { "" }, figure)?;
     }
     if let Some(signal) = &results.stopped_by {
         field(out, "stopped", &format!("early, by {signal}"))?;
@@ -64,14 +64,20 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
     if !shown.is_empty() {
         writeln!(out, "\n{}", shown.trim_end())?;
     }
-    // The first line of the end says it in fewer words.
+    // Print the full explanation, because the verdict line abbreviates it.
     if results.verdict == VerdictWord::Violation {
         writeln!(out, "\n{}", results.why)?;
+    }
+    // The counterexample to an isolation level already names its anomaly.
+    let allowed = results.explained().filter(|row| !row.given && row.transactions.is_none());
+    if let Some(why) = allowed.and_then(|row| row.why.as_ref()) {
+        writeln!(out)?;
+        field(out, "allowed", why)?;
     }
     Ok(())
 }
 
-/// What every process had at first and at last: `n1 9.1 to 9.6 MiB`.
+/// Formats each process's memory use at the first and the last sample: `n1 9.1 to 9.6 MiB`.
 fn memory(readings: &[MemoryUse]) -> Option<String> {
     let [first, .., last] = readings else { return None };
     let process = |(name, bytes): (&String, &u64)| {
@@ -88,19 +94,23 @@ fn field(out: &mut String, name: &str, text: &str) -> fmt::Result {
     writeln!(out, "{name:11}{text}")
 }
 
-/// Which guarantees were broken, or could not be decided although the system gives them, where there is more than
-/// one.
+/// Lists the guarantees that are claimed or were not met. Writes nothing if only one guarantee was
+/// checked.
 fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
     let mut name = "guarantees";
     let explained = results.explained();
     let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
-    let is_told = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Kept::Violated);
-    for row in rows().filter(is_told) {
-        // The verdict says why.
+    let is_listed = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Kept::Violated);
+    for row in rows().filter(is_listed) {
+        // This row's explanation is printed after the table.
         let is_repeated = Some(row) == explained;
-        let remark = match is_repeated {
-            true => format!("{}, see below", row.outcome()),
-            false => row.remark(),
+        let claim = if row.given { "" } else { " (not claimed)" };
+        let status = format!("{}{claim}", unclaimed::status(row));
+        let remark = match &row.why {
+            _ if is_repeated => format!("{status}, see below"),
+            Some(why) => format!("{status}: {why}"),
+            None if row.verdict == Kept::Held => row.remark(),
+            None => status,
         };
         field(out, name, &format!("{:22} {remark}", row.guarantee))?;
         name = "";
@@ -108,10 +118,10 @@ fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
     Ok(())
 }
 
-/// How many faults are told one by one.
-const FAULTS_SHOWN: usize = 20;
+/// Maximum number of faults that are listed individually.
+const MAX_FAULTS_LISTED: usize = 20;
 
-/// What was done to the cluster: `cut 2 times, kill`.
+/// Formats the kinds of fault that were injected: `cut 2 times, kill`.
 pub(super) fn kinds(coverage: &Coverage) -> String {
     let mut kinds: Vec<(&str, usize)> = Vec::new();
     for fault in &coverage.faults {
@@ -120,14 +130,14 @@ pub(super) fn kinds(coverage: &Coverage) -> String {
             None => kinds.push((&fault.kind, 1)),
         }
     }
-    let told = |(kind, times): &(&str, usize)| match times {
+    let describe = |(kind, times): &(&str, usize)| match times {
         1 => (*kind).to_owned(),
         _ => format!("{kind} {times} times"),
     };
-    kinds.iter().map(told).collect::<Vec<_>>().join(", ")
+    kinds.iter().map(describe).collect::<Vec<_>>().join(", ")
 }
 
-/// How many faults there were, and how many took effect: `4, all took effect`.
+/// Formats the number of faults and how many took effect: `4, all took effect`.
 pub(super) fn faults(coverage: &Coverage) -> String {
     let effective = coverage.faults.iter().filter(|fault| fault.took_effect).count();
     match (effective, coverage.faults.len()) {
@@ -138,26 +148,27 @@ pub(super) fn faults(coverage: &Coverage) -> String {
     }
 }
 
-/// How many leaders followed the first while clients worked, if there was one: in the last reads every node
-/// leads in turn.
-pub(super) fn elections(coverage: &Coverage, work: Duration) -> Option<usize> {
-    let worked = |leader: &&LeaderChange| u128::from(leader.time_ns) <= work.as_nanos();
-    coverage.leaders.iter().filter(worked).count().checked_sub(1)
+/// Returns the number of leader changes during the workload, or `None` if no leader was observed.
+/// Later changes are ignored, because the final reads transfer leadership to each node in turn.
+pub(super) fn elections(coverage: &Coverage, workload_time: Duration) -> Option<usize> {
+    let is_during_workload =
+        |leader: &&LeaderChange| u128::from(leader.time_ns) <= workload_time.as_nanos();
+    coverage.leaders.iter().filter(is_during_workload).count().checked_sub(1)
 }
 
-/// What was really tested: nothing failed and nothing was tested must look different.
-fn coverage(out: &mut String, coverage: &Coverage, work: Duration) -> fmt::Result {
-    let overlapping = format!("; {} operations overlapped one", coverage.overlapping);
+/// Writes the faults and elections, so that a passing run can be told from one that tested nothing.
+fn coverage(out: &mut String, coverage: &Coverage, workload_time: Duration) -> fmt::Result {
+    let overlapping = format!("; {} operations overlapped a fault", coverage.overlapping);
     let overlapping = if coverage.faults.is_empty() { String::new() } else { overlapping };
     let text = faults(coverage) + &overlapping;
     field(out, "faults", &text)?;
-    // Those that came to nothing and those beyond the first are in the report.
-    let shown = coverage.faults.iter().filter(|fault| fault.took_effect).take(FAULTS_SHOWN);
-    let left_out = coverage.faults.len() - shown.clone().count();
+    // Faults without effect, and those beyond the limit, appear only in the HTML report.
+    let shown = coverage.faults.iter().filter(|fault| fault.took_effect).take(MAX_FAULTS_LISTED);
+    let omitted = coverage.faults.len() - shown.clone().count();
     for fault in shown {
         let seconds = |ns: u64| ns as f64 / 1e9;
         let until = fault.to_ns.map_or("the end".into(), |to| format!("{:.1}s", seconds(to)));
-        // A leader that was elected while the fault stood, or just after it.
+        // Leaders that were elected while the fault was active.
         let elected: Vec<String> = coverage
             .leaders
             .iter()
@@ -173,52 +184,58 @@ fn coverage(out: &mut String, coverage: &Coverage, work: Duration) -> fmt::Resul
         let from = seconds(fault.from_ns);
         field(out, "", &format!("{from:.1}s-{until} {}{elected}", fault.sentence))?;
     }
-    if left_out > 0 {
-        field(out, "", &format!("and {left_out} more in the report"))?;
+    if omitted > 0 {
+        field(out, "", &format!("and {omitted} more in the report"))?;
     }
-    let elections = elections(coverage, work)
-        .map_or("unknown".to_owned(), |elections| format!("{elections} after the first"));
+    let elections = elections(coverage, workload_time)
+        .map_or("unknown".to_owned(), |elections| format!("{elections} after the initial one"));
     field(out, "elections", &elections)
 }
 
-/// The picture of a violation and what would have been legal.
+/// Formats a linearizability counterexample: a diagram, and the results that would have been valid.
 pub fn proof(finding: &Finding) -> String {
     let bars: Vec<Bar> =
         finding.shown().into_iter().map(|line| bar(line, finding.is_stuck(line))).collect();
     let mut text = String::new();
     if let Some(start) = &finding.explanation.start {
-        text += &format!("at first it is certainly {}\n", start.state);
+        text += &format!("starting state: {}\n", start.state);
     }
     text += &diagram::draw(&bars, WIDTH).unwrap_or_else(|| {
         list(finding.shown().into_iter().map(|line| (line, finding.is_stuck(line))))
     });
     let legal = &finding.explanation.legal;
     if !legal.is_empty() {
-        text += &format!("\nlegal would have been: {}\n", legal.join(", "));
+        text += &format!("\nvalid results for the marked operation: {}\n", legal.join(", "));
+    }
+    if legal.len() > 1 {
+        text += "(from the full history, so they may depend on operations that are not shown)\n";
     }
     text
 }
 
-/// The picture of a run: what proves that a guarantee of the store is broken, or else an example of what it does
-/// not guarantee; nothing if there is neither.
+/// Formats the counterexample to a claimed guarantee, or else an anomaly that the store allows.
+/// Returns an empty string if there is neither.
 pub fn shown(results: &Results) -> String {
     let broken = results.broken();
     if let Some(row) = broken.filter(|row| row.guarantee != LINEARIZABLE) {
-        return format!("{} is broken:\n{}", row.guarantee, evidence(row));
+        return format!("{} is violated:\n{}", row.guarantee, evidence(row));
     }
     if let Some(finding) = &results.finding {
-        let expected = "not linearizable, as expected of this store:\n";
-        let expected = if results.guarantees_linearizable() { "" } else { expected };
-        return format!("{expected}{}", proof(finding));
+        return match results.guarantees_linearizable() {
+            true => proof(finding),
+            false => allowed_heading(LINEARIZABLE) + &proof(finding),
+        };
     }
     let row = results.guarantees.iter().find(|row| row.transactions.is_some());
-    row.map_or(String::new(), |row| {
-        format!("{} does not hold, as expected of this store:\n{}", row.guarantee, evidence(row))
-    })
+    row.map_or(String::new(), |row| allowed_heading(&row.guarantee) + &evidence(row))
 }
 
-/// The picture of what proves that a guarantee is broken. Transactions that cannot all precede each other
-/// are told in words.
+/// Returns the line that introduces a counterexample to the unclaimed `guarantee`.
+fn allowed_heading(guarantee: &str) -> String {
+    format!("allowed anomaly: {}\n", unclaimed::note(guarantee))
+}
+
+/// Formats the counterexample in `row` as a diagram, or as text if it consists of transactions.
 pub fn evidence(row: &Row) -> String {
     if let Some(violation) = &row.transactions {
         return violation.to_string();
@@ -230,8 +247,8 @@ pub fn evidence(row: &Row) -> String {
 fn bar(line: &OperationLine, culprit: bool) -> Bar {
     Bar {
         lane: match &line.node {
-            Some(node) => format!("{} at {}", who(line), super::one_line(node)),
-            None => who(line),
+            Some(node) => format!("{} at {}", client_name(line), super::one_line(node)),
+            None => client_name(line),
         },
         label: super::one_line(&line.label),
         from: u64::from(line.call),
@@ -240,11 +257,11 @@ fn bar(line: &OperationLine, culprit: bool) -> Bar {
     }
 }
 
-/// The operations of a violation that is too wide to be drawn, a line each.
+/// Lists operations one per line, for counterexamples that are too wide to draw.
 fn list<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -> String {
     let mut text = String::new();
     for (line, culprit) in lines {
-        let mark = if culprit { "  <- cannot be placed" } else { "" };
+        let mark = if culprit { "  <- cannot be linearized" } else { "" };
         let ms = |ns: u64| format!("{:.3} ms", ns as f64 / 1e6);
         let from = line.from_ns.map_or(format!("#{}", line.call), ms);
         let to = match (line.to_ns, line.ret) {
@@ -252,7 +269,7 @@ fn list<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -> String {
             (None, Some(rank)) => format!("#{rank}"),
             (None, None) => "?".into(),
         };
-        let process = who(line);
+        let process = client_name(line);
         let _ = writeln!(text, "  {process:12} {:32} {from} .. {to}{mark}", line.label);
     }
     text
@@ -264,14 +281,14 @@ mod tests {
     use rashomon_harness::run::chronicle::FaultSpan;
 
     #[test]
-    fn memory_is_told_from_first_to_last() {
+    fn memory_shows_the_first_and_last_sample() {
         let reading = |bytes: [u64; 2]| MemoryUse {
             time_ns: 0,
             bytes: ["n1", "n2"].map(String::from).into_iter().zip(bytes).collect(),
         };
         let readings = [[9 << 20, 1 << 19], [70 << 20, 9], [10 << 20, 1 << 20]].map(reading);
-        let told = memory(&readings);
-        assert_eq!(told.as_deref(), Some("n1 9.0 to 10.0 MiB, n2 512.0 KiB to 1.0 MiB"));
+        let text = memory(&readings);
+        assert_eq!(text.as_deref(), Some("n1 9.0 to 10.0 MiB, n2 512.0 KiB to 1.0 MiB"));
         assert_eq!(memory(&readings[..1]), None);
     }
 
@@ -281,7 +298,7 @@ mod tests {
             kind: "pause".into(),
             asked: String::new(),
             done: String::new(),
-            sentence: format!("n{id} stands still"),
+            sentence: format!("n{id} is paused"),
             from_ns: id,
             to_ns: Some(id + 1),
             took_effect,
@@ -291,8 +308,8 @@ mod tests {
     }
 
     #[test]
-    fn of_many_faults_the_first_that_took_effect_are_told() {
-        let told = |faults: Vec<FaultSpan>| {
+    fn only_the_first_effective_faults_are_listed() {
+        let render = |faults: Vec<FaultSpan>| {
             let mut text = String::new();
             let tested = Coverage {
                 faults,
@@ -302,18 +319,18 @@ mod tests {
                 successful_reads: 0,
             };
             coverage(&mut text, &tested, Duration::from_secs(1))
-                .expect("a string can be written to");
+                .expect("writing to a string cannot fail");
             text
         };
-        let text = told((1..=60).map(|id| fault(id, id % 2 == 0)).collect());
-        assert!(text.contains("60, 30 took effect; 5 operations overlapped one"), "{text}");
-        assert_eq!(text.matches("stands still").count(), 20, "{text}");
+        let text = render((1..=60).map(|id| fault(id, id % 2 == 0)).collect());
+        assert!(text.contains("60, 30 took effect; 5 operations overlapped a fault"), "{text}");
+        assert_eq!(text.matches("is paused").count(), 20, "{text}");
         assert!(text.contains("n40 ") && !text.contains("n41 ") && !text.contains("n3 "), "{text}");
         assert!(text.contains("and 40 more in the report"), "{text}");
-        assert!(!told(vec![fault(1, true)]).contains("more"));
-        let all = told(vec![fault(1, true), fault(2, true)]);
+        assert!(!render(vec![fault(1, true)]).contains("more"));
+        let all = render(vec![fault(1, true), fault(2, true)]);
         assert!(all.contains("2, all took effect;"), "{all}");
-        let none = told(vec![fault(1, false)]);
+        let none = render(vec![fault(1, false)]);
         assert!(none.contains("1, none took effect;"), "{none}");
     }
 }

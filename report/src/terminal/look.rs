@@ -1,47 +1,47 @@
-//! How text looks on a terminal: colours, lines that end between words, and nothing that a terminal obeys.
+//! Terminal formatting: colours, word wrapping, and escaping of control characters.
 
 use rashomon_checker::text::printable;
 
-/// How much is told, and how it looks.
+/// Options for terminal output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Look {
-    /// Whether there are colours.
+    /// Whether to use colours.
     pub colour: bool,
-    /// How many columns there are; `None` where lines are as long as they like, as in files.
+    /// Width at which to wrap, in columns. `None` disables wrapping, as for output to a file.
     pub width: Option<usize>,
-    /// How much is told.
+    /// Level of detail.
     pub detail: Detail,
 }
 
-/// How much is told.
+/// The level of detail of terminal output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
-    /// The verdict in a line.
+    /// Only the verdict line.
     Quiet,
-    /// What was wrong, why, and what to do next.
+    /// The verdict, its cause, and how to reproduce the run.
     #[default]
     Normal,
-    /// Everything.
+    /// All details.
     Verbose,
 }
 
-/// A colour by its meaning.
+/// A text colour, named by its purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ink {
-    /// What is right.
+    /// Green, for success.
     Good,
-    /// What is broken.
+    /// Red, for violations.
     Bad,
-    /// What is not known.
+    /// Yellow, for UNKNOWN verdicts and warnings.
     Open,
-    /// The names of lines.
+    /// Cyan, for labels.
     Name,
-    /// What matters less.
+    /// Dimmed, for secondary information.
     Faint,
 }
 
 impl Ink {
-    /// The code that begins the colour (ECMA-48, select graphic rendition).
+    /// Returns the colour's ANSI parameters (ECMA-48, Select Graphic Rendition).
     fn code(self) -> &'static str {
         match self {
             Ink::Good => "1;32",
@@ -53,11 +53,11 @@ impl Ink {
     }
 }
 
-/// The column at which the text of a line with a name begins.
+/// Width of the label column.
 pub(super) const INDENT: usize = 11;
 
 impl Look {
-    /// A text in a colour, if there are any.
+    /// Returns `text` in the colour `ink`, or unchanged if colours are disabled.
     pub fn paint(&self, ink: Ink, text: &str) -> String {
         match self.colour && !text.is_empty() {
             true => format!("\u{1b}[{}m{text}\u{1b}[0m", ink.code()),
@@ -65,30 +65,30 @@ impl Look {
         }
     }
 
-    /// A text that is set off from what is before it.
+    /// Wraps `text` and indents it by two spaces.
     pub fn paragraph(&self, text: &str) -> String {
         let width = self.width.map_or(usize::MAX, |width| width.saturating_sub(2));
-        fold(text, width).iter().map(|line| format!("  {line}\n")).collect()
+        wrap(text, width).iter().map(|line| format!("  {line}\n")).collect()
     }
 
-    /// Whether a text with a name before it needs one line only.
-    pub(super) fn is_one_line(&self, text: &str) -> bool {
+    /// Returns `true` if `text` fits on one line after a label.
+    pub(super) fn fits_on_one_line(&self, text: &str) -> bool {
         self.width.is_none_or(|width| text.chars().count() + INDENT <= width)
     }
 
-    /// A named line with a shell command. It is never wrapped, so that it can be pasted.
+    /// Formats a labelled shell command. It is never wrapped, so that it can be pasted.
     pub fn command(&self, name: &str, command: &str) -> String {
         Look { width: None, ..*self }.field(Ink::Name, name, command)
     }
 
-    /// A line with a name, which goes on below its own beginning.
+    /// Formats `text` after the label `name`, wrapped with a hanging indent.
     pub fn field(&self, ink: Ink, name: &str, text: &str) -> String {
         let name = format!("{name:INDENT$}");
-        let text = fold(
+        let text = wrap(
             &printable(text),
             self.width.map_or(usize::MAX, |width| width - INDENT.min(width)),
         );
-        // No line of the text may look like a field of its own.
+        // Indent embedded newlines too, so that the text cannot imitate a labelled line.
         let text = text.join("\n").replace('\n', &format!("\n{:INDENT$}", ""));
         let text = if ink == Ink::Faint { self.paint(ink, &text) } else { text };
         let name_ink = if ink == Ink::Faint { Ink::Name } else { ink };
@@ -96,15 +96,15 @@ impl Look {
     }
 }
 
-/// Lines of a text that end between words. A word that is longer than a line has one of its own.
-fn fold(text: &str, width: usize) -> Vec<String> {
+/// Wraps `text` at spaces. A word longer than `width` gets a line of its own.
+fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
-        let line = lines.last_mut().expect("there is always one");
-        let longer = line.chars().count() + 1 + word.chars().count();
+        let line = lines.last_mut().expect("`lines` starts non-empty");
+        let joined_width = line.chars().count() + 1 + word.chars().count();
         if line.is_empty() {
             line.push_str(word);
-        } else if longer <= width {
+        } else if joined_width <= width {
             line.push(' ');
             line.push_str(word);
         } else {
@@ -119,13 +119,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_obeys_nothing_of_a_history() {
+    fn control_characters_are_escaped() {
         assert_eq!(printable("key \u{e9}\n\tx"), "key \u{e9}\n\tx");
         assert_eq!(printable("a\u{1b}[31m\r\u{9b}b\u{7f}"), "a\\u{1b}[31m\\r\\u{9b}b\\u{7f}");
     }
 
     #[test]
-    fn lines_end_between_words() {
+    fn lines_wrap_at_spaces() {
         let look = Look { width: Some(24), ..Look::default() };
         let text = look.field(Ink::Name, "why", "n2 answered, and it was averylongwordindeed cut");
         assert_eq!(
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn only_colours_are_codes() {
+    fn only_colours_produce_escape_sequences() {
         let look = Look { colour: true, ..Look::default() };
         let text = look.field(Ink::Bad, "VIOLATION", "key \u{1b}[2J");
         assert_eq!(text, "\u{1b}[1;31mVIOLATION  \u{1b}[0mkey \\u{1b}[2J\n");

@@ -1,10 +1,10 @@
-//! The end of a run on a terminal: what was wrong, why, and what to do next, at one glance.
+//! The terminal summary of a run: the verdict, its cause, and how to reproduce it.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | `look` | colours, width, and how much is told |
-//! | `drawing` | the operations that prove a violation, with times, nodes and faults |
-//! | `details` | everything else, for `--verbose` |
+//! | `look` | colours, wrapping and the level of detail |
+//! | `drawing` | the counterexample as a timeline, with nodes and faults |
+//! | `details` | the additional output of `--verbose` |
 
 mod details;
 mod drawing;
@@ -21,6 +21,7 @@ use rashomon_harness::run::name_final_readers;
 use rashomon_harness::shell::quote;
 
 use crate::stacks::last_hits;
+use crate::unclaimed;
 
 pub use details::{evidence, proof, shown};
 pub use look::{Detail, Ink, Look};
@@ -31,15 +32,18 @@ pub fn printable(text: &str) -> std::borrow::Cow<'_, str> {
     rashomon_checker::text::printable(text)
 }
 
-/// The end of a violation is to fit on a screen: so many lines, where the terminal is wide enough.
-const LINES: usize = 12;
+/// Target length of a violation's summary, in lines, so that it fits on one screen. Narrow
+/// terminals may need more.
+const TARGET_LINES: usize = 12;
 
-/// The end of a run, without colours: what programs of one's own print.
+/// Formats the summary of a run without colours or wrapping, for programs that use Rashomon as a
+/// library.
 pub fn print(results: &Results) -> String {
     render(results, &Look::default())
 }
 
-/// The end of a run. Ends in a newline, and has nothing that a terminal obeys but colours.
+/// Formats the summary of a run. The text ends in a newline and contains no escape sequences other
+/// than colours.
 pub fn render(results: &Results, look: &Look) -> String {
     let headline = look.field(ink(results.verdict), results.verdict.as_str(), &headline(results));
     if look.detail == Detail::Quiet {
@@ -51,18 +55,29 @@ pub fn render(results: &Results, look: &Look) -> String {
         text.push('\n');
     }
     text += &headline;
-    let below = below(results, look);
+    text += &allowed_anomaly_note(results, look);
+    let footer = footer(results, look);
     match (look.detail, results.verdict) {
         (Detail::Normal, VerdictWord::Violation) => {
-            let room = LINES.saturating_sub(lines(&headline) + lines(&below));
-            text += &proved(results, look, room);
+            let room = TARGET_LINES.saturating_sub(line_count(&headline) + line_count(&footer));
+            text += &counterexample_and_cause(results, look, room);
         }
         _ => text.extend(results.cause.iter().map(|cause| told(cause, look))),
     }
-    text + &crash_points(results, look) + &below
+    text + &crash_points(results, look) + &footer
 }
 
-/// The last crash points that were reached before a violation, with their stacks.
+/// Formats the `note` line of a valid run that does not meet a guarantee which its store does not
+/// claim. The example itself is printed only with `--verbose`.
+fn allowed_anomaly_note(results: &Results, look: &Look) -> String {
+    let Some(row) = results.explained().filter(|_| results.verdict == VerdictWord::Valid) else {
+        return String::new();
+    };
+    let hint = if look.detail == Detail::Verbose { "" } else { " (see --verbose)" };
+    look.field(Ink::Faint, "note", &(unclaimed::note(&row.guarantee) + hint))
+}
+
+/// Formats the last crash points that were hit before a violation, with their stacks.
 fn crash_points(results: &Results, look: &Look) -> String {
     if results.verdict != VerdictWord::Violation {
         return String::new();
@@ -70,7 +85,8 @@ fn crash_points(results: &Results, look: &Look) -> String {
     let (hits, frames) = if look.detail == Detail::Verbose { (5, usize::MAX) } else { (2, 8) };
     let mut text = String::new();
     for (fault, stack) in last_hits(&results.coverage, results.proof(), hits) {
-        let point = format!("at {}, {}", instant(fault.from_ns), one_line(&fault.sentence));
+        let point =
+            format!("crash point hit at {}: {}", instant(fault.from_ns), one_line(&fault.sentence));
         text += &look.field(Ink::Name, "point", &point);
         if !stack.is_empty() {
             let more = if stack.len() > frames { " < …" } else { "" };
@@ -81,51 +97,51 @@ fn crash_points(results: &Results, look: &Look) -> String {
     text
 }
 
-/// The operations that prove a violation, and its cause, in about so many lines.
-fn proved(results: &Results, look: &Look, room: usize) -> String {
+/// Formats the counterexample and its diagnosis in about `room` lines.
+fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> String {
     let Some(cause) = &results.cause else { return picture(results, look, room) };
     let why = why(cause, look);
-    let room = room.saturating_sub(lines(&why));
-    // What the documentation warns of is no bug to look for.
+    let room = room.saturating_sub(line_count(&why));
+    // The behaviour is documented, so there is no bug to look for.
     if !results.warnings.is_empty() {
         return picture(results, look, room) + &why;
     }
-    // What to look for needs one at least.
+    // Reserve at least one line for `look for`.
     let picture = picture(results, look, room.saturating_sub(1));
-    let look_for = look_for(cause, look, room.saturating_sub(lines(&picture)));
+    let look_for = look_for(cause, look, room.saturating_sub(line_count(&picture)));
     picture + &why + &look_for
 }
 
-fn lines(text: &str) -> usize {
+fn line_count(text: &str) -> usize {
     text.lines().count()
 }
 
-/// What stands below the cause: what else was broken, what was tested, and what to do next.
-fn below(results: &Results, look: &Look) -> String {
-    let mut text = findings(&results.findings(), look) + &others(results, look);
+/// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
+fn footer(results: &Results, look: &Look) -> String {
+    let mut text = findings(&results.findings(), look) + &other_violations(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictWord::Violation) {
         text += &look.field(Ink::Name, "documented", warning);
     }
     let (tested, faults) = (tested(results), faults(results));
-    // Of a violation the whole end is to fit on a screen.
+    // Share one line, so that a violation's summary fits on one screen.
     if results.verdict == VerdictWord::Violation {
         text += &look.field(Ink::Faint, "tested", &format!("{tested}; faults: {faults}"));
     } else {
         text += &look.field(Ink::Faint, "tested", &tested);
         text += &look.field(Ink::Faint, "faults", &faults);
     }
-    for (place, figure) in results.figures.iter().enumerate() {
+    for (index, figure) in results.figures.iter().enumerate() {
         if look.detail == Detail::Normal {
-            text += &look.field(Ink::Name, if place == 0 { "figures" } else { "" }, figure);
+            text += &look.field(Ink::Name, if index == 0 { "measured" } else { "" }, figure);
         }
     }
-    text + &next(results, look)
+    text + &next_steps(results, look)
 }
 
-/// Lists what the headline and the table of guarantees leave out: the details of the decisive finding, such as the
-/// end of a crashed node's log, and the other findings.
+/// Formats the findings that the verdict line and the table of guarantees omit: the details of the
+/// decisive finding, such as the tail of a crashed node's log, and all other findings.
 pub fn findings(findings: &Findings, look: &Look) -> String {
-    const LISTED: usize = 5;
+    const MAX_LISTED: usize = 5;
     let details = |finding: &Finding| -> String {
         finding
             .details
@@ -138,28 +154,28 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
     let is_listed = |finding: &&Finding| match finding.kind {
         _ if Some(*finding) == decisive => false,
         FindingKind::Invariant if finding.waived => true,
-        // The table of guarantees and the cause have these.
+        // These already appear in the table of guarantees or in the diagnosis.
         FindingKind::Guarantee | FindingKind::Undecided | FindingKind::Invariant => false,
         FindingKind::RunFailed => true,
         // A violation makes gaps in the evidence irrelevant.
         kind if is_violation => kind.verdict() == VerdictWord::Violation,
-        // These usually restate a finding that comes before them.
+        // These usually restate a finding of higher priority.
         FindingKind::AlwaysFailed | FindingKind::NotExercised => look.detail == Detail::Verbose,
         _ => true,
     };
     let others: Vec<&Finding> = findings.iter().filter(is_listed).collect();
     let mut text = decisive.map_or(String::new(), details);
-    for finding in others.iter().take(LISTED) {
+    for finding in others.iter().take(MAX_LISTED) {
         let label = if finding.waived { "waived" } else { "also" };
         text += &(look.field(Ink::Name, label, &finding.message) + &details(finding));
     }
-    if others.len() > LISTED {
-        text += &look.field(Ink::Name, "also", &many(others.len() - LISTED, "more finding"));
+    if others.len() > MAX_LISTED {
+        text += &look.field(Ink::Name, "also", &many(others.len() - MAX_LISTED, "more finding"));
     }
     text
 }
 
-/// The colour of a verdict.
+/// Returns the colour of a verdict.
 fn ink(verdict: VerdictWord) -> Ink {
     match verdict {
         VerdictWord::Valid => Ink::Good,
@@ -168,7 +184,7 @@ fn ink(verdict: VerdictWord) -> Ink {
     }
 }
 
-/// What was wrong, in few words.
+/// Returns the text of the verdict line.
 fn headline(results: &Results) -> String {
     let decisive = results.findings().decisive().map(|finding| finding.kind);
     match (&results.finding, results.broken()) {
@@ -176,17 +192,11 @@ fn headline(results: &Results) -> String {
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
             name_final_readers(&finding.explanation.brief())
         }
-        // An example of what is not guaranteed: the report has all of it.
-        (Some(finding), None) => {
-            let explanation = &finding.explanation;
-            let whole = name_final_readers(explanation.sentence());
-            results.why.replace(&whole, &name_final_readers(&explanation.brief()))
-        }
-        _ => results.why.clone(),
+        _ => unclaimed::verdict_sentence(results.verdict, &results.why).to_owned(),
     }
 }
 
-/// The operations that prove the violation, the proof itself first, in about so many lines.
+/// Draws the counterexample in about `room` lines, preferring the operations that prove its cause.
 fn picture(results: &Results, look: &Look, room: usize) -> String {
     let Some(row) = results.broken() else { return String::new() };
     if let Some(violation) = &row.transactions {
@@ -201,8 +211,8 @@ fn picture(results: &Results, look: &Look, room: usize) -> String {
             if !explanation.proof.is_empty() {
                 lines.retain(|(line, _)| is_proof(line.id));
             }
-            // Without a proof the last operations tell most.
-            lines.sort_by_key(|(line, unplaced)| (!unplaced, std::cmp::Reverse(line.call)));
+            // Keep the marked operation first, then the latest ones, which are the most relevant.
+            lines.sort_by_key(|(line, is_marked)| (!is_marked, std::cmp::Reverse(line.call)));
         }
         _ => lines.extend(row.operations.iter().rev().map(|line| (line, false))),
     }
@@ -212,7 +222,7 @@ fn picture(results: &Results, look: &Look, room: usize) -> String {
     }
 }
 
-/// Why it happened, and what to look for in the code.
+/// Formats a violation's diagnosis: the `why` and `look for` lines.
 pub fn told(cause: &Cause, look: &Look) -> String {
     why(cause, look) + &look_for(cause, look, usize::MAX)
 }
@@ -222,21 +232,21 @@ fn why(cause: &Cause, look: &Look) -> String {
     if why.is_empty() { why } else { look.field(Ink::Name, "why", &why) }
 }
 
-/// What to look for in the code. Where such bugs were found is told if there is room, and so is all but the
-/// likeliest.
+/// Formats the `look for` line. If space is short, first drops the references to known bugs, then
+/// all but the most likely suspect.
 fn look_for(cause: &Cause, look: &Look, room: usize) -> String {
-    let whats: Vec<&str> = cause.look_for.iter().map(|suspect| &*suspect.what).collect();
-    let Some(likeliest) = whats.first() else { return String::new() };
-    if look.detail == Detail::Verbose || look.is_one_line(&cause.hints()) {
+    let suspects: Vec<&str> = cause.look_for.iter().map(|suspect| &*suspect.what).collect();
+    let Some(likeliest) = suspects.first() else { return String::new() };
+    if look.detail == Detail::Verbose || look.fits_on_one_line(&cause.hints()) {
         return look.field(Ink::Name, "look for", &cause.hints());
     }
-    let all = look.field(Ink::Name, "look for", &whats.join("; or "));
-    if lines(&all) <= room { all } else { look.field(Ink::Name, "look for", likeliest) }
+    let all = look.field(Ink::Name, "look for", &suspects.join("; or "));
+    if line_count(&all) <= room { all } else { look.field(Ink::Name, "look for", likeliest) }
 }
 
-/// What else was broken: other keys, and other guarantees that the system gives.
-fn others(results: &Results, look: &Look) -> String {
-    const NAMED: usize = 5;
+/// Formats the `also` line: other claimed guarantees and other keys with violations.
+fn other_violations(results: &Results, look: &Look) -> String {
+    const MAX_KEYS: usize = 5;
     let Some(broken) = results.broken() else { return String::new() };
     let is_other = |row: &&Row| {
         row.given && row.verdict == Kept::Violated && row.guarantee != broken.guarantee
@@ -245,8 +255,8 @@ fn others(results: &Results, look: &Look) -> String {
         results.guarantees.iter().filter(is_other).map(|row| row.guarantee.to_string()).collect();
     if let Some(finding) = results.finding.as_ref().filter(|_| broken.guarantee == LINEARIZABLE) {
         let keys = &finding.explanation.also_violated;
-        let named = keys.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-        let more = if keys.len() > NAMED { ", …" } else { "" };
+        let named = keys.iter().take(MAX_KEYS).cloned().collect::<Vec<_>>().join(", ");
+        let more = if keys.len() > MAX_KEYS { ", …" } else { "" };
         also.extend(
             (!keys.is_empty()).then(|| format!("{}: {named}{more}", many(keys.len(), "other key"))),
         );
@@ -257,20 +267,21 @@ fn others(results: &Results, look: &Look) -> String {
     }
 }
 
-/// What was tested: the store, and how much was asked of it.
+/// Returns the text of the `tested` line: the store, the seed and the number of operations.
 fn tested(results: &Results) -> String {
     let plan = &results.plan;
     let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(" with bug {bug}"));
     let undecided = guarantees::undecided(&results.guarantees).is_some();
     let early = match &results.stopped_by {
         Some(signal) => format!("; stopped early by {signal}"),
-        None if undecided => "; some guarantees could not be decided (--verbose)".to_owned(),
+        None if undecided => "; some guarantees are undecided (see --verbose)".to_owned(),
         None => String::new(),
     };
     format!("{}{bug}, seed {}; {}{early}", plan.store_title(), plan.seed, operations(results))
 }
 
-/// What it was tested under: nothing failed and nothing was tested must look different.
+/// Returns the text of the `faults` line, which distinguishes a passing run from one in which no
+/// fault took effect.
 fn faults(results: &Results) -> String {
     let coverage = &results.coverage;
     let kinds = match &*details::kinds(coverage) {
@@ -284,23 +295,24 @@ fn faults(results: &Results) -> String {
     format!("{}{kinds}{elections}", details::faults(coverage))
 }
 
-/// How many operations there were. How they ended matters where nothing was wrong: many that are refused or
-/// unknown have tested little.
+/// Formats the number of operations. Adds their outcomes unless the verdict is a violation, because
+/// a run with mostly failed or indeterminate operations has tested little.
 fn operations(results: &Results) -> String {
-    let [operations, ended @ ..] = results.totals();
-    let ended: Vec<String> = ended
+    let [operations, outcomes @ ..] = results.totals();
+    let outcomes: Vec<String> = outcomes
         .into_iter()
-        .zip(["done", "refused", "unknown"])
+        .zip(["ok", "failed", "indeterminate"])
         .filter(|(operations, _)| *operations > 0 && results.verdict != VerdictWord::Violation)
-        .map(|(operations, how)| format!("{} {how}", count(operations)))
+        .map(|(operations, outcome)| format!("{} {outcome}", count(operations)))
         .collect();
-    let ended = if ended.is_empty() { String::new() } else { format!(" ({})", ended.join(", ")) };
-    many(operations, "operation") + &ended
+    let outcomes =
+        if outcomes.is_empty() { String::new() } else { format!(" ({})", outcomes.join(", ")) };
+    many(operations, "operation") + &outcomes
 }
 
-/// Where the report is, and how to see it again.
-fn next(results: &Results, look: &Look) -> String {
-    // A simulated run has files only if they were asked for.
+/// Formats the path of the report and the command that reproduces the run.
+fn next_steps(results: &Results, look: &Look) -> String {
+    // A simulated run has a directory only if the user requested one.
     if !results.run.as_os_str().is_empty() {
         let report = one_line(results.run.join("report.html").display());
         let again = format!("rashomon again {}", quote(results.run.display()));

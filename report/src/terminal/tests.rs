@@ -1,6 +1,7 @@
-//! What users see at the end of a run, word for word: the files in `expected/`.
+//! Snapshot tests of the terminal summary, against the files in `expected/`.
 //!
-//! `UPDATE_EXPECTED=1 cargo test -p rashomon-report terminal` writes them anew; look at the difference.
+//! To regenerate the files, run `UPDATE_EXPECTED=1 cargo test -p rashomon-report terminal` and
+//! review the diff.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ use rashomon_nemesis::FaultPlan;
 
 use super::*;
 
-/// A deposed leader answers a read: who, what, when and where as in real runs.
+/// A realistic history in which a deposed leader serves a stale read.
 const STALE: &str = include_str!("expected/stale.jsonl");
 
 fn results(history: &str, store: &str, guarantees: &str) -> Results {
@@ -49,14 +50,15 @@ fn results(history: &str, store: &str, guarantees: &str) -> Results {
     results
 }
 
-/// Compares a text with the file of this name, or writes it.
-fn is_expected(name: &str, text: &str) {
+/// Asserts that `text` equals the snapshot `name`. Rewrites the snapshot first if `UPDATE_EXPECTED`
+/// is set.
+fn assert_snapshot(name: &str, text: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/terminal/expected").join(name);
     if std::env::var_os("UPDATE_EXPECTED").is_some() {
         fs::write(&file, text).expect("the file can be written");
     }
     let expected = fs::read_to_string(&file).unwrap_or_default();
-    assert_eq!(text, expected, "{name}: see the top of this file for how to accept it");
+    assert_eq!(text, expected, "{name}: run with UPDATE_EXPECTED=1 to accept the change");
 }
 
 fn look(width: Option<usize>, detail: Detail) -> Look {
@@ -64,20 +66,21 @@ fn look(width: Option<usize>, detail: Detail) -> Look {
 }
 
 #[test]
-fn a_violation_is_told_at_one_glance() {
+fn a_violation_fits_on_one_screen() {
     let results = results(STALE, "raft", "linearizable");
     let text = render(&results, &look(Some(100), Detail::Normal));
     assert!(text.lines().count() <= 12, "{text}");
-    is_expected("violation.txt", &text);
-    is_expected("violation-60.txt", &render(&results, &look(Some(60), Detail::Normal)));
-    is_expected("violation-file.txt", &render(&results, &Look::default()));
-    is_expected("violation-verbose.txt", &render(&results, &look(Some(100), Detail::Verbose)));
-    is_expected("violation-quiet.txt", &render(&results, &look(Some(100), Detail::Quiet)));
+    assert_snapshot("violation.txt", &text);
+    assert_snapshot("violation-60.txt", &render(&results, &look(Some(60), Detail::Normal)));
+    assert_snapshot("violation-file.txt", &render(&results, &Look::default()));
+    assert_snapshot("violation-verbose.txt", &render(&results, &look(Some(100), Detail::Verbose)));
+    assert_snapshot("violation-quiet.txt", &render(&results, &look(Some(100), Detail::Quiet)));
     let colour = Look { colour: true, ..look(Some(100), Detail::Normal) };
-    is_expected("violation-colour.txt", &render(&results, &colour).replace('\u{1b}', "^"));
+    assert_snapshot("violation-colour.txt", &render(&results, &colour).replace('\u{1b}', "^"));
 }
 
-/// The same on seven other keys at the same time, by other clients.
+/// Returns `STALE` with the same operations repeated concurrently on seven more keys, by other
+/// clients.
 fn many_keys() -> String {
     let on_key = |line: &str, key: u64| {
         let (before, after) = line.split_once("\"process\":")?;
@@ -94,35 +97,60 @@ fn many_keys() -> String {
 }
 
 #[test]
-fn many_broken_keys_fit_on_a_screen_too() {
+fn violations_on_many_keys_fit_on_one_screen() {
     let results = results(&many_keys(), "raft", "linearizable, sequential");
     let text = render(&results, &look(Some(100), Detail::Normal));
     assert!(text.lines().count() <= 12, "{text}");
-    is_expected("violation-keys.txt", &text);
+    assert_snapshot("violation-keys.txt", &text);
 }
 
-/// What was found may be known.
 #[test]
-fn a_warning_of_the_documentation_stands_with_the_violation() {
+fn documented_behaviour_is_shown_with_the_violation() {
     let mut results = results(STALE, "etcd:reads=serializable", "linearizable");
     results.warnings =
         vec!["reads may be stale; others are not (https://example.org/reads)".into()];
     let text = render(&results, &look(Some(100), Detail::Normal));
     assert!(text.lines().count() <= 12, "{text}");
-    is_expected("violation-documented.txt", &text);
+    assert_snapshot("violation-documented.txt", &text);
 }
 
 #[test]
-fn what_holds_needs_few_words() {
+fn a_valid_run_has_a_short_summary() {
     let upto = |lines: usize| STALE.lines().take(lines).map(|line| line.to_owned() + "\n");
     let results = results(&upto(9).collect::<String>(), "raft", "linearizable");
-    is_expected("valid.txt", &render(&results, &look(Some(100), Detail::Normal)));
+    assert_snapshot("valid.txt", &render(&results, &look(Some(100), Detail::Normal)));
 }
 
 #[test]
-fn a_weaker_guarantee_is_told_likewise() {
+fn a_weaker_store_is_checked_against_its_own_claims() {
     let results = results(STALE, "raft:reads=local", "sequential, monotonic-reads");
-    is_expected("weaker.txt", &render(&results, &look(Some(100), Detail::Normal)));
+    assert_snapshot("weaker.txt", &render(&results, &look(Some(100), Detail::Normal)));
+}
+
+#[test]
+fn an_allowed_anomaly_is_only_a_note() {
+    let results = results(STALE, "raft:reads=local", "sequential, monotonic-reads");
+    let quiet = render(&results, &look(None, Detail::Quiet));
+    assert!(quiet.starts_with("VALID") && quiet.ends_with("monotonic-reads\n"), "{quiet}");
+
+    let normal = print(&results);
+    let note = "note       the history is not linearizable, which the store does not claim";
+    assert!(normal.starts_with(&format!("{quiet}{note} (see --verbose)\n")), "{normal}");
+    assert!(!normal.contains("158"), "{normal}");
+    let coloured = render(&results, &Look { colour: true, ..Look::default() });
+    assert!(coloured.contains("\u{1b}[2mthe history is not linearizable"), "{coloured}");
+
+    let verbose = render(&results, &look(None, Detail::Verbose));
+    for part in ["not met (not claimed)", "allowed anomaly: ", "\nallowed    key x3: ", note] {
+        assert!(verbose.contains(part), "{part} is missing from {verbose}");
+    }
+    assert!(!verbose.contains("violated"), "{verbose}");
+}
+
+#[test]
+fn a_violation_has_no_note() {
+    let text = print(&results(STALE, "raft", "linearizable"));
+    assert!(!text.contains("does not claim"), "{text}");
 }
 
 #[test]

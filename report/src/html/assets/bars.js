@@ -96,7 +96,7 @@ function callouts(c, { view, palette, layout, ops, lanes, emphasis, culprit }) {
     const y = layout.top + (lane + 0.5) * layout.laneHeight + 0.5;
     list.forEach((i, k) => {
       const [from, to] = [view.x(ops.from[i]), view.x(lanes.end[i])];
-      const words = i === culprit ? `${ops.label[i]}: cannot be placed` : ops.label[i];
+      const words = i === culprit ? `${ops.label[i]}: cannot be linearized` : ops.label[i];
       const width = words.length * CHARACTER;
       if (to - from > ops.label[i].length * CHARACTER || to < view.left || from > view.left + view.width) return;
       const before = k > 0 ? view.x(lanes.end[list[k - 1]]) : view.left;

@@ -20,8 +20,8 @@ export function planCharts(ops, { timed, finalReaders }) {
   }
   const functions = [...counts.keys()].sort((a, b) => counts.get(b) - counts.get(a)).slice(0, MOST_FUNCTIONS);
   const charts = [
-    { kind: "answered", name: "answered", height: 22 },
-    { kind: "rate", name: "per second", height: 34 },
+    { kind: "answered", name: "responses", height: 22 },
+    { kind: "rate", name: "throughput", height: 34 },
     ...functions.map((name, f) => ({ kind: "latency", name, f, height: 38 })),
   ];
   return { charts, functions };
@@ -169,7 +169,7 @@ export function figuresAt(state, x) {
   if (!seen) return "";
   const b = Math.floor(((x - view.left) / view.width) * seen.buckets);
   const all = b >= 0 && b < seen.buckets ? total(seen, b) : 0;
-  if (all === 0) return "no operations begun";
+  if (all === 0) return "no operations invoked";
   const answered = Math.round((1 - seen.outcomes[b * 3 + 2] / all) * 100);
   const rate = Math.round(all / (view.span / 1e6 / seen.buckets));
   const slowest = functions.map((name, f) => {
@@ -177,5 +177,5 @@ export function figuresAt(state, x) {
     while (bin >= 0 && seen.latencies[f][b * BINS + bin] === 0) bin--;
     return bin < 0 ? "" : `, ${name} up to ${duration(2 ** (bin + 1), true)}`;
   });
-  return `${rate}/s, ${answered} % answered${slowest.join("")}`;
+  return `${rate}/s, ${answered} % ok or failed${slowest.join("")}`;
 }

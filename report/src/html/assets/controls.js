@@ -4,10 +4,11 @@ import { element } from "./dom.js";
 
 const EXAMPLE = "key:x1 f:read type:info lat>50ms during:cut";
 const HELP =
-  "Wheel zooms, dragging pans, double click shows everything. Click a fault or an operation for all about it. " +
-  "Keys: arrows step from operation to operation, f and F from fault to fault, Shift with arrows pans, + and - zoom, " +
-  "0 shows everything, Enter zooms to the chosen operation, / filters, and Enter there goes to the next match. " +
-  "Filters: key: p: f: type: node: during: is: and lat> lat<, commas for or, ! for not; other words are looked for in the operations.";
+  "Mouse: scroll to zoom, drag to pan, double-click to show the whole run. Click a fault or an operation for details. " +
+  "Keyboard: arrow keys move between operations, f and F between faults, Shift+arrows pan, + and - zoom, " +
+  "0 shows the whole run, Enter zooms to the selected operation, and / focuses the filter, where Enter goes to the next match. " +
+  "Filters: key:, p: (process), f: (function), type: (ok, fail or info), node:, during: (a fault), is:violation, lat> and lat< (latency). " +
+  "Separate alternatives with commas, and negate a filter with !. Any other word searches the operations' text.";
 
 export function buildControls(place, timeline) {
   const filter = element("input", {
@@ -48,12 +49,12 @@ export function buildControls(place, timeline) {
     class: "surface",
     tabindex: "0",
     role: "application",
-    "aria-label": "Timeline of the run: faults, a lane for each node and client, figures",
+    "aria-label": "Timeline of the run: faults, one lane per node and client, and charts",
     "aria-describedby": "help",
   }, canvas, pointer);
   const situation = element("p", { class: "situation" });
   const chart = element("div", { class: "chart" }, overview, surface, situation);
-  const inspector = element("aside", { class: "inspector", "aria-label": "The chosen operation" });
+  const inspector = element("aside", { class: "inspector", "aria-label": "Selected operation" });
   const spoken = element("p", { class: "spoken", "aria-live": "polite" });
   const help = element("p", { class: "help", id: "help" }, HELP);
   place.append(toolbar, element("div", { class: "stage" }, chart, inspector), help, spoken);

@@ -26,7 +26,7 @@ function parseTerm(term, world) {
       ? (i) => ops.to[i] >= 0 && took(i) > limit
       : (i) => ops.to[i] >= 0 && took(i) < limit;
   }
-  if (/^lat[<>:]/.test(term)) return "lat is written like lat>50ms or lat<2s";
+  if (/^lat[<>:]/.test(term)) return "invalid latency filter; write it like lat>50ms or lat<2s";
   const parts = /^([a-z]+):(.+)$/s.exec(term);
   if (!parts) {
     const word = term.toLowerCase();
@@ -50,7 +50,7 @@ function parseTerm(term, world) {
     case "during":
       return during(values, world);
     default:
-      return `there is no field ${parts[1]}; there are ${FIELDS}`;
+      return `unknown field ${parts[1]}; expected one of ${FIELDS}`;
   }
 }
 

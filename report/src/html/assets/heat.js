@@ -2,7 +2,7 @@
 
 import { element } from "./dom.js";
 
-const SIGNS = { v: "valid", x: "violation", "?": "unknown", "!": "infrastructure", ".": "not tested" };
+const SIGNS = { v: "valid", x: "violation", "?": "unknown", "!": "infrastructure error", ".": "not tested" };
 // What is worse is seen where several seeds share a column.
 const WORST = "x!?v.";
 const TALL = 14;
@@ -73,7 +73,7 @@ export function heatMap({ rows, ends, between }, width) {
   const depth = rows[0]?.name.length ?? 1;
   const lines = rows.map((row, place) => {
     const bad = [...row.signs].filter((sign) => sign === "x").length;
-    const label = `${row.name.join(", ")}: ${bad} of ${row.signs.length} with a violation`;
+    const label = `${row.name.join(", ")}: ${bad} of ${row.signs.length} had a violation`;
     const canvas = element("canvas", { role: "img", "aria-label": label });
     let scale = null;
     requestAnimationFrame(() => {

@@ -5,9 +5,9 @@ import { element } from "./dom.js";
 import { count, duration, instant } from "./format.js";
 
 const MEANING = {
-  ok: "it happened",
-  fail: "it certainly did not happen",
-  info: "nobody knows: it may have happened at any later time, or never",
+  ok: "ok: took effect",
+  fail: "failed: did not take effect",
+  info: "indeterminate: may take effect at any time after its invocation, or never",
 };
 
 // Fills the panel for an operation, or says how to choose one. `act` carries out what it offers.
@@ -28,24 +28,24 @@ function details(state, i, act) {
     ["Node", ops.node(i)],
     ["Key", ops.key(i)],
     ["Function", ops.f(i)],
-    ["Outcome", `${outcome}: ${MEANING[outcome]}`],
+    ["Outcome", MEANING[outcome]],
     ["Invoked", instant(ops.from[i], timed)],
-    ["Returned", open ? "unknown" : instant(ops.to[i], timed)],
+    ["Completed", open ? "unknown" : instant(ops.to[i], timed)],
     ["Latency", open ? "" : duration(ops.to[i] - ops.from[i], timed)],
     ["Faults", faults.map((fault) => `${fault.words}${fault.bit ? "" : " (no effect)"}`).join("; ")],
-    ["Recorded", ops.line[i] > 0 ? `from line ${ops.line[i]} of ${state.file}` : ""],
+    ["Source", ops.line[i] > 0 ? `line ${ops.line[i]} of ${state.file}` : ""],
   ];
   const list = element("dl", {});
   for (const [name, value] of rows) {
     if (value) list.append(element("dt", {}, name), element("dd", {}, value));
   }
   const button = (words, filter) => element("button", { type: "button", click: () => act.filter(filter) }, words);
-  const more = [element("button", { type: "button", click: () => act.zoomTo(i) }, "Zoom to it")];
+  const more = [element("button", { type: "button", click: () => act.zoomTo(i) }, "Zoom to operation")];
   if (ops.key(i) && !/[\s,]/.test(ops.key(i))) more.push(button("Same key", `key:${ops.key(i)}`));
   more.push(button("Same process", `p:${ops.process[i]}`));
   return [
     element("h3", {}, element("code", {}, ops.label[i])),
-    ...(part === undefined ? [] : [element("p", { class: i === state.culprit ? "part culprit" : "part" }, part || "part of the violation")]),
+    ...(part === undefined ? [] : [element("p", { class: i === state.culprit ? "part culprit" : "part" }, part || "part of the counterexample")]),
     list,
     element("p", { class: "buttons" }, ...more),
   ];
@@ -56,8 +56,8 @@ export function inspectFault(panel, state, fault, act) {
   const rows = [
     ["Fault", `${fault.id}: ${fault.done || fault.kind}`],
     ["From", instant(fault.from, true, 1e6)],
-    ["To", fault.to === null ? "the end" : `${instant(fault.to, true, 1e6)}, after ${duration(fault.to - fault.from, true)}`],
-    ["Effect", fault.bit ? fault.observed || "yes" : "none was seen"],
+    ["To", fault.to === null ? "the end" : `${instant(fault.to, true, 1e6)} (lasted ${duration(fault.to - fault.from, true)})`],
+    ["Effect", fault.bit ? fault.observed || "yes" : "none observed"],
     ...fault.nodes.map(([node, , words]) => [node, words]),
   ];
   const list = element("dl", {});
@@ -67,8 +67,8 @@ export function inspectFault(panel, state, fault, act) {
     element("h3", {}, fault.words),
     list,
     element("p", { class: "buttons" },
-      button("Zoom to it", () => act.zoomToFault(fault)),
-      button("Operations during it", () => act.filter(`during:${fault.id}`)),
+      button("Zoom to fault", () => act.zoomToFault(fault)),
+      button("Operations during this fault", () => act.filter(`during:${fault.id}`)),
     ),
   );
 }
@@ -76,14 +76,14 @@ export function inspectFault(panel, state, fault, act) {
 function legend() {
   const item = (kind, words) => element("li", {}, element("i", { class: `key ${kind}` }), words);
   return [
-    element("h3", {}, "No operation chosen"),
-    element("p", {}, "Point at one or click it; arrow keys step through them."),
+    element("h3", {}, "No operation selected"),
+    element("p", {}, "Hover over or click an operation, or use the arrow keys."),
     element("ul", { class: "legend" },
-      item("ok", "ok: it happened"),
-      item("fail", "fail: it did not"),
-      item("info", "info: nobody knows, it has no end"),
-      item("culprit", "cannot be placed"),
-      item("fault", "a fault stands"),
+      item("ok", "ok"),
+      item("fail", "failed"),
+      item("info", "indeterminate (outcome unknown)"),
+      item("culprit", "cannot be linearized"),
+      item("fault", "active fault"),
     ),
   ];
 }
@@ -91,11 +91,11 @@ function legend() {
 // The operation as a sentence, for the live region.
 export function spoken(state, i) {
   const { ops, timed } = state;
-  const took = ops.to[i] < 0 ? "end unknown" : `took ${duration(ops.to[i] - ops.from[i], timed)}`;
+  const took = ops.to[i] < 0 ? "no completion time" : `took ${duration(ops.to[i] - ops.from[i], timed)}`;
   const at = ops.node(i) ? ` at ${ops.node(i)}` : "";
   const key = ops.key(i) ? ` on ${ops.key(i)}` : "";
   const part = state.shown.get(i) ? `, ${state.shown.get(i)}` : "";
-  return `${ops.label[i]}${key}, ${state.clients[ops.process[i]] ?? `process ${ops.process[i]}`}${at}, ${OUTCOMES[ops.outcome[i]]}, ${instant(ops.from[i], timed, 1e5)}, ${took}${part}`;
+  return `${ops.label[i]}${key}, ${state.clients[ops.process[i]] ?? `process ${ops.process[i]}`}${at}, ${MEANING[OUTCOMES[ops.outcome[i]]].split(":")[0]}, ${instant(ops.from[i], timed, 1e5)}, ${took}${part}`;
 }
 
 // What is in sight, in words.

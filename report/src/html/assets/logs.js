@@ -10,7 +10,7 @@ export class LogView {
     const lines = this.rows.filter((row) => row.classList.contains("line"));
     this.lines = lines.map((row) => ({ row, node: row.children[1].textContent, text: row.children[2].textContent.toLowerCase() }));
     const nodes = [...new Set(this.lines.map((line) => line.node))].sort((a, b) => a.length - b.length || a.localeCompare(b));
-    this.search = element("input", { type: "search", placeholder: "text", "aria-label": "Filter the logs", input: () => this.filter() });
+    this.search = element("input", { type: "search", placeholder: "Search the logs", "aria-label": "Filter the logs", input: () => this.filter() });
     box.before(element("p", { class: "log-filter" }, ...nodes.map((node) => this.checkbox(node)), this.search));
     // It opens at the violation, and else at the end.
     this.reveal(box.querySelector(".client") ?? this.rows.at(-1));

@@ -77,7 +77,7 @@ async function start(logs) {
     const report = JSON.parse(document.getElementById("report").textContent);
     const ops = await decode(document.getElementById("operations").textContent.trim());
     note.remove();
-    if (ops.count === 0) place.append(element("p", {}, "There are no operations."));
+    if (ops.count === 0) place.append(element("p", {}, "The history has no operations."));
     else {
       const timeline = new Timeline(place, ops, report);
       connect(timeline, place);

@@ -9,7 +9,7 @@ const FIELDS = [
   ["faults", "Faults"],
   ["seed", "Seed"],
   ["operations", "Operations"],
-  ["why", "What it came to"],
+  ["why", "Summary"],
 ];
 
 // `rashomon compare` takes stores without planted bugs, and one workload for all.
@@ -27,8 +27,8 @@ export function pair(runs, close) {
     return element("tr", { class: isSame ? "same" : "" }, element("th", { scope: "row" }, title), ...cells);
   });
   const again = command(runs);
-  return element("section", { class: "pair", "aria-label": "Two runs" },
+  return element("section", { class: "pair", "aria-label": "Comparison of two runs" },
     element("button", { type: "button", click: close }, "Close"),
     element("table", {}, element("thead", {}, element("tr", {}, element("td", {}), ...heads)), element("tbody", {}, ...rows)),
-    ...(again ? [element("p", {}, "Both with the same operations and faults: ", element("code", {}, again))] : []));
+    ...(again ? [element("p", {}, "To run both stores with the same operations and faults:  ", element("code", {}, again))] : []));
 }

@@ -14,7 +14,7 @@ const COLUMNS = [
   ["faults", "Faults"],
   ["seed", "Seed"],
   ["operations", "Operations"],
-  ["why", "What it came to"],
+  ["why", "Summary"],
 ];
 const STATES = ["running", "violation", "unknown", "aborted", "valid"];
 
@@ -41,7 +41,7 @@ export class Rows {
   constructor(place, runs) {
     this.runs = runs;
     [this.column, this.down] = ["at", true];
-    this.filter = element("input", { type: "search", placeholder: "Filter: violation raft partition", "aria-label": "Filter runs" });
+    this.filter = element("input", { type: "search", placeholder: "Filter, for example: violation raft partition", "aria-label": "Filter runs" });
     this.filter.value = decodeURIComponent(location.hash.slice(1));
     this.said = element("p", { class: "said", role: "status" });
     this.body = element("tbody", {});

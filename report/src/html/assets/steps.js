@@ -19,11 +19,11 @@ export function stepThrough() {
       bar.classList.toggle("refused", refused.includes(id));
     }
     const [, operation, state, others] = [...rows[at].cells].map((cell) => cell.innerText);
-    said.textContent = `Step ${at} of ${rows.length - 1}: ${operation}. State: ${state}. Else: ${others}`;
+    said.textContent = `Step ${at} of ${rows.length - 1}: ${operation}. State: ${state}. Alternatives:  ${others}`;
   };
   const button = (words, by) => element("button", { type: "button", click: () => go(by) }, words);
-  const keys = element("small", {}, "keys [ and ]");
-  document.querySelector("#steps .scroll").before(element("p", { class: "buttons" }, button("Back", -1), button("Next step", 1), keys, said));
+  const keys = element("small", {}, "or press [ and ]");
+  document.querySelector("#steps .scroll").before(element("p", { class: "buttons" }, button("Previous step", -1), button("Next step", 1), keys, said));
   addEventListener("keydown", (event) => {
     const by = { "[": -1, "]": 1 }[event.key];
     if (by && !event.target.closest?.("input")) go(by);

@@ -99,7 +99,7 @@ test("filters", () => {
   assert.deepEqual(rows("is:violation"), [2]);
   assert.deepEqual(rows("READ"), [1, 3]);
   assert.deepEqual(rows("->"), [2, 3]);
-  assert.match(parseFilter("colour:red", world(ops)).error, /no field colour; there are key,/);
+  assert.match(parseFilter("colour:red", world(ops)).error, /unknown field colour; expected one of key,/);
   assert.match(parseFilter("lat>soon", world(ops)).error, /lat>50ms/);
 });
 

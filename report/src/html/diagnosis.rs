@@ -1,18 +1,18 @@
-//! Why a guarantee was broken, below the sentence of what was wrong. The names of nodes are marked, so that scripts
-//! can show where they are on the timeline.
+//! Renders a violation's diagnosis. Node names become buttons that highlight the node on the
+//! timeline.
 
 use std::fmt::Write;
 
 use super::markup::text;
 use rashomon_harness::cause::{Cause, Statement, Suspect};
 
-/// The cause as a list of two: why, and what to look for; nothing if it is not known.
-pub(super) fn told(cause: Option<&Cause>) -> String {
+/// Renders the `Why` and `Look for` entries. Returns an empty string if there is no diagnosis.
+pub(super) fn render(cause: Option<&Cause>) -> String {
     let Some(cause) = cause else { return String::new() };
     let mut html = String::from("<dl class=\"because\">");
     if !cause.because.is_empty() {
-        let told: Vec<String> = cause.because.iter().map(statement).collect();
-        let _ = write!(html, "<dt>Why</dt><dd>{}</dd>", told.join(" "));
+        let sentences: Vec<String> = cause.because.iter().map(statement).collect();
+        let _ = write!(html, "<dt>Why</dt><dd>{}</dd>", sentences.join(" "));
     }
     if !cause.look_for.is_empty() {
         let _ = write!(html, "<dt>Look for</dt><dd><ul>");
@@ -25,12 +25,12 @@ pub(super) fn told(cause: Option<&Cause>) -> String {
 fn suspect(suspect: &Suspect) -> String {
     let seen_in = match &*suspect.seen_in {
         "" => String::new(),
-        seen_in => format!(" <small>seen in {}</small>", text(seen_in)),
+        seen_in => format!(" <small>as in {}</small>", text(seen_in)),
     };
     format!("<li>{}{seen_in}</li>", text(&suspect.what))
 }
 
-/// A sentence with the names of its nodes marked.
+/// Renders a sentence, turning node names into buttons.
 fn statement(statement: &Statement) -> String {
     let mut html = String::new();
     let mut rest = &*statement.text;
@@ -47,15 +47,16 @@ fn statement(statement: &Statement) -> String {
     html + &text(rest).to_string()
 }
 
-/// Where the first of these names stands as a word.
+/// Finds the first of `nodes` that occurs in `sentence` as a whole word, and returns it with its
+/// byte offset.
 fn next_name<'n>(sentence: &str, nodes: &'n [String]) -> Option<(usize, &'n String)> {
     let is_word = |at: usize, node: &str| {
         let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
         !sentence[..at].ends_with(is_part) && !sentence[at + node.len()..].starts_with(is_part)
     };
     let first = |node: &'n String| {
-        let mut places = sentence.match_indices(&**node).map(|(at, _)| at);
-        places.find(|&at| is_word(at, node)).map(|at| (at, node))
+        let mut offsets = sentence.match_indices(&**node).map(|(at, _)| at);
+        offsets.find(|&at| is_word(at, node)).map(|at| (at, node))
     };
     nodes.iter().filter(|node| !node.is_empty()).filter_map(first).min_by_key(|(at, _)| *at)
 }
@@ -65,12 +66,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_nodes_are_marked_and_the_rest_stays_text() {
+    fn node_names_become_buttons_and_other_text_is_escaped() {
         let nodes = vec!["n1".to_owned(), "n10".to_owned()];
         let text = "n10 answered <b>: n1 led, and an1 or n1-x did not.".to_owned();
         let html = statement(&Statement { text, nodes });
         assert_eq!(html.matches("<button").count(), 2, "{html}");
         assert!(html.starts_with("<button type=\"button\" class=\"node\" data-node=\"n10\">n10</button> answered &lt;b&gt;"), "{html}");
-        assert_eq!(told(None), "");
+        assert_eq!(render(None), "");
     }
 }

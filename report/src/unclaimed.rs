@@ -1,0 +1,60 @@
+//! Wording for guarantees that a store does not claim.
+//!
+//! A counterexample to such a guarantee is behaviour that the store allows. It never affects the
+//! verdict, so it must not read like a failure: the guarantee is "not met", never "violated".
+
+use rashomon_harness::guarantees::{Kept, LINEARIZABLE, Row};
+use rashomon_harness::results::VerdictWord;
+
+/// Returns the result of checking a guarantee, in one or two words.
+pub(crate) fn status(row: &Row) -> &'static str {
+    match row.verdict {
+        Kept::Held => "held",
+        Kept::Violated if row.given => "violated",
+        Kept::Violated => "not met",
+        Kept::Unknown => "undecided",
+    }
+}
+
+/// Returns a clause which states that the history does not meet the unclaimed `guarantee`.
+pub(crate) fn note(guarantee: &str) -> String {
+    let is_adjective = guarantee == LINEARIZABLE || guarantee.ends_with("serializable");
+    let verb = if is_adjective { "is not" } else { "does not meet" };
+    format!("the history {verb} {guarantee}, which the store does not claim")
+}
+
+/// Returns the verdict's sentence `why` without any allowed anomaly. Results stored by earlier
+/// releases append one to the sentence of a valid run.
+pub(crate) fn verdict_sentence(verdict: VerdictWord, why: &str) -> &str {
+    let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
+    match with_guarantee.and_then(|start| start.rsplit_once("; not ")) {
+        Some((held, _)) if verdict == VerdictWord::Valid => held,
+        _ => why,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_claimed_guarantee_is_violated() {
+        assert_eq!(status(&Row::new(LINEARIZABLE, true, Kept::Violated)), "violated");
+        assert_eq!(status(&Row::new(LINEARIZABLE, false, Kept::Violated)), "not met");
+    }
+
+    #[test]
+    fn the_note_is_grammatical_for_adjectives_and_nouns() {
+        assert!(note("strict-serializable").starts_with("the history is not strict-serializable,"));
+        assert!(note("read-committed").starts_with("the history does not meet read-committed,"));
+    }
+
+    #[test]
+    fn a_stored_valid_verdict_loses_its_allowed_anomaly() {
+        let held = "5 operations keep every guarantee: sequential";
+        let stored = format!("{held}; not linearizable, as expected of this store: a; not b");
+        assert_eq!(verdict_sentence(VerdictWord::Valid, &stored), held);
+        assert_eq!(verdict_sentence(VerdictWord::Valid, held), held);
+        assert_eq!(verdict_sentence(VerdictWord::Violation, &stored), stored);
+    }
+}
