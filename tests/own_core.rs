@@ -1,8 +1,8 @@
-//! A store that is not in the catalogue is run live: the example does what it says. It is a program without
-//! the usual test harness, because the nodes are processes of this same program.
+//! Runs the primary-backup example, a store outside the catalogue, on real processes. This test
+//! does not use the standard test harness, because the nodes are started from this same binary.
 
 #[path = "../examples/primary_backup.rs"]
-#[allow(dead_code, reason = "the other test uses the rest")]
+#[allow(dead_code, reason = "tests/suite/primary_backup.rs uses the rest")]
 mod example;
 
 use rashomon_harness::results::VerdictWord;
@@ -15,8 +15,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let runs = tempfile::tempdir()?;
     let results = tokio::runtime::Runtime::new()?.block_on(example::test_live(runs.path()))?;
     assert_eq!(results.verdict, VerdictWord::Violation, "{}", results.why);
-    // Mostly the read of a backup that is behind; or two reads that saw two writes in either order.
+    // The violation is usually a stale read from a lagging backup, and sometimes two reads that
+    // observe two writes in opposite orders.
     assert!(results.finding.is_some() && results.why.contains(" read "), "{}", results.why);
-    println!("a primary-backup store, live: {}", results.why);
+    println!("primary-backup store on real processes: {}", results.why);
     Ok(())
 }

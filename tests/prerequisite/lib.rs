@@ -1,4 +1,5 @@
-//! Reports what a test needs and this machine lacks. Every test that can end early uses [`missing`].
+//! Reports test prerequisites that this machine lacks. Every test that can skip itself calls
+//! [`missing`].
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -20,7 +21,8 @@ pub fn missing(reason: impl Display) {
 
 /// Returns the directory of other projects' recorded histories that `variable` names.
 ///
-/// These files cannot be installed or redistributed, so their absence is reported and never fails a test.
+/// These files cannot be installed or redistributed, so their absence is reported and never fails a
+/// test.
 pub fn recorded_data(variable: &str) -> Option<PathBuf> {
     let directory = env::var_os(variable).map(PathBuf::from);
     if directory.is_none() {
@@ -29,7 +31,8 @@ pub fn recorded_data(variable: &str) -> Option<PathBuf> {
     directory
 }
 
-/// Writes to the real standard error: the test harness would hide the `eprintln!` of a passing test.
+/// Writes to the real standard error: the test harness would hide the `eprintln!` of a passing
+/// test.
 fn report(reason: &dyn Display) {
     let test = thread::current();
     let line = format!("NOT TESTED: {}: {reason}\n", test.name().unwrap_or("a test"));

@@ -1,5 +1,5 @@
-//! A headless Chromium, driven over two pipes with the Chrome DevTools Protocol: JSON messages,
-//! each ended by a zero byte. It needs no port and no crate.
+//! Drives a headless Chromium over two pipes with the Chrome DevTools Protocol, whose messages are
+//! NUL-terminated JSON. This needs neither a port nor an extra dependency.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -11,46 +11,46 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-/// How long an answer may take. Far beyond what it needs: reaching it is a hang.
-const DEADLINE: Duration = Duration::from_secs(60);
-/// The window.
-pub(crate) const SIZE: (u32, u32) = (1280, 800);
+/// Timeout for a response from the browser. Only a hang reaches this limit.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Width and height of the viewport, in pixels.
+pub(crate) const VIEWPORT: (u32, u32) = (1280, 800);
 
-/// A browser with one page, closed when it is dropped.
+/// A browser with one page. The process is killed on drop.
 pub(crate) struct Browser {
     child: Child,
     to_browser: File,
     messages: Receiver<Value>,
     session: Option<String>,
-    sent: u64,
-    /// What the page has complained about, and what it has asked a network for.
-    complaints: Vec<String>,
+    last_request_id: u64,
+    /// Console messages, exceptions and network requests seen so far.
+    problems: Vec<String>,
     _profile: tempfile::TempDir,
 }
 
-/// The Chromium of this machine: `RASHOMON_CHROMIUM`, or the first known name on the `PATH`.
+/// Returns the path of Chromium: `RASHOMON_CHROMIUM`, or the first known binary name on the `PATH`.
 pub(crate) fn find() -> Option<PathBuf> {
-    if let Some(named) = std::env::var_os("RASHOMON_CHROMIUM") {
-        return Some(named.into());
+    if let Some(configured) = std::env::var_os("RASHOMON_CHROMIUM") {
+        return Some(configured.into());
     }
     let path = std::env::var_os("PATH")?;
     let names = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
     std::env::split_paths(&path)
-        .flat_map(|folder| names.map(|name| folder.join(name)))
-        .find(|program| program.is_file())
+        .flat_map(|directory| names.map(|name| directory.join(name)))
+        .find(|binary| binary.is_file())
 }
 
 impl Browser {
-    /// Starts a browser that is cut off from every network.
-    pub(crate) fn start(program: &Path) -> Self {
+    /// Starts a browser with networking disabled.
+    pub(crate) fn start(binary: &Path) -> Self {
         let profile = tempfile::tempdir().expect("a temporary directory");
         let [to_browser, from_browser] = ["to", "from"].map(|name| profile.path().join(name));
-        let made = Command::new("mkfifo").args([&to_browser, &from_browser]).status();
-        assert!(made.expect("there is a mkfifo command").success());
-        // A shell, because file descriptors 3 and 4 are what the browser reads and writes.
+        let mkfifo = Command::new("mkfifo").args([&to_browser, &from_browser]).status();
+        assert!(mkfifo.expect("`mkfifo` is installed").success());
+        // Chromium reads file descriptor 3 and writes 4, so a shell sets up the redirections.
         let child = Command::new("sh")
             .args(["-c", r#"exec "$0" "$@" 3<"$TO_BROWSER" 4>"$FROM_BROWSER""#])
-            .arg(program)
+            .arg(binary)
             .args([
                 "--headless",
                 "--no-sandbox",
@@ -63,7 +63,8 @@ impl Browser {
                 "--disable-component-update",
                 "--disable-sync",
             ])
-            // Without smooth scrolling: what is measured on the page must stay where it is.
+            // Reduced motion disables smooth scrolling, which would move elements while they are
+            // measured.
             .args(["--disable-dev-shm-usage", "--force-prefers-reduced-motion"])
             .arg("--remote-debugging-pipe")
             .arg(format!("--user-data-dir={}", profile.path().join("profile").display()))
@@ -74,15 +75,15 @@ impl Browser {
             .stderr(Stdio::null())
             .spawn()
             .expect("a shell starts");
-        // Open for both, so that opening does not wait for the other end.
+        // Opening a FIFO for both reading and writing does not block until the other end opens.
         let to_browser = OpenOptions::new().read(true).write(true).open(to_browser);
         let mut browser = Browser {
             child,
-            to_browser: to_browser.expect("the pipe is there"),
+            to_browser: to_browser.expect("the FIFO exists"),
             messages: read_messages(from_browser),
             session: None,
-            sent: 0,
-            complaints: Vec::new(),
+            last_request_id: 0,
+            problems: Vec::new(),
             _profile: profile,
         };
         browser.attach();
@@ -97,122 +98,129 @@ impl Browser {
         for domain in ["Runtime", "Log", "Network", "Page"] {
             self.call(&format!("{domain}.enable"), &json!({}));
         }
-        let (width, height) = SIZE;
+        let (width, height) = VIEWPORT;
         let screen =
             json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
         self.call("Emulation.setDeviceMetricsOverride", &screen);
-        let off =
+        let offline =
             json!({"offline": true, "latency": 0, "downloadThroughput": 0, "uploadThroughput": 0});
-        self.call("Network.emulateNetworkConditions", &off);
+        self.call("Network.emulateNetworkConditions", &offline);
     }
 
-    /// Opens a file and waits until scripts have drawn the timeline.
+    /// Opens a report and waits until its scripts have initialised the timeline.
     pub(crate) fn open(&mut self, page: &Path) {
         self.show(page);
         self.wait_for("document.querySelector('.situation')?.textContent");
     }
 
-    /// Opens a file.
+    /// Opens a file and waits until it has loaded.
     pub(crate) fn show(&mut self, page: &Path) {
         let url = format!("file://{}", page.display());
-        let answer = self.call("Page.navigate", &json!({"url": url}));
-        assert!(answer.get("errorText").is_none(), "{answer}");
+        let response = self.call("Page.navigate", &json!({"url": url}));
+        assert!(response.get("errorText").is_none(), "{response}");
         self.wait_for("document.readyState === 'complete'");
     }
 
-    /// Shows pages as in a dark room, or not.
+    /// Switches between the dark and the light colour scheme.
     pub(crate) fn set_dark(&mut self, dark: bool) {
         let scheme = if dark { "dark" } else { "light" };
         let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
         self.call("Emulation.setEmulatedMedia", &json!({"features": features}));
     }
 
-    /// Prints the page, without keeping what comes out.
+    /// Prints the page to PDF and discards the result.
     pub(crate) fn print(&mut self) {
         self.call("Page.printToPDF", &json!({}));
     }
 
-    /// The value of an expression on the page; of a promise, what it comes to.
+    /// Evaluates a JavaScript expression on the page and returns its value. Promises are awaited.
     pub(crate) fn evaluate(&mut self, expression: &str) -> Value {
         let parameters =
             json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
-        let mut answer = self.call("Runtime.evaluate", &parameters);
-        assert!(answer.get("exceptionDetails").is_none(), "{expression}: {answer}");
-        answer["result"]["value"].take()
+        let mut response = self.call("Runtime.evaluate", &parameters);
+        assert!(response.get("exceptionDetails").is_none(), "{expression}: {response}");
+        response["result"]["value"].take()
     }
 
-    /// Waits until an expression is neither false nor empty.
+    /// Waits until `expression` is not null, false or an empty string, and returns its value.
     pub(crate) fn wait_for(&mut self, expression: &str) -> Value {
-        let began = Instant::now();
+        let started = Instant::now();
         loop {
             let value = self.evaluate(expression);
             if !matches!(&value, Value::Null | Value::Bool(false)) && value != "" {
                 return value;
             }
-            let complaints = &self.complaints;
-            assert!(began.elapsed() < DEADLINE, "never: {expression}; complaints: {complaints:?}");
+            let problems = &self.problems;
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "timed out waiting for {expression}: {problems:?}"
+            );
             thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Presses a key that is known by its name.
+    /// Presses and releases a key, given by name, such as `Escape`.
     pub(crate) fn press(&mut self, key: &str) {
         for kind in ["keyDown", "keyUp"] {
             self.call("Input.dispatchKeyEvent", &json!({"type": kind, "key": key, "code": key}));
         }
     }
 
-    /// Waits until all that has changed so far is on the screen.
+    /// Waits until all pending changes have been painted.
     pub(crate) fn wait_for_frame(&mut self) {
         self.evaluate(
             "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))",
         );
     }
 
-    /// Turns the wheel over an element, near its upper edge; upwards is negative.
+    /// Scrolls the mouse wheel near the top edge of an element. Negative `pixels` scroll up.
     pub(crate) fn wheel(&mut self, selector: &str, pixels: f64) {
-        // The browser looks for what is under the pointer on the screen, not on the page.
+        // Hit testing uses the painted frame, not the DOM.
         self.wait_for_frame();
-        let place = self.evaluate(&format!(
+        let position = self.evaluate(&format!(
             "(() => {{ const box = document.querySelector({selector:?}).getBoundingClientRect(); \
              return [box.left + box.width / 2, box.top + 20]; }})()"
         ));
-        let [x, y] = [0, 1].map(|i| place[i].as_f64().expect("a place in pixels"));
-        assert!((0.0..f64::from(SIZE.1)).contains(&y), "{selector} is out of sight: {place}");
-        let turn = json!({"type": "mouseWheel", "x": x, "y": y, "deltaX": 0, "deltaY": pixels});
-        self.call("Input.dispatchMouseEvent", &turn);
+        let [x, y] = [0, 1].map(|i| position[i].as_f64().expect("a pixel coordinate"));
+        assert!(
+            (0.0..f64::from(VIEWPORT.1)).contains(&y),
+            "{selector} is outside the viewport: {position}"
+        );
+        let event = json!({"type": "mouseWheel", "x": x, "y": y, "deltaX": 0, "deltaY": pixels});
+        self.call("Input.dispatchMouseEvent", &event);
     }
 
-    /// Errors and messages on the console, and requests to anywhere but the disk, so far.
-    pub(crate) fn complaints(&mut self) -> &[String] {
+    /// Returns the exceptions, console messages and network requests seen so far.
+    pub(crate) fn problems(&mut self) -> &[String] {
         while let Ok(message) = self.messages.try_recv() {
-            self.note(&message);
+            self.record_problem(&message);
         }
-        &self.complaints
+        &self.problems
     }
 
     fn call(&mut self, method: &str, parameters: &Value) -> Value {
-        self.sent += 1;
-        let mut message = json!({"id": self.sent, "method": method, "params": parameters});
+        self.last_request_id += 1;
+        let mut message =
+            json!({"id": self.last_request_id, "method": method, "params": parameters});
         if let Some(session) = &self.session {
             message["sessionId"] = json!(session);
         }
         let bytes = [message.to_string().as_bytes(), &[0]].concat();
-        self.to_browser.write_all(&bytes).expect("the browser listens");
+        self.to_browser.write_all(&bytes).expect("the pipe to the browser is open");
         loop {
-            let message = self.messages.recv_timeout(DEADLINE);
+            let message = self.messages.recv_timeout(TIMEOUT);
             let mut message = message.unwrap_or_else(|error| panic!("{method}: {error}"));
-            if message["id"] == json!(self.sent) {
+            if message["id"] == json!(self.last_request_id) {
                 assert!(message.get("error").is_none(), "{method}: {message}");
                 return message["result"].take();
             }
-            self.note(&message);
+            self.record_problem(&message);
         }
     }
 
-    fn note(&mut self, message: &Value) {
+    fn record_problem(&mut self, message: &Value) {
         let parameters = &message["params"];
-        let complaint = match message["method"].as_str() {
+        let problem = match message["method"].as_str() {
             Some("Runtime.exceptionThrown") => &parameters["exceptionDetails"],
             Some("Runtime.consoleAPICalled") => &parameters["args"],
             Some("Log.entryAdded") => &parameters["entry"],
@@ -221,14 +229,14 @@ impl Browser {
         };
         let local = ["file:", "data:", "about:"];
         let is_local = |url: &str| local.iter().any(|scheme| url.starts_with(scheme));
-        if !complaint.as_str().is_some_and(is_local) {
-            self.complaints.push(complaint.to_string());
+        if !problem.as_str().is_some_and(is_local) {
+            self.problems.push(problem.to_string());
         }
     }
 }
 
-/// Whether all of an element is in the window, without scrolling.
-pub(crate) fn is_in_sight(browser: &mut Browser, selector: &str) -> bool {
+/// Returns `true` if the whole element is inside the viewport.
+pub(crate) fn is_in_viewport(browser: &mut Browser, selector: &str) -> bool {
     let visible = browser.evaluate(&format!(
         "(() => {{ const box = document.querySelector({selector:?}).getBoundingClientRect(); \
          return box.width > 0 && box.left >= 0 && box.top >= 0 && box.right <= innerWidth && box.bottom <= innerHeight; }})()"
@@ -251,7 +259,7 @@ fn read_messages(pipe: PathBuf) -> Receiver<Value> {
         let mut bytes = Vec::new();
         while pipe.read_until(0, &mut bytes).is_ok_and(|read| read > 0) {
             bytes.pop();
-            let message = serde_json::from_slice(&bytes).expect("the browser speaks JSON");
+            let message = serde_json::from_slice(&bytes).expect("the browser sends JSON");
             if send.send(message).is_err() {
                 return;
             }

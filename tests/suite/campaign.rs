@@ -1,4 +1,4 @@
-//! `rashomon campaign` and `rashomon merge` as their users meet them.
+//! End-to-end tests of `rashomon campaign` and `rashomon merge`.
 
 use std::fs;
 #[cfg(target_os = "linux")]
@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-/// Two stores, of which one has a bug, in short simulated runs.
+/// A campaign of short simulated runs on two stores, one of which has a planted bug.
 const CAMPAIGN: &[&str] = &[
     "campaign",
     "--sim",
@@ -20,103 +20,117 @@ const CAMPAIGN: &[&str] = &[
     "--rate=50",
 ];
 
-fn campaign(bench: &Bench, more: &[&str]) -> Finished {
-    bench.rashomon(&[CAMPAIGN, more].concat())
+fn campaign(dir: &TestDir, more: &[&str]) -> CommandOutput {
+    dir.rashomon(&[CAMPAIGN, more].concat())
 }
 
-fn json(run: &Finished) -> Value {
-    serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.everything()))
+fn json(run: &CommandOutput) -> Value {
+    serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.full_output()))
 }
 
-/// Killed at any time it goes on, and says in the end what an undisturbed one says; so do shards together.
+/// A campaign that is killed and resumed ends with the same summary as an uninterrupted one. So do
+/// merged shards.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_killed_campaign_and_one_in_shards_say_what_one_process_says() {
-    let bench = Bench::new();
-    let whole = campaign(&bench, &["--out=whole", "--json", "--junit=whole.xml"]);
-    assert_eq!(whole.code(), Some(1), "{}", whole.everything());
+fn resumed_and_sharded_campaigns_match_an_uninterrupted_one() {
+    let dir = TestDir::new();
+    let whole = campaign(&dir, &["--out=whole", "--json", "--junit=whole.xml"]);
+    assert_eq!(whole.code(), Some(1), "{}", whole.full_output());
     let summary = json(&whole);
     assert_eq!((&summary["verdict"], &summary["planned"]), (&"violation".into(), &16.into()));
     let kinds = summary["kinds"].as_array().expect("a list");
     assert!(kinds.iter().all(|kind| kind["system"] == "raft with stale-read"), "{summary}");
     let first = &kinds[0]["first"];
-    let page = format!("whole/{}/report.html", first["run"].as_str().expect("it is kept"));
-    assert!(bench.path().join(page).is_file(), "{summary}");
+    let page = format!("whole/{}/report.html", first["run"].as_str().expect("a run directory"));
+    assert!(dir.path().join(page).is_file(), "{summary}");
     let again = first["command"].as_str().expect("a command").split(' ').skip(1);
-    assert_eq!(bench.rashomon(&again.collect::<Vec<_>>()).code(), Some(1));
-    let xml = fs::read_to_string(bench.path().join("whole.xml")).expect("it is written");
+    assert_eq!(dir.rashomon(&again.collect::<Vec<_>>()).code(), Some(1));
+    let xml = fs::read_to_string(dir.path().join("whole.xml")).expect("the file exists");
     assert!(xml.contains("tests=\"16\"") && xml.contains("name=\"paxos\" tests=\"8\""), "{xml}");
 
-    let log = bench.path().join("killed/runs.jsonl");
-    let running = bench.start(&[CAMPAIGN, &["--out=killed"]].concat());
+    let log = dir.path().join("killed/runs.jsonl");
+    let running = dir.start(&[CAMPAIGN, &["--out=killed"]].concat());
     while fs::read_to_string(&log).map_or(0, |text| text.lines().count()) < 2 {
         thread::sleep(Duration::from_millis(5));
     }
     running.signal("KILL");
     running.finish();
-    let left = fs::read_to_string(&log).expect("the log").lines().count();
-    let resumed = campaign(&bench, &["--out=killed", "--json"]);
-    assert_eq!(json(&resumed), summary, "{}", resumed.everything());
+    let before_kill = fs::read_to_string(&log).expect("the log").lines().count();
+    let resumed = campaign(&dir, &["--out=killed", "--json"]);
+    assert_eq!(json(&resumed), summary, "{}", resumed.full_output());
     let lines = fs::read_to_string(&log).expect("the log").lines().count();
-    assert!(left < 16 && (16..=17).contains(&lines), "{left} of {lines} were there");
+    assert!(
+        before_kill < 16 && (16..=17).contains(&lines),
+        "{before_kill} of {lines} records predate the kill"
+    );
 
     for shard in ["1/3", "3/3"] {
-        let run = campaign(&bench, &["--out=shards", "--shard", shard]);
-        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.everything());
+        let run = campaign(&dir, &["--out=shards", "--shard", shard]);
+        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.full_output());
     }
-    let partial = bench.rashomon(&["merge", "shards"]);
-    assert!(partial.stdout.contains("not complete: shard 2/3"), "{}", partial.everything());
-    campaign(&bench, &["--out=other", "--shard=2/3"]);
-    let merged = bench.rashomon(&["merge", "shards", "other", "--json"]);
-    assert_eq!((json(&merged), merged.code()), (summary, Some(1)), "{}", merged.everything());
+    let partial = dir.rashomon(&["merge", "shards"]);
+    assert!(partial.stdout.contains("incomplete: shard 2/3"), "{}", partial.full_output());
+    campaign(&dir, &["--out=other", "--shard=2/3"]);
+    let merged = dir.rashomon(&["merge", "shards", "other", "--json"]);
+    assert_eq!((json(&merged), merged.code()), (summary, Some(1)), "{}", merged.full_output());
 }
 
 #[test]
-fn a_campaign_stops_where_it_is_told_to_and_knows_an_earlier_one() {
-    let bench = Bench::new();
-    let until = campaign(&bench, &["--out=until", "--until-violation", "--jobs=1", "--json"]);
+fn a_campaign_honours_stop_conditions_and_detects_earlier_campaigns() {
+    let dir = TestDir::new();
+    let until = campaign(&dir, &["--out=until", "--until-violation", "--jobs=1", "--json"]);
     let until = json(&until);
     assert_eq!(until["violations"], 1, "{until}");
     let text = "store = \"paxos\"\nsim = true\nseeds = \"1..3\"\ntime-limit = \"2s\"\nrate = 60\n";
-    bench.write("rashomon.toml", text);
-    let sound = bench.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--against=until"]);
-    assert_eq!(sound.code(), Some(0), "{}", sound.everything());
-    assert!(sound.stdout.contains("not tested: raft with stale-read"), "{}", sound.everything());
-    let nothing = bench.rashomon(&["campaign", "rashomon.toml", "--out=late", "--time-budget=0s"]);
-    assert_eq!(nothing.code(), Some(3), "nothing was run\n{}", nothing.everything());
-    let other = bench.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--rate=61"]);
-    assert_eq!(other.code(), Some(2), "{}", other.everything());
-    assert!(other.stderr.contains("runs with other settings"), "{}", other.everything());
+    dir.write("rashomon.toml", text);
+    let correct = dir.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--against=until"]);
+    assert_eq!(correct.code(), Some(0), "{}", correct.full_output());
+    assert!(
+        correct.stdout.contains("not tested: raft with stale-read"),
+        "{}",
+        correct.full_output()
+    );
+    let no_budget = dir.rashomon(&["campaign", "rashomon.toml", "--out=late", "--time-budget=0s"]);
+    assert_eq!(
+        no_budget.code(),
+        Some(3),
+        "a zero budget must run nothing\n{}",
+        no_budget.full_output()
+    );
+    let other = dir.rashomon(&["campaign", "rashomon.toml", "--out=sound", "--rate=61"]);
+    assert_eq!(other.code(), Some(2), "{}", other.full_output());
+    assert!(other.stderr.contains("runs with other settings"), "{}", other.full_output());
 }
 
 #[test]
-fn a_live_run_is_kept_if_that_is_asked_for() {
-    let bench = Bench::new();
+fn keep_valid_keeps_the_directory_of_a_live_run() {
+    let dir = TestDir::new();
     let live = ["campaign", "--bug=stale-read", "--seeds=1..1", "--time-limit=3s", "--out=live"];
-    let run = bench.rashomon(&[&live[..], &["--json", "--keep-valid"]].concat());
+    let run = dir.rashomon(&[&live[..], &["--json", "--keep-valid"]].concat());
     let summary = json(&run);
     assert_eq!((&summary["manner"], &summary["planned"]), (&"live".into(), &1.into()));
-    let log = fs::read_to_string(bench.path().join("live/runs.jsonl")).expect("the log");
+    let log = fs::read_to_string(dir.path().join("live/runs.jsonl")).expect("the log");
     let record: Value = serde_json::from_str(log.trim()).expect("a record");
-    let kept = bench.path().join("live").join(record["run"].as_str().expect("it is kept"));
-    assert!(kept.join("report.html").is_file(), "{record}");
+    let run_directory =
+        dir.path().join("live").join(record["run"].as_str().expect("a run directory"));
+    assert!(run_directory.join("report.html").is_file(), "{record}");
 
-    assert_eq!(bench.processes_after(Duration::from_secs(10)), Vec::<String>::new());
+    assert_eq!(dir.processes_after(Duration::from_secs(10)), Vec::<String>::new());
 }
 
-/// What cannot be started is tried again, and counted apart.
+/// A run whose cluster fails to start is retried, then recorded as an infrastructure error.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_cluster_that_cannot_be_started_is_no_verdict() {
-    let bench = Bench::new();
+fn a_cluster_that_fails_to_start_is_an_infrastructure_error() {
+    let dir = TestDir::new();
     let requests = "[read]\nrequest = \"GET /{key}\"\n[write]\nrequest = \"PUT /{key}\"\nbody = \"{value}\"\n\
                     [cas]\nrequest = \"POST /{key}\"\nbody = \"[{old}, {new}]\"\n";
-    bench.write("broken.toml", format!("start = \"false\"\n{requests}"));
+    dir.write("broken.toml", format!("start = \"false\"\n{requests}"));
     let broken = ["campaign", "--store=broken.toml", "--seeds=1..1", "--retries=1", "--out=broken"];
-    let run = bench.rashomon(&broken);
-    assert_eq!(run.code(), Some(4), "{}", run.everything());
-    let Ok(log) = fs::read_to_string(bench.path().join("broken/runs.jsonl")) else {
-        assert!(run.stderr.contains("rashomon doctor"), "{}", run.everything());
+    let run = dir.rashomon(&broken);
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    let Ok(log) = fs::read_to_string(dir.path().join("broken/runs.jsonl")) else {
+        assert!(run.stderr.contains("rashomon doctor"), "{}", run.full_output());
         rashomon_prerequisite::missing(run.stderr.trim());
         return;
     };
@@ -126,27 +140,30 @@ fn a_cluster_that_cannot_be_started_is_no_verdict() {
 
 #[test]
 fn a_campaign_and_its_merged_shards_get_the_same_page() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let run = |more: &[&str]| {
         let short = ["campaign", "--sim", "--bug=stale-read", "--seeds=1..4", "--time-limit=4s"];
-        bench.rashomon(&[&short[..], &["--store=raft", "--rate=50"], more].concat())
+        dir.rashomon(&[&short[..], &["--store=raft", "--rate=50"], more].concat())
     };
-    let page = |name: &str| fs::read_to_string(bench.path().join(name).join("index.html"));
+    let page = |name: &str| fs::read_to_string(dir.path().join(name).join("index.html"));
     let whole = run(&["--out=whole", "--json"]);
-    assert_eq!(whole.code(), Some(1), "{}", whole.everything());
+    assert_eq!(whole.code(), Some(1), "{}", whole.full_output());
     let expected = page("whole").expect("a campaign has a page");
     let first = json(&whole)["kinds"][0]["first"]["run"].as_str().expect("a run").to_owned();
     assert!(expected.contains(&format!("href=\"./{first}/report.html\"")), "{expected}");
-    assert!(bench.path().join("whole").join(first).join("report.html").is_file());
+    assert!(dir.path().join("whole").join(first).join("report.html").is_file());
 
     run(&["--out=shards", "--shard=1/2"]);
     run(&["--out=shards", "--shard=2/2"]);
-    assert!(page("shards").is_err(), "a shard has only a part of the results");
-    assert_eq!(bench.rashomon(&["merge", "shards"]).code(), Some(1));
+    assert!(page("shards").is_err(), "a shard must not write a page of partial results");
+    assert_eq!(dir.rashomon(&["merge", "shards"]).code(), Some(1));
     assert_eq!(page("shards").expect("merge writes the page"), expected);
 
-    fs::write(bench.path().join("shards/index.html"), "my notes").expect("it is writable");
-    let merged = bench.rashomon(&["merge", "shards"]);
-    assert!(merged.stderr.contains("warning: cannot write"), "{}", merged.everything());
-    assert_eq!((merged.code(), page("shards").expect("it exists")), (Some(1), "my notes".into()));
+    fs::write(dir.path().join("shards/index.html"), "my notes").expect("the file is writable");
+    let merged = dir.rashomon(&["merge", "shards"]);
+    assert!(merged.stderr.contains("warning: cannot write"), "{}", merged.full_output());
+    assert_eq!(
+        (merged.code(), page("shards").expect("the page exists")),
+        (Some(1), "my notes".into())
+    );
 }

@@ -1,4 +1,4 @@
-//! `rashomon compare` as its users meet it.
+//! End-to-end tests of `rashomon compare`.
 
 use std::fs;
 
@@ -6,54 +6,55 @@ use serde_json::Value;
 
 use crate::browser;
 use crate::report::start_browser;
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
 const SHORT: [&str; 8] = ["--sim", "--seed", "7", "--time-limit", "8s", "--nodes", "3", "--json"];
 
-fn compare(bench: &Bench, stores: &[&str], more: &[&str]) -> Finished {
-    bench.rashomon(&[&["compare"], stores, &SHORT, more].concat())
+fn compare(dir: &TestDir, stores: &[&str], more: &[&str]) -> CommandOutput {
+    dir.rashomon(&[&["compare"], stores, &SHORT, more].concat())
 }
 
-fn data(run: &Finished) -> Value {
+fn data(run: &CommandOutput) -> Value {
     serde_json::from_str(&run.stdout)
-        .unwrap_or_else(|error| panic!("{error}\n{}", run.everything()))
+        .unwrap_or_else(|error| panic!("{error}\n{}", run.full_output()))
 }
 
-/// What is said of a store of a comparison.
-fn of<'a>(data: &'a Value, store: &str) -> &'a Value {
+/// Returns the entry for `store` in the comparison's JSON.
+fn store_entry<'a>(data: &'a Value, store: &str) -> &'a Value {
     let standings = data["standings"].as_array().expect("a list of stores");
     standings.iter().find(|it| it["name"] == store).unwrap_or_else(|| panic!("{store}: {data}"))
 }
 
-/// A guarantee of a store.
-fn rung<'a>(data: &'a Value, store: &str, name: &str) -> &'a Value {
-    let ladder = of(data, store)["ladder"].as_array().expect("a list of guarantees");
-    ladder.iter().find(|rung| rung["name"] == name).unwrap_or_else(|| panic!("{name}: {ladder:?}"))
+/// Returns the results of `store` for the guarantee `name`.
+fn guarantee_entry<'a>(data: &'a Value, store: &str, name: &str) -> &'a Value {
+    let guarantees = store_entry(data, store)["ladder"].as_array().expect("a list of guarantees");
+    let found = guarantees.iter().find(|it| it["name"] == name);
+    found.unwrap_or_else(|| panic!("{name}: {guarantees:?}"))
 }
 
-fn broken(data: &Value, store: &str, name: &str) -> u64 {
-    rung(data, store, name)["violated"].as_u64().expect("a count")
+fn violated_runs(data: &Value, store: &str, name: &str) -> u64 {
+    guarantee_entry(data, store, name)["violated"].as_u64().expect("a count")
 }
 
-fn held(data: &Value, store: &str, name: &str) -> u64 {
-    rung(data, store, name)["held"].as_u64().expect("a count")
+fn held_runs(data: &Value, store: &str, name: &str) -> u64 {
+    guarantee_entry(data, store, name)["held"].as_u64().expect("a count")
 }
 
-/// The share of requests that a store answered in a phase or on a side.
+/// Returns the availability of `store` in one phase, or on one side of a partition.
 fn availability(data: &Value, store: &str, part: &str) -> f64 {
-    let share = &of(data, store)["cost"][part];
-    share["availability"].as_f64().unwrap_or_else(|| panic!("{store}, {part}: {share}"))
+    let counts = &store_entry(data, store)["cost"][part];
+    counts["availability"].as_f64().unwrap_or_else(|| panic!("{store}, {part}: {counts}"))
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn healthy_stores_answer_every_request_before_the_first_fault() {
+fn healthy_stores_are_available_before_the_first_fault() {
     let stores = ["raft", "paxos", "eventual", "single"];
-    let run = compare(&Bench::new(), &stores, &["--runs", "4", "--schedule", "at 7.9s heal"]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let run = compare(&TestDir::new(), &stores, &["--runs", "4", "--schedule", "at 7.9s heal"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let data = data(&run);
     for store in stores {
-        let before = &of(&data, store)["cost"]["before"];
+        let before = &store_entry(&data, store)["cost"]["before"];
         assert!(before["due"].as_u64() > Some(5_000), "{store}: {before}");
         assert_eq!(before["left_out"], 0, "{store}: {before}");
         assert!(availability(&data, store, "before") >= 0.99, "{store}: {before}");
@@ -61,12 +62,12 @@ fn healthy_stores_answer_every_request_before_the_first_fault() {
 }
 
 #[test]
-fn the_majority_side_of_raft_loses_only_the_election_gap() {
+fn the_majority_side_of_raft_is_unavailable_only_during_the_election() {
     let schedule = "at 1s cut leader | rest; at 7s heal";
-    let run = compare(&Bench::new(), &["raft"], &["--runs", "4", "--schedule", schedule]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let run = compare(&TestDir::new(), &["raft"], &["--runs", "4", "--schedule", schedule]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let data = data(&run);
-    let cost = &of(&data, "raft")["cost"];
+    let cost = &store_entry(&data, "raft")["cost"];
     // An election takes up to 0.6 s of the 6 s that the partition lasts.
     assert!((0.88..1.0).contains(&availability(&data, "raft", "majority")), "{cost}");
     assert_eq!(cost["majority"]["left_out"], 0, "{cost}");
@@ -75,51 +76,51 @@ fn the_majority_side_of_raft_loses_only_the_election_gap() {
 
 #[test]
 fn again_repeats_a_simulated_run_of_a_comparison() {
-    let bench = Bench::new();
-    let run = compare(&bench, &["raft"], &[]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    let first = bench.latest().join("raft").canonicalize().expect("the run is kept");
-    let again = bench.rashomon(&["again", first.to_str().expect("a plain path"), "--json"]);
-    assert_eq!(again.code(), Some(0), "{}", again.everything());
-    let text = fs::read_to_string(first.join("results.json")).expect("it is kept");
-    let before: Value = serde_json::from_str(&text).expect("it is JSON");
+    let dir = TestDir::new();
+    let run = compare(&dir, &["raft"], &[]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let first = dir.latest_run().join("raft").canonicalize().expect("the run directory exists");
+    let again = dir.rashomon(&["again", first.to_str().expect("a UTF-8 path"), "--json"]);
+    assert_eq!(again.code(), Some(0), "{}", again.full_output());
+    let text = fs::read_to_string(first.join("results.json")).expect("the file exists");
+    let before: Value = serde_json::from_str(&text).expect("valid JSON");
     assert!(before["functions"].is_object() || before["functions"].is_array(), "{before}");
     assert_eq!(data(&again)["functions"], before["functions"]);
 }
 
 #[test]
-fn strong_and_eventual_stores_differ_in_what_they_keep_and_cost() {
-    let bench = Bench::new();
-    let run = compare(&bench, &["raft", "paxos", "eventual", "single"], &["--runs", "4"]);
-    assert_eq!(run.code(), Some(0), "each keeps its guarantees\n{}", run.everything());
+fn strong_and_eventual_stores_trade_consistency_for_availability() {
+    let dir = TestDir::new();
+    let run = compare(&dir, &["raft", "paxos", "eventual", "single"], &["--runs", "4"]);
+    assert_eq!(run.code(), Some(0), "every store must meet its guarantees\n{}", run.full_output());
     let data = data(&run);
     for strong in ["raft", "paxos", "single"] {
-        assert_eq!(held(&data, strong, "linearizable"), 4, "{strong}");
-        assert_eq!(of(&data, strong)["age"]["stale"], 0, "{strong}");
+        assert_eq!(held_runs(&data, strong, "linearizable"), 4, "{strong}");
+        assert_eq!(store_entry(&data, strong)["age"]["stale"], 0, "{strong}");
     }
-    assert!(broken(&data, "eventual", "linearizable") >= 3);
-    let example = &rung(&data, "eventual", "linearizable")["example"];
+    assert!(violated_runs(&data, "eventual", "linearizable") >= 3);
+    let example = &guarantee_entry(&data, "eventual", "linearizable")["example"];
     let shown = example["operations"].as_array().expect("operations").len();
-    assert!((1..=10).contains(&shown), "a small example: {example}");
-    for kept in ["convergence", "no-lost-writes", "no-values-from-nowhere"] {
-        assert_eq!(held(&data, "eventual", kept), 4, "{kept}");
+    assert!((1..=10).contains(&shown), "the counterexample must be small: {example}");
+    for guarantee in ["convergence", "no-lost-writes", "no-values-from-nowhere"] {
+        assert_eq!(held_runs(&data, "eventual", guarantee), 4, "{guarantee}");
     }
-    assert!(of(&data, "eventual")["age"]["stale"].as_u64() > Some(0));
-    let answered = |store: &str, part: &str| availability(&data, store, part);
+    assert!(store_entry(&data, "eventual")["age"]["stale"].as_u64() > Some(0));
+    let availability_of = |store: &str, part: &str| availability(&data, store, part);
     for store in ["raft", "paxos", "eventual", "single"] {
-        assert!(answered(store, "before") >= 0.99, "{store}");
+        assert!(availability_of(store, "before") >= 0.99, "{store}");
     }
     for strong in ["raft", "paxos"] {
-        assert!(answered(strong, "minority") < 0.3, "{strong} must not serve a minority");
-        assert_eq!(of(&data, strong)["reading"]["partition"], "consistency", "{strong}");
+        assert!(availability_of(strong, "minority") < 0.3, "{strong} must not serve a minority");
+        assert_eq!(store_entry(&data, strong)["reading"]["partition"], "consistency", "{strong}");
     }
-    assert!(answered("eventual", "minority") > 0.9);
-    assert_eq!(of(&data, "eventual")["reading"]["partition"], "availability");
-    // Everything is the same again, but for where it is kept.
-    let again = compare(&bench, &["raft", "paxos", "eventual", "single"], &["--runs", "4"]);
-    let same = |run: &Finished| {
-        let stamp = |text: &str| {
-            let mut data: Value = serde_json::from_str(text).expect("it was read before");
+    assert!(availability_of("eventual", "minority") > 0.9);
+    assert_eq!(store_entry(&data, "eventual")["reading"]["partition"], "availability");
+    // A second comparison gives identical results, except for the run directories.
+    let again = compare(&dir, &["raft", "paxos", "eventual", "single"], &["--runs", "4"]);
+    let normalised = |run: &CommandOutput| {
+        let without_directories = |text: &str| {
+            let mut data: Value = serde_json::from_str(text).expect("valid JSON");
             for standing in data["standings"].as_array_mut().into_iter().flatten() {
                 for run in standing["runs"].as_array_mut().into_iter().flatten() {
                     run.as_object_mut().map(|run| run.remove("directory"));
@@ -127,20 +128,20 @@ fn strong_and_eventual_stores_differ_in_what_they_keep_and_cost() {
             }
             data.to_string()
         };
-        stamp(&run.stdout)
+        without_directories(&run.stdout)
     };
-    assert_eq!(same(&run), same(&again));
+    assert_eq!(normalised(&run), normalised(&again));
 }
 
 #[test]
 fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let stores = ["raft", "eventual:r=1,w=1", "eventual:r=2,w=2", "eventual:r=3,w=3"];
     let output = |more: &[&str]| {
         let options = ["--sim", "--seed", "7", "--time-limit", "5s", "--rate", "60"];
         let schedule = ["--schedule", "at 1s cut leader | rest; at 4s heal"];
-        let run = bench.rashomon(&[&["compare"], &stores[..], &options, &schedule, more].concat());
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        let run = dir.rashomon(&[&["compare"], &stores[..], &options, &schedule, more].concat());
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
         run.stdout
     };
     let summary = output(&[]);
@@ -150,13 +151,14 @@ fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
         let cells = row.unwrap_or_else(|| panic!("{summary}")).split("  ").map(str::trim);
         cells.filter(|cell| !cell.is_empty()).collect::<Vec<_>>()
     };
-    // Columns: store, consistency, availability in faults and on each side, latency, stale reads.
+    // Columns: store, consistency, availability during faults and on each side, latency, stale
+    // reads.
     let (raft, eventual) = (row("raft"), row("eventual"));
     assert_eq!((raft[1], raft[4], raft[7]), ("linearizable*", "0.0 %", "none"), "{summary}");
     assert_eq!(eventual[4], "100 %", "{summary}");
     assert!(!eventual[1].starts_with("linearizable") && eventual[7].ends_with('%'), "{summary}");
     assert!(summary.contains("not claim: linearizable"), "{summary}");
-    assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is no failure");
+    assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is not a violation");
 
     let verbose = output(&["--verbose"]);
     for detail in ["k-atomicity", "PC/EC", "PA/EL", "favoured availability", "digest"] {
@@ -166,74 +168,73 @@ fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
 }
 
 #[test]
-fn sessions_hold_for_clients_that_go_from_node_to_node() {
+fn session_guarantees_hold_for_clients_that_switch_nodes() {
     let stores = ["eventual", "eventual:sessions"];
-    let run = compare(&Bench::new(), &stores, &["--runs", "4", "--roam"]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let run = compare(&TestDir::new(), &stores, &["--runs", "4", "--roam"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let data = data(&run);
     for guarantee in ["read-your-writes", "monotonic-reads"] {
-        assert!(broken(&data, "eventual", guarantee) >= 1, "{guarantee}");
-        assert_eq!(held(&data, "eventual:sessions", guarantee), 4, "{guarantee}");
+        assert!(violated_runs(&data, "eventual", guarantee) >= 1, "{guarantee}");
+        assert_eq!(held_runs(&data, "eventual:sessions", guarantee), 4, "{guarantee}");
     }
 }
 
 #[test]
 fn overlapping_quorums_are_not_linearizable() {
-    // Slow links leave a write at some of its replicas for long enough to be read.
+    // Slow links keep a write on only some replicas for long enough that a read observes this.
     let more = ["--runs", "2", "--roam", "--nemesis", "link"];
-    let run = compare(&Bench::new(), &["eventual:r=2,w=2"], &more);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(broken(&data(&run), "eventual:r=2,w=2", "linearizable") >= 1);
+    let run = compare(&TestDir::new(), &["eventual:r=2,w=2"], &more);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(violated_runs(&data(&run), "eventual:r=2,w=2", "linearizable") >= 1);
 }
 
 #[test]
-fn a_store_may_be_held_to_more_or_to_less_than_it_guarantees() {
-    let bench = Bench::new();
-    let run = compare(&bench, &["eventual"], &["--expect", "eventual=linearizable"]);
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(run.stderr.contains("VIOLATION  eventual: key "), "{}", run.everything());
-    assert_eq!(broken(&data(&run), "eventual", "linearizable"), 1);
-    let run = compare(&bench, &["raft:reads=local"], &["--runs", "2"]);
-    assert_eq!(run.code(), Some(0), "it does not guarantee fresh reads\n{}", run.everything());
+fn expect_overrides_the_guarantees_that_a_store_claims() {
+    let dir = TestDir::new();
+    let run = compare(&dir, &["eventual"], &["--expect", "eventual=linearizable"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stderr.contains("VIOLATION  eventual: key "), "{}", run.full_output());
+    assert_eq!(violated_runs(&data(&run), "eventual", "linearizable"), 1);
+    let run = compare(&dir, &["raft:reads=local"], &["--runs", "2"]);
+    assert_eq!(run.code(), Some(0), "local reads are allowed to be stale\n{}", run.full_output());
     let data = data(&run);
-    assert!(of(&data, "raft:reads=local")["age"]["stale"].as_u64() > Some(0), "{data}");
-    let run =
-        compare(&bench, &["raft:reads=local"], &["--expect", "raft:reads=local=linearizable"]);
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    assert!(store_entry(&data, "raft:reads=local")["age"]["stale"].as_u64() > Some(0), "{data}");
+    let run = compare(&dir, &["raft:reads=local"], &["--expect", "raft:reads=local=linearizable"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
 }
 
 #[test]
-fn mistakes_are_explained_before_anything_is_run() {
-    let bench = Bench::new();
+fn invalid_arguments_are_explained_before_any_run_starts() {
+    let dir = TestDir::new();
     for (arguments, words) in [
         (&["compare"][..], "STORE"),
-        (&["compare", "rafts"], "there is no store called"),
-        (&["compare", "paxos:reads=local"], "no setting of the store paxos called \"reads=local\""),
+        (&["compare", "rafts"], "unknown store"),
+        (&["compare", "paxos:reads=local"], "unknown setting of the store paxos \"reads=local\""),
         (&["compare", "raft", "raft"], "named twice"),
         (&["compare", "raft", "--expect", "paxos=none"], "paxos is not compared"),
         (&["compare", "raft", "--expect", "raft=speed"], "`speed`"),
         (&["compare", "raft", "--expect", "raft"], "raft=linearizable"),
         (
             &["compare", "eventual", "--workload", "append"],
-            "it can have: register, delete, set, counter",
+            "supported workloads: register, delete, set, counter",
         ),
         (&["compare", "eventual:r=9"], "9"),
         (&["compare", "raft", "--schedule", "at 99s heal"], "after the time limit"),
         (&["compare", "raft", "--schedule", "at 1s kill n9"], "n9"),
         (&["compare", "raft", "--live", "--sim"], "cannot be used with"),
     ] {
-        let run = bench.rashomon(arguments);
-        assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.everything());
-        assert!(run.stderr.contains(words), "{arguments:?}\n{}", run.everything());
+        let run = dir.rashomon(arguments);
+        assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.full_output());
+        assert!(run.stderr.contains(words), "{arguments:?}\n{}", run.full_output());
     }
-    assert!(!bench.path().join("runs").exists(), "nothing was begun");
+    assert!(!dir.path().join("runs").exists(), "no run may have started");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn real_processes_are_compared_too() {
-    let bench = Bench::new();
-    let run = bench.rashomon(&[
+fn stores_can_be_compared_on_real_processes() {
+    let dir = TestDir::new();
+    let run = dir.rashomon(&[
         "compare",
         "raft",
         "eventual",
@@ -248,40 +249,41 @@ fn real_processes_are_compared_too() {
         "--schedule",
         "at 2s cut leader | rest; at 5s heal",
     ]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    let latest = bench.latest();
-    let text = fs::read_to_string(latest.join("comparison.json")).expect("it is kept");
-    let data: Value = serde_json::from_str(&text).expect("it is JSON");
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let latest = dir.latest_run();
+    let text = fs::read_to_string(latest.join("comparison.json")).expect("the file exists");
+    let data: Value = serde_json::from_str(&text).expect("valid JSON");
     assert_eq!(data["manner"], "live");
     for store in ["raft", "eventual"] {
         for file in ["history.jsonl", "plan.toml", "report.html"] {
             assert!(latest.join(store).join(file).is_file(), "{store}: {file}");
         }
-        // By their plan, which is the same for both, requests were due; by sides, there were two.
-        let cost = &of(&data, store)["cost"];
+        // The partition created a minority side, and the plan scheduled requests for that side.
+        let cost = &store_entry(&data, store)["cost"];
         assert!(cost["minority"]["due"].as_u64() > Some(20), "{store}: {cost}");
         // Lenient, because a busy machine can stall a node. The simulated tests require 99 %.
         assert!(availability(&data, store, "before") >= 0.8, "{store}: {cost}");
     }
     let operations = |store: &str| {
-        let plan = fs::read_to_string(latest.join(store).join("plan.toml")).expect("it is kept");
+        let plan =
+            fs::read_to_string(latest.join(store).join("plan.toml")).expect("the file exists");
         plan.split("operations").nth(1).map(str::to_owned)
     };
     assert!(operations("raft").is_some());
     assert_eq!(operations("raft"), operations("eventual"));
-    let check = bench.rashomon(&["check", "runs/latest/raft/history.jsonl"]);
-    assert_eq!(check.code(), Some(0), "{}", check.everything());
+    let check = dir.rashomon(&["check", "runs/latest/raft/history.jsonl"]);
+    assert_eq!(check.code(), Some(0), "{}", check.full_output());
 }
 
 #[test]
-fn the_page_needs_nothing_and_leads_from_the_table_to_the_example() {
+fn the_page_is_self_contained_and_links_to_counterexamples() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    let run = compare(&bench, &["raft", "eventual", "eventual:siblings", "single"], &[]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let dir = TestDir::new();
+    let run = compare(&dir, &["raft", "eventual", "eventual:siblings", "single"], &[]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     for dark in [false, true] {
         browser.set_dark(dark);
-        browser.show(&bench.latest().join("comparison.html"));
+        browser.show(&dir.latest_run().join("comparison.html"));
         let heading = browser.evaluate("document.querySelector('h1').textContent");
         assert!(
             heading.as_str().unwrap().contains("raft and single stayed linearizable"),
@@ -291,7 +293,10 @@ fn the_page_needs_nothing_and_leads_from_the_table_to_the_example() {
             "document.querySelector('main figure svg').classList.contains('tradeoffs')";
         assert_eq!(browser.evaluate(first_figure), true);
         for selector in [".tradeoffs .bar1", ".stores td.held", ".stores td.broken a"] {
-            assert!(browser::is_in_sight(&mut browser, selector), "{selector} is out of sight");
+            assert!(
+                browser::is_in_viewport(&mut browser, selector),
+                "{selector} is outside the viewport"
+            );
         }
         let legible = "(() => { const of = (e, p) => getComputedStyle(e).getPropertyValue(p); \
              const cell = document.querySelector('.stores td.held'); \
@@ -302,9 +307,9 @@ fn the_page_needs_nothing_and_leads_from_the_table_to_the_example() {
         let shown = "document.querySelector(location.hash + ' svg.picture') !== null";
         assert_eq!(browser.evaluate(shown), true);
         assert_eq!(browser.evaluate("document.scripts.length"), 0);
-        assert_eq!(browser.complaints(), [] as [&str; 0]);
+        assert_eq!(browser.problems(), [] as [&str; 0]);
     }
-    // The run of each store has a page of its own.
+    // The page links to a report for each store's run.
     let link = "document.querySelector('a[href$=\"eventual-siblings/report.html\"]').href";
     let link = browser.evaluate(link);
     let path = link.as_str().and_then(|link| link.strip_prefix("file://")).expect("a file");

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-/// A directory that stands for the files of a production server.
+/// A directory that stands in for the files of a production server, and must not change.
 struct Canary {
     directory: tempfile::TempDir,
     before: Contents,
@@ -36,7 +36,7 @@ impl Canary {
     }
 
     /// Replaces every `@` by the canary's path.
-    fn fill(&self, text: &str) -> String {
+    fn expand(&self, text: &str) -> String {
         text.replace('@', self.directory.path().to_str().unwrap())
     }
 
@@ -55,27 +55,28 @@ fn contents(path: &Path) -> Contents {
     all
 }
 
-/// Runs `store` with a configuration whose `@` is the canary, and which may include `included.conf`.
-fn assert_harmless(store: &str, workload: &str, config: &str, included: &str) {
-    let (bench, canary) = (Bench::new(), Canary::new());
-    // The name must not lengthen the path of the server's socket, which may have only 107 bytes.
+/// Runs `store` and asserts that the canary is unchanged. In `config` and `included`, `@` is
+/// replaced by the canary's path. `included` is written to `included.conf`.
+fn assert_confined(store: &str, workload: &str, config: &str, included: &str) {
+    let (dir, canary) = (TestDir::new(), Canary::new());
+    // A long file name must not lengthen the server's socket path, which is limited to 107 bytes.
     let name = "a-configuration-with-a-name-that-is-longer-than-most-are.conf";
-    bench.write(name, canary.fill(config));
-    bench.write("included.conf", canary.fill(included));
+    dir.write(name, canary.expand(config));
+    dir.write("included.conf", canary.expand(included));
     let schedule = "at 1s kill n1; at 1.1s restart";
     let arguments = ["--config", name, "--workload", workload, "--schedule", schedule];
     let arguments = [&arguments[..], &["--time-limit", "3s", "--rate", "30"]].concat();
-    let Some(run) = bench.test_installed(store, &arguments) else { return };
+    let Some(run) = dir.test_database(store, &arguments) else { return };
     canary.assert_unchanged();
     // On a loaded machine, too few operations may succeed for a verdict.
-    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.everything());
+    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
 }
 
 #[test]
 fn etcd_cannot_write_outside_the_run() {
     let config = "data-dir: @/data\nwal-dir: @/redo\nlog-outputs: [@/log/server.log]\n\
         client-transport-security:\n  cert-file: @/a\n\n# The key\n  key-file: @/b\n";
-    assert_harmless("etcd", "register", config, "");
+    assert_confined("etcd", "register", config, "");
 }
 
 #[test]
@@ -89,7 +90,7 @@ fn galera_cannot_write_outside_the_run() {
         innodb_log_file_size = 16M\nwsrep_provider_options = \"gcache.size=16M;gcache.dir=@/cache;socket.ssl_key=@/key\"\n\
         !include included.conf\n";
     let included = "[mysqld]\nlog_bin = @/log/bin\nlog_bin_index = @/log/bin.index\n";
-    assert_harmless("galera", "set", config, included);
+    assert_confined("galera", "set", config, included);
 }
 
 #[test]
@@ -97,7 +98,7 @@ fn galera_cannot_write_outside_the_run() {
 fn nats_cannot_write_outside_the_run() {
     let config = "pid_file: @/run/server.pid\nports_file_dir: @/run\ninclude ./included.conf\n";
     let included = "log_file: \"@/log/server.log\"\njetstream {\n  store_dir: \"@/data\"\n}\n";
-    assert_harmless("nats", "set", config, included);
+    assert_confined("nats", "set", config, included);
 }
 
 #[test]
@@ -107,7 +108,7 @@ fn patroni_cannot_write_outside_the_run() {
         pgpass: @/run/pgpass\n  basebackup:\n    waldir: @/redo\n  parameters:\n    \
         external_pid_file: @/run/server.pid\n    unix_socket_directories: @/run\n    \
         log_directory: @/log\n    logging_collector: on\n";
-    assert_harmless("patroni:synchronous_mode=on", "set", config, "");
+    assert_confined("patroni:synchronous_mode=on", "set", config, "");
 }
 
 #[test]
@@ -117,14 +118,14 @@ fn postgres_cannot_write_outside_the_run() {
         external_pid_file = '@/run/server.pid'\nlc_time = 'xx_XX.utf8'\ninclude 'included.conf'\n";
     let included = "unix_socket_directories = '@/run'\nlogging_collector = on\nlog_directory = '@/log'\n\
         archive_mode = on\narchive_command = 'cp %p @/redo/%f'\n";
-    assert_harmless("postgres", "register", config, included);
+    assert_confined("postgres", "register", config, included);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn rabbitmq_cannot_write_outside_the_run() {
     let config = "log.dir = @/log\nlog.file = @/log/server.log\nraft.data_dir = @/data\n";
-    assert_harmless("rabbitmq", "queue", config, "");
+    assert_confined("rabbitmq", "queue", config, "");
 }
 
 #[test]
@@ -133,41 +134,43 @@ fn redis_cannot_write_outside_the_run() {
     let config = "dir @/data\npidfile @/run/server.pid\nappendonly yes\ninclude included.conf\n";
     let included = "logfile @/log/server.log\nunixsocket @/run/socket\nrequirepass secret\n\
         cluster-config-file @/data/nodes.conf\n";
-    assert_harmless("redis", "set", config, included);
-    assert_harmless("redis-cluster", "set", config, included);
+    assert_confined("redis", "set", config, included);
+    assert_confined("redis-cluster", "set", config, included);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn zookeeper_cannot_write_outside_the_run() {
     let config = "tickTime=1000\ninitLimit=10\nsyncLimit=5\ndataDir=@/data\ndataLogDir=@/redo\n";
-    assert_harmless("zookeeper", "set", config, "");
+    assert_confined("zookeeper", "set", config, "");
 }
 
-/// Runs the example store with `settings`. Every start of a node runs `script` first, and n2 restarts after `fault`. Returns the nodes' logs too.
+/// Runs the example store with `settings`, and returns the run and the nodes' logs. A node runs
+/// `script` before every start, and n2 restarts after `fault`.
 fn run_script(
-    bench: &Bench,
+    dir: &TestDir,
     settings: &str,
     fault: &str,
     script: &str,
-) -> Option<(Finished, [String; 3])> {
-    bench.rashomon(&["init", "store.toml", "store.py"]);
-    let file = fs::read_to_string(bench.path().join("store.toml")).unwrap();
+) -> Option<(CommandOutput, [String; 3])> {
+    dir.rashomon(&["init", "store.toml", "store.py"]);
+    let file = fs::read_to_string(dir.path().join("store.toml")).unwrap();
     let file = file.replace("python3 store.py", "sh start.sh {node} {data} python3 store.py");
-    bench.write("store.toml", file.replace("confine = true", settings));
-    bench.write("start.sh", format!("node=$1 data=$2\n{script}\nshift 2\nexec \"$@\"\n"));
+    dir.write("store.toml", file.replace("confine = true", settings));
+    dir.write("start.sh", format!("node=$1 data=$2\n{script}\nshift 2\nexec \"$@\"\n"));
     let schedule = format!("at 0.5s {fault} n2; at 0.6s restart");
     let arguments = ["--schedule", &schedule, "--time-limit", "2s"];
-    let run = bench.test_installed("store.toml", &arguments)?;
-    let log = |node| fs::read_to_string(bench.latest().join(format!("nodes/{node}/log"))).unwrap();
+    let run = dir.test_database("store.toml", &arguments)?;
+    let log =
+        |node| fs::read_to_string(dir.latest_run().join(format!("nodes/{node}/log"))).unwrap();
     Some((run, ["n1", "n2", "n3"].map(log)))
 }
 
 #[test]
 fn a_confined_node_cannot_change_a_file_by_any_path() {
-    let (bench, canary) = (Bench::new(), Canary::new());
-    std::os::unix::fs::symlink(canary.fill("@/log"), bench.path().join("link")).unwrap();
-    let script = canary.fill(
+    let (dir, canary) = (TestDir::new(), Canary::new());
+    std::os::unix::fs::symlink(canary.expand("@/log"), dir.path().join("link")).unwrap();
+    let script = canary.expand(
         "mount -o remount,bind,rw @\n\
          for log in @/log link /proc/1/root@/log /proc/$PPID/root@/log; do\n\
            touch $log/new; echo x | tee -a $log/slow.log; chmod 0 $log; rm $log/bin.index\n\
@@ -176,23 +179,24 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
          echo devices: $(find /dev -type b)\n\
          echo read: $(cat @/log/bin.index)",
     );
-    // For `unplug`, the nodes run as root of the whole machine.
+    // Prefer a power loss (`unplug`) where possible, because its nodes run as the machine's real
+    // root.
     let users = fs::read_to_string("/proc/self/uid_map").unwrap();
     let has_disks = users.contains("4294967295") && fs::File::open("/dev/loop-control").is_ok();
     let fault = if has_disks && rustix::process::geteuid().is_root() { "unplug" } else { "kill" };
-    let Some((run, logs)) = run_script(&bench, "confine = true", fault, &script) else { return };
+    let Some((run, logs)) = run_script(&dir, "confine = true", fault, &script) else { return };
     canary.assert_unchanged();
-    assert!(bench.path().join("store.toml").exists(), "{}", run.everything());
-    assert!(!fs::read_to_string(bench.path().join("store.py")).unwrap().ends_with("\nx\n"));
+    assert!(dir.path().join("store.toml").exists(), "{}", run.full_output());
+    assert!(!fs::read_to_string(dir.path().join("store.py")).unwrap().ends_with("\nx\n"));
     for log in logs {
         assert!(log.contains("Read-only file system") && log.contains("devices:\n"), "{log}");
-        assert!(log.contains(&canary.fill("read: @/log/bin.000001")), "{log}");
+        assert!(log.contains(&canary.expand("read: @/log/bin.000001")), "{log}");
     }
 }
 
 #[test]
 fn private_files_belong_to_one_node_and_survive_its_restart() {
-    let (bench, canary) = (Bench::new(), Canary::new());
+    let (dir, canary) = (TestDir::new(), Canary::new());
     let name = canary.directory.path().file_name().unwrap().to_str().unwrap();
     let (top, temporary) = (format!("/{name}/a"), format!("/tmp/{name}-"));
     let settings = format!("confine = true\nprivate_directories = ['@/data', '@/a/b', '{top}']");
@@ -202,31 +206,31 @@ fn private_files_belong_to_one_node_and_survive_its_restart() {
          for prefix in {prefixes}; do echo $node >> ${{prefix}}file; echo has: $(cat ${{prefix}}file); done"
     );
     let Some((run, logs)) =
-        run_script(&bench, &canary.fill(&settings), "kill", &canary.fill(&script))
+        run_script(&dir, &canary.expand(&settings), "kill", &canary.expand(&script))
     else {
         return;
     };
     canary.assert_unchanged();
-    for path in [PathBuf::from(top), format!("{temporary}file").into(), bench.path().join("file")] {
+    for path in [PathBuf::from(top), format!("{temporary}file").into(), dir.path().join("file")] {
         assert!(!path.exists(), "{}", path.display());
     }
     let count = |log: &str, line: &str| log.lines().filter(|it| *it == line).count();
-    assert_eq!(count(&logs[0], "has: n1"), 8, "{}\n{}", logs[0], run.everything());
+    assert_eq!(count(&logs[0], "has: n1"), 8, "{}\n{}", logs[0], run.full_output());
     assert_eq!([count(&logs[1], "has: n2"), count(&logs[1], "has: n2 n2")], [8, 8], "{}", logs[1]);
     assert_eq!([count(&logs[1], "before:"), count(&logs[1], "before: file")], [1, 1]);
 }
 
 #[test]
-fn a_store_file_is_not_confined_unless_it_says_so() {
-    let bench = Bench::new();
-    if run_script(&bench, "", "kill", "touch $node").is_some() {
-        assert!(bench.path().join("n3").exists());
+fn a_store_file_is_not_confined_by_default() {
+    let dir = TestDir::new();
+    if run_script(&dir, "", "kill", "touch $node").is_some() {
+        assert!(dir.path().join("n3").exists());
     }
 }
 
 #[test]
-fn mistakes_in_the_settings_of_confinement_are_explained() {
-    let bench = Bench::new();
+fn invalid_confinement_settings_are_explained() {
+    let dir = TestDir::new();
     let read = "[read]\nrequest = 'GET /{key}'\n";
     for (settings, expected) in [
         (format!("private_directories = ['a']\n{read}"), "needs `confine = true`"),
@@ -234,17 +238,17 @@ fn mistakes_in_the_settings_of_confinement_are_explained() {
         (format!("confine = true\nprivate_directories = ['~/a']\n{read}"), "plain paths"),
         (format!("{read}confine = true"), "move it above the first `[table]`"),
     ] {
-        bench.write("store.toml", format!("start = './store'\n{settings}"));
-        let run = bench.rashomon(&["test", "--store", "store.toml"]);
-        assert!(run.code() == Some(2) && run.stderr.contains(expected), "{}", run.everything());
+        dir.write("store.toml", format!("start = './store'\n{settings}"));
+        let run = dir.rashomon(&["test", "--store", "store.toml"]);
+        assert!(run.code() == Some(2) && run.stderr.contains(expected), "{}", run.full_output());
     }
 }
 
 #[test]
 fn a_missing_include_is_reported_with_its_line() {
-    let bench = Bench::new();
-    bench.write("redis.conf", "appendonly yes\ninclude missing.conf\n");
-    let run = bench.rashomon(&[
+    let dir = TestDir::new();
+    dir.write("redis.conf", "appendonly yes\ninclude missing.conf\n");
+    let run = dir.rashomon(&[
         "test",
         "--store",
         "redis",
@@ -253,11 +257,11 @@ fn a_missing_include_is_reported_with_its_line() {
         "--config",
         "redis.conf",
     ]);
-    assert_eq!(run.code(), Some(4), "{}", run.everything());
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
     let expected = ["redis.conf", "line 2 includes", "missing.conf"];
     assert!(
         expected.iter().all(|text| run.stderr.contains(text)) || run.stderr.contains("no sandbox"),
         "{}",
-        run.everything()
+        run.full_output()
     );
 }

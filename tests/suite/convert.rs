@@ -1,9 +1,8 @@
-//! `rashomon convert` as its users meet it: there and back, what a format cannot hold, and what
-//! goes wrong.
+//! End-to-end tests of `rashomon convert`: round trips, lossy conversions and errors.
 
 use std::fs;
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 const HISTORY: &str = r#"{"index":0,"time":10,"process":0,"type":"invoke","f":"write","key":"x","value":1,"node":"n1"}
 {"index":1,"time":20,"process":"nemesis","type":"info","f":"cut","value":{"fault":1,"sentence":"n1 is alone"}}
@@ -13,54 +12,54 @@ const HISTORY: &str = r#"{"index":0,"time":10,"process":0,"type":"invoke","f":"w
 "#;
 
 #[test]
-fn there_and_back_it_is_the_same_history() {
-    let bench = Bench::new();
-    bench.write("history.jsonl", HISTORY);
+fn a_round_trip_preserves_the_history() {
+    let dir = TestDir::new();
+    dir.write("history.jsonl", HISTORY);
     for name in ["history.rash", "history.edn", "history.json", "copy.jsonl"] {
-        let convert = bench.rashomon(&["convert", "history.jsonl", name]);
-        assert_eq!(convert.code(), Some(0), "{}", convert.everything());
+        let convert = dir.rashomon(&["convert", "history.jsonl", name]);
+        assert_eq!(convert.code(), Some(0), "{}", convert.full_output());
         assert_eq!(convert.stderr, "", "{name}");
-        let begins = format!("history.jsonl (jsonl, {} bytes) -> {name} (", HISTORY.len());
-        assert!(convert.stdout.starts_with(&begins), "{}", convert.everything());
-        assert!(convert.stdout.ends_with(" bytes): 5 events\n"), "{}", convert.everything());
+        let prefix = format!("history.jsonl (jsonl, {} bytes) -> {name} (", HISTORY.len());
+        assert!(convert.stdout.starts_with(&prefix), "{}", convert.full_output());
+        assert!(convert.stdout.ends_with(" bytes): 5 events\n"), "{}", convert.full_output());
 
-        let check = bench.rashomon(&["check", name]);
-        assert_eq!(check.code(), Some(0), "{}", check.everything());
-        let back = bench.rashomon(&["convert", name, "back.jsonl"]);
-        assert_eq!(back.code(), Some(0), "{}", back.everything());
-        assert_eq!(fs::read_to_string(bench.path().join("back.jsonl")).unwrap(), HISTORY, "{name}");
+        let check = dir.rashomon(&["check", name]);
+        assert_eq!(check.code(), Some(0), "{}", check.full_output());
+        let back = dir.rashomon(&["convert", name, "back.jsonl"]);
+        assert_eq!(back.code(), Some(0), "{}", back.full_output());
+        assert_eq!(fs::read_to_string(dir.path().join("back.jsonl")).unwrap(), HISTORY, "{name}");
     }
-    let left: Vec<_> = fs::read_dir(bench.path())
+    let partial_files: Vec<_> = fs::read_dir(dir.path())
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .filter(|name| name.ends_with(".partial"))
         .collect();
-    assert_eq!(left, [""; 0]);
+    assert_eq!(partial_files, [""; 0]);
 }
 
 #[test]
-fn a_format_can_be_told() {
-    let bench = Bench::new();
-    bench.write("log", "0\t:invoke\t:write\t[7 1]\n0\t:ok\t:write\t[7 1]\n");
+fn formats_can_be_given_explicitly() {
+    let dir = TestDir::new();
+    dir.write("log", "0\t:invoke\t:write\t[7 1]\n0\t:ok\t:write\t[7 1]\n");
     let arguments =
         ["convert", "log", "out", "--from", "jepsen-log", "--keyed", "true", "--format", "jsonl"];
-    let convert = bench.rashomon(&arguments);
-    assert_eq!(convert.code(), Some(0), "{}", convert.everything());
-    let written = fs::read_to_string(bench.path().join("out")).unwrap();
+    let convert = dir.rashomon(&arguments);
+    assert_eq!(convert.code(), Some(0), "{}", convert.full_output());
+    let written = fs::read_to_string(dir.path().join("out")).unwrap();
     let first = r#"{"index":0,"process":0,"type":"invoke","f":"write","key":7,"value":1}"#;
     assert_eq!(written.lines().next(), Some(first));
 }
 
 #[test]
-fn what_a_format_cannot_hold_is_told() {
-    let bench = Bench::new();
-    // In EDN, the text of an operation that did not succeed is its error.
+fn a_lossy_conversion_prints_a_warning() {
+    let dir = TestDir::new();
+    // In EDN, a string value of a failed operation is read back as its error.
     let more = r#"{"index":5,"time":60,"process":2,"type":"invoke","f":"read","key":"x","value":null}
 {"index":6,"time":70,"process":2,"type":"fail","f":"read","key":"x","value":"old"}
 "#;
-    bench.write("history.jsonl", HISTORY.to_owned() + more);
-    let convert = bench.rashomon(&["convert", "history.jsonl", "history.edn"]);
-    assert_eq!(convert.code(), Some(0), "{}", convert.everything());
+    dir.write("history.jsonl", HISTORY.to_owned() + more);
+    let convert = dir.rashomon(&["convert", "history.jsonl", "history.edn"]);
+    assert_eq!(convert.code(), Some(0), "{}", convert.full_output());
     let expected = "warning: history.edn: 1 of 7 events are not read back as they were; the first was\n  \
                     {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"key\":\"x\",\"value\":\"old\"}\n\
                     and is now\n  \
@@ -69,55 +68,58 @@ fn what_a_format_cannot_hold_is_told() {
 }
 
 #[test]
-fn what_goes_wrong_leaves_no_file() {
-    let bench = Bench::new();
-    bench.write("good.jsonl", HISTORY);
-    bench.write("bad.jsonl", HISTORY.to_owned() + "{?\n");
+fn a_failed_conversion_leaves_no_file() {
+    let dir = TestDir::new();
+    dir.write("good.jsonl", HISTORY);
+    dir.write("bad.jsonl", HISTORY.to_owned() + "{?\n");
     let cases: [(&[&str], &str); 6] = [
         (&["bad.jsonl", "out.rash"], "bad.jsonl:6:2: not jsonl: expected a string, found '?'"),
         (&["none.jsonl", "out.rash"], "none.jsonl: cannot be read"),
-        (&["good.jsonl", "out"], "the name of out tells no format; give one with --format"),
+        (
+            &["good.jsonl", "out"],
+            "cannot infer the format from the name out; specify it with --format",
+        ),
         (&["good.jsonl", "out", "--format", "jepsen-log"], "cannot write out.partial"),
         (&["good.jsonl", "none/out.rash"], "cannot write none/out.rash"),
         (&["good.jsonl", "./good.jsonl"], "./good.jsonl would be overwritten with itself"),
     ];
-    for (files, complaint) in cases {
-        let convert = bench.rashomon(&[&["convert"], files].concat());
-        assert_eq!(convert.code(), Some(2), "{}", convert.everything());
-        assert!(convert.stderr.contains(complaint), "{}", convert.everything());
+    for (files, expected_error) in cases {
+        let convert = dir.rashomon(&[&["convert"], files].concat());
+        assert_eq!(convert.code(), Some(2), "{}", convert.full_output());
+        assert!(convert.stderr.contains(expected_error), "{}", convert.full_output());
         assert_eq!(convert.stdout, "");
     }
     let mut files: Vec<_> =
-        fs::read_dir(bench.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     files.sort();
     assert_eq!(files, ["bad.jsonl", "good.jsonl"]);
-    assert_eq!(fs::read_to_string(bench.path().join("good.jsonl")).unwrap(), HISTORY);
+    assert_eq!(fs::read_to_string(dir.path().join("good.jsonl")).unwrap(), HISTORY);
 }
 
 #[test]
-fn a_torn_binary_history_is_judged_up_to_its_last_whole_block() {
-    let bench = Bench::new();
-    bench.write("history.jsonl", HISTORY);
-    let convert = bench.rashomon(&["convert", "history.jsonl", "history.rash"]);
-    assert_eq!(convert.code(), Some(0), "{}", convert.everything());
-    let mut bytes = fs::read(bench.path().join("history.rash")).unwrap();
+fn a_torn_binary_history_is_checked_up_to_its_last_complete_block() {
+    let dir = TestDir::new();
+    dir.write("history.jsonl", HISTORY);
+    let convert = dir.rashomon(&["convert", "history.jsonl", "history.rash"]);
+    assert_eq!(convert.code(), Some(0), "{}", convert.full_output());
+    let mut bytes = fs::read(dir.path().join("history.rash")).unwrap();
     bytes.extend_from_slice(&[7; 9]);
-    bench.write("torn.rash", &bytes);
-    let check = bench.rashomon(&["check", "torn.rash"]);
-    assert_eq!(check.code(), Some(0), "{}", check.everything());
+    dir.write("torn.rash", &bytes);
+    let check = dir.rashomon(&["check", "torn.rash"]);
+    assert_eq!(check.code(), Some(0), "{}", check.full_output());
     let warning = format!("the last block, 9 bytes from byte {} on, is cut off", bytes.len() - 9);
-    assert!(check.stderr.contains(&warning), "{}", check.everything());
+    assert!(check.stderr.contains(&warning), "{}", check.full_output());
     bytes[40] ^= 1;
-    bench.write("damaged.rash", &bytes);
-    let check = bench.rashomon(&["check", "damaged.rash"]);
-    assert_eq!(check.code(), Some(2), "{}", check.everything());
-    let complaint = "damaged.rash: block 1, at byte 16, is damaged (its checksum is wrong)";
-    assert!(check.stderr.contains(complaint), "{}", check.everything());
+    dir.write("damaged.rash", &bytes);
+    let check = dir.rashomon(&["check", "damaged.rash"]);
+    assert_eq!(check.code(), Some(2), "{}", check.full_output());
+    let expected_error = "damaged.rash: block 1, at byte 16, is damaged (its checksum is wrong)";
+    assert!(check.stderr.contains(expected_error), "{}", check.full_output());
 }
 
 #[test]
 fn a_conversion_that_changes_the_meaning_of_nil_names_the_remedy() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let events = [
         ("invoke", "write", "1"),
         ("ok", "write", "1"),
@@ -127,10 +129,10 @@ fn a_conversion_that_changes_the_meaning_of_nil_names_the_remedy() {
     .map(|(kind, f, value)| {
         format!(r#"{{"process":0,"type":"{kind}","f":"{f}","value":{value}}}"#) + "\n"
     });
-    bench.write("lost.jsonl", events.concat());
-    let convert = bench.rashomon(&["convert", "lost.jsonl", "lost.edn"]);
-    assert!(convert.stderr.contains("'register(nil=absent)'"), "{}", convert.everything());
-    let check = bench.rashomon(&["check", "--model", "register(nil=absent)", "lost.edn"]);
-    assert_eq!(check.code(), Some(1), "{}", check.everything());
-    assert_eq!(bench.rashomon(&["convert", "lost.jsonl", "lost.rash"]).stderr, "");
+    dir.write("lost.jsonl", events.concat());
+    let convert = dir.rashomon(&["convert", "lost.jsonl", "lost.edn"]);
+    assert!(convert.stderr.contains("'register(nil=absent)'"), "{}", convert.full_output());
+    let check = dir.rashomon(&["check", "--model", "register(nil=absent)", "lost.edn"]);
+    assert_eq!(check.code(), Some(1), "{}", check.full_output());
+    assert_eq!(dir.rashomon(&["convert", "lost.jsonl", "lost.rash"]).stderr, "");
 }

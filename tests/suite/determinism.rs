@@ -1,4 +1,5 @@
-//! A seed decides everything: the same bytes in every process and with any number of threads.
+//! Tests that a seed determines a simulated run byte for byte, in any process and with any number
+//! of threads.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,39 +14,39 @@ use rashomon_simulator::system::SimError;
 use rashomon_simulator::verdict::write_history;
 use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
 
-use crate::support::{Bench, seeds};
+use crate::support::{TestDir, seeds};
 
 const SEEDS: u64 = seeds(100);
 
-/// What a run leaves: its history as it is written to a file, and its story.
+/// The serialized history and the text trace of each run, by seed.
 type Traces = BTreeMap<u64, (Vec<u8>, String)>;
 
-/// The stores, with everything written down.
+/// Wraps the built-in stores and records the history and trace of every run.
 #[derive(Default)]
-struct WrittenDown(Mutex<Traces>);
+struct RecordingStores(Mutex<Traces>);
 
-impl Simulated for WrittenDown {
+impl Simulated for RecordingStores {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
         Stores.profile(name, nodes)
     }
 
-    fn simulate(&self, scenario: &Scenario, _told: RecordOptions) -> Result<Recorded, SimError> {
+    fn simulate(&self, scenario: &Scenario, _options: RecordOptions) -> Result<Recorded, SimError> {
         let recorded = Stores.simulate(scenario, RecordOptions::STORY)?;
         let mut history = Vec::new();
-        write_history(&recorded.events, &mut history).expect("memory can be written to");
-        let story = recorded.story.clone().expect("it was to be told");
+        write_history(&recorded.events, &mut history).expect("writing to memory succeeds");
+        let story = recorded.story.clone().expect("a trace was requested");
         self.0.lock().expect("no thread has panicked").insert(scenario.seed, (history, story));
         Ok(recorded)
     }
 }
 
-/// All seeds in this process, on so many threads.
-fn here(jobs: usize) -> Traces {
+/// Runs all seeds in this process, on `jobs` threads.
+fn run_in_process(jobs: usize) -> Traces {
     let settings = Settings {
-        profile: Stores.profile("raft", 5).expect("there is such a store"),
+        profile: Stores.profile("raft", 5).expect("a known store"),
         bug: None,
         workload: Default::default(),
-        nemesis: "all".parse().expect("there are kinds of fault"),
+        nemesis: "all".parse().expect("valid fault kinds"),
         schedule: None,
         swarm: false,
         choices: rashomon_simulator::Choices::new("raft", None, Some(4), Some(40.0)),
@@ -55,17 +56,17 @@ fn here(jobs: usize) -> Traces {
         time_limit: Duration::from_secs(3),
     };
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-    let manner = Manner { jobs, keep_going: true, stop: &stop, done: &done };
-    let system = WrittenDown::default();
-    explore_of(&system, &settings, 1..=SEEDS, manner).expect("every seed can be run");
+    let options = Manner { jobs, keep_going: true, stop: &stop, done: &done };
+    let system = RecordingStores::default();
+    explore_of(&system, &settings, 1..=SEEDS, options).expect("every seed can be run");
     system.0.into_inner().expect("no thread has panicked")
 }
 
-/// A seed in a process of its own, as the command line has it.
-fn elsewhere(seed: u64) -> (Vec<u8>, String) {
-    let bench = Bench::new();
+/// Runs one seed in a separate process, and returns its history and standard output.
+fn run_in_subprocess(seed: u64) -> (Vec<u8>, String) {
+    let dir = TestDir::new();
     let seed = seed.to_string();
-    let run = bench.rashomon(&[
+    let run = dir.rashomon(&[
         "sim",
         "--seed",
         &seed,
@@ -79,30 +80,31 @@ fn elsewhere(seed: u64) -> (Vec<u8>, String) {
         "--time-limit",
         "3s",
     ]);
-    let history = fs::read_to_string(bench.latest().join("history.jsonl")).expect("it is kept");
-    // A seed that tested too little is unknown, and its file ends with that finding.
+    let history =
+        fs::read_to_string(dir.latest_run().join("history.jsonl")).expect("the file exists");
+    // If a seed tested too little, the verdict is UNKNOWN and the history ends with that finding.
     let (findings, events): (Vec<&str>, Vec<&str>) =
         history.split_inclusive('\n').partition(|line| line.contains(r#""f":"finding""#));
-    assert_eq!(run.code(), Some(if findings.is_empty() { 0 } else { 3 }), "{}", run.everything());
+    assert_eq!(run.code(), Some(if findings.is_empty() { 0 } else { 3 }), "{}", run.full_output());
     (events.concat().into_bytes(), run.stdout)
 }
 
 #[test]
-fn a_seed_leaves_the_same_bytes_in_every_process_and_on_every_thread() {
-    let (one, three) = (here(1), here(3));
-    assert_eq!(one.len() as u64, SEEDS);
-    assert!(one == three, "the number of threads makes a difference");
+fn a_seed_gives_the_same_bytes_in_any_process_and_on_any_thread() {
+    let (one_thread, three_threads) = (run_in_process(1), run_in_process(3));
+    assert_eq!(one_thread.len() as u64, SEEDS);
+    assert!(one_thread == three_threads, "the results depend on the number of threads");
     let differs = |seed: u64| {
-        let (history, story) = &one[&seed];
-        let (other, told) = elsewhere(seed);
-        *history != other || !told.starts_with(story)
+        let (history, story) = &one_thread[&seed];
+        let (other_history, stdout) = run_in_subprocess(seed);
+        *history != other_history || !stdout.starts_with(story)
     };
     thread::scope(|scope| {
         for part in 0..2 {
             let differs = &differs;
             scope.spawn(move || {
                 for seed in (1..=SEEDS).filter(|seed| seed % 2 == part) {
-                    assert!(!differs(seed), "seed {seed} is another in another process");
+                    assert!(!differs(seed), "seed {seed} differs between processes");
                 }
             });
         }

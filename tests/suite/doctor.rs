@@ -1,76 +1,85 @@
-//! `rashomon doctor` tries what it says, and says what is missing.
+//! Tests that `rashomon doctor` probes each fault and reports missing prerequisites.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-fn findings(finished: &Finished) -> Vec<Value> {
-    assert_eq!(finished.code(), Some(0), "{}", finished.everything());
+fn findings(finished: &CommandOutput) -> Vec<Value> {
+    assert_eq!(finished.code(), Some(0), "{}", finished.full_output());
     let diagnosis: Value = serde_json::from_str(&finished.stdout).expect("JSON");
     assert_eq!(diagnosis["schema"], 1);
     diagnosis["findings"].as_array().expect("findings").clone()
 }
 
-fn of<'a>(findings: &'a [Value], area: &str, faults: &str) -> &'a Value {
-    let ours = |finding: &&Value| finding["area"] == area && finding["faults"] == faults;
-    findings.iter().find(ours).unwrap_or_else(|| panic!("no {faults} of {area} in {findings:#?}"))
+fn find_finding<'a>(findings: &'a [Value], area: &str, faults: &str) -> &'a Value {
+    let is_match = |finding: &&Value| finding["area"] == area && finding["faults"] == faults;
+    findings
+        .iter()
+        .find(is_match)
+        .unwrap_or_else(|| panic!("no {faults} of {area} in {findings:#?}"))
 }
 
 #[test]
-fn what_can_be_done_was_seen_and_what_cannot_is_explained() {
-    let finished = Bench::new().rashomon(&["doctor", "--json"]);
+fn doctor_probes_faults_and_explains_unavailable_ones() {
+    let finished = TestDir::new().rashomon(&["doctor", "--json"]);
     let findings = findings(&finished);
     for (area, faults) in [
         ("links", "cut, hold, slow, lose, limit, reset, strand"),
         ("processes", "kill, stop, pause, throttle"),
     ] {
-        assert_eq!(of(&findings, area, faults)["can"], true, "{}", finished.everything());
+        assert_eq!(
+            find_finding(&findings, area, faults)["can"],
+            true,
+            "{}",
+            finished.full_output()
+        );
     }
-    // Schedules can do no more to the clocks of other programs.
+    // These are the only clock faults that schedules support for external binaries.
     #[cfg(target_os = "linux")]
-    of(&findings, "clocks", "leap, drift");
+    find_finding(&findings, "clocks", "leap, drift");
     for finding in &findings {
-        let said = finding["said"].as_str().expect("words");
-        assert!(!said.is_empty(), "{finding}");
-        // Who cannot is told what it takes.
-        let needs = ["needs", "install", "only"].iter().any(|word| said.contains(word));
-        assert!(finding["can"] == true || needs, "{finding}");
+        let message = finding["said"].as_str().expect("a message");
+        assert!(!message.is_empty(), "{finding}");
+        // An unavailable fault must come with its prerequisite.
+        let has_remedy = ["needs", "install", "only"].iter().any(|word| message.contains(word));
+        assert!(finding["can"] == true || has_remedy, "{finding}");
     }
-    let told = Bench::new().rashomon(&["doctor"]);
-    assert_eq!(told.code(), Some(0), "{}", told.everything());
-    assert!(told.stdout.contains("links of built-in stores"), "{}", told.stdout);
+    let run = TestDir::new().rashomon(&["doctor"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("network faults for built-in stores"), "{}", run.stdout);
 }
 
 #[test]
-fn what_a_system_needs_is_told_alone() {
-    let bench = Bench::new();
-    let own = findings(&bench.rashomon(&["doctor", "--store", "raft", "--json"]));
-    let areas: BTreeSet<&str> = own.iter().filter_map(|it| it["area"].as_str()).collect();
+fn the_store_option_limits_doctor_to_what_that_store_needs() {
+    let dir = TestDir::new();
+    let raft = findings(&dir.rashomon(&["doctor", "--store", "raft", "--json"]));
+    let areas: BTreeSet<&str> = raft.iter().filter_map(|it| it["area"].as_str()).collect();
     assert_eq!(areas, BTreeSet::from(["links", "nodes"]));
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn the_program_of_a_system_is_named_with_its_version() {
+fn doctor_prints_the_binary_of_a_store_and_its_version() {
     use std::os::unix::fs::PermissionsExt;
 
-    let bench = Bench::new();
-    let program = bench.write("etcd", "#!/bin/sh\necho etcd Version: 9.9\n");
-    std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).expect("it is ours");
-    let told = bench.rashomon(&["doctor", "--store", "etcd:program=."]);
-    assert_eq!(told.code(), Some(0), "{}", told.everything());
-    assert!(told.stdout.contains("/etcd, etcd Version: 9.9\n"), "{}", told.stdout);
-    assert!(!told.stdout.contains("built-in stores"), "{}", told.stdout);
+    let dir = TestDir::new();
+    let program = dir.write("etcd", "#!/bin/sh\necho etcd Version: 9.9\n");
+    std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755))
+        .expect("the file can be made executable");
+    let run = dir.rashomon(&["doctor", "--store", "etcd:program=."]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("/etcd, etcd Version: 9.9\n"), "{}", run.stdout);
+    assert!(!run.stdout.contains("built-in stores"), "{}", run.stdout);
 }
 
-/// Where there can be a sandbox, its files are hidden as if they were not installed.
+/// Hides `nft` in a private mount namespace, as if it were not installed.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_program_that_is_missing_is_named_with_its_package() {
-    // The programs of administrators are not on everybody's path.
+fn a_missing_binary_is_reported_with_its_package() {
+    // The sbin directories are not on every user's `PATH`.
     let hide = "for program in $(PATH=$PATH:/usr/sbin:/sbin; command -v nft); do \
                 mount --bind /dev/null \"$(readlink -f \"$program\")\" || exit 42; done; exec \"$@\"";
     let mut command = Command::new("unshare");
@@ -78,18 +87,18 @@ fn a_program_that_is_missing_is_named_with_its_package() {
     command.arg(env!("CARGO_BIN_EXE_rashomon")).args(["doctor", "--json"]).stdin(Stdio::null());
     let output = match command.output() {
         Ok(output) if output.status.code() == Some(0) => output,
-        refused => return rashomon_prerequisite::missing(format!("no namespaces: {refused:?}")),
+        failure => return rashomon_prerequisite::missing(format!("no namespaces: {failure:?}")),
     };
-    let words = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (stdout, stderr) = (words(&output.stdout), words(&output.stderr));
-    let finished = Finished { status: output.status, stdout, stderr };
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
+    let finished = CommandOutput { status: output.status, stdout, stderr };
     let findings = findings(&finished);
     let hosts: Vec<&Value> = findings.iter().filter(|f| f["area"] == "hosts").collect();
-    assert_eq!(hosts.len(), 1, "without it there is no network at all: {hosts:#?}");
+    assert_eq!(hosts.len(), 1, "without nft there must be one finding: {hosts:#?}");
     assert_eq!(hosts[0]["can"], false);
-    let said = hosts[0]["said"].as_str().expect("words");
-    let missing = said.contains("`nft` is not installed") && said.contains("nftables");
-    // Some other thing may be missing before it.
-    let other = ["no sandbox", "`ip` is not installed"].iter().any(|words| said.contains(words));
-    assert!(missing || other, "{said}");
+    let message = hosts[0]["said"].as_str().expect("a message");
+    let missing = message.contains("`nft` is not installed") && message.contains("nftables");
+    // Another missing prerequisite may be reported first.
+    let other = ["no sandbox", "`ip` is not installed"].iter().any(|words| message.contains(words));
+    assert!(missing || other, "{message}");
 }

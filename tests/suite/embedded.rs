@@ -1,4 +1,4 @@
-//! A store inside the test's own process: every fault reaches its nodes.
+//! Tests that faults reach the nodes of a store embedded in the test process.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use rashomon_harness::system::System;
 use rashomon_nemesis::{FaultPlan, Node};
 use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
 
-/// Counters in the memory of `n1`, to which all nodes send their operations.
+/// A store of in-memory counters. Every node forwards its operations to `n1`.
 struct Counters {
     node: Node,
     first: SocketAddr,
@@ -30,9 +30,9 @@ impl Embedded for Counters {
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let sums: Arc<Mutex<BTreeMap<String, i64>>> = Arc::default();
-        let add = async move |axum::Json((key, more)): axum::Json<(String, i64)>| {
-            let mut sums = sums.lock().expect("nobody panics");
-            axum::Json(*sums.entry(key).and_modify(|sum| *sum += more).or_insert(more))
+        let add = async move |axum::Json((key, delta)): axum::Json<(String, i64)>| {
+            let mut sums = sums.lock().expect("the mutex is not poisoned");
+            axum::Json(*sums.entry(key).and_modify(|sum| *sum += delta).or_insert(delta))
         };
         let listener = tokio::net::TcpListener::bind(setup.address).await?;
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(add)).into_future());
@@ -45,11 +45,11 @@ impl Embedded for Counters {
     }
 
     async fn perform(&self, operation: &Operation) -> Attempt {
-        let more = operation.value.as_int();
+        let delta = operation.value.as_int();
         let request = self.http.post(format!("http://{}", self.first));
-        let request = request.json(&(operation.key_name(), more.unwrap_or(0)));
+        let request = request.json(&(operation.key_name(), delta.unwrap_or(0)));
         match async { request.send().await?.json().await }.await {
-            Ok(sum) => Attempt::Done(Value::Int(more.unwrap_or(sum))),
+            Ok(sum) => Attempt::Done(Value::Int(delta.unwrap_or(sum))),
             Err(error) => Attempt::Unsure(error.to_string()),
         }
     }
@@ -69,12 +69,12 @@ async fn run(schedule: &str) -> Results {
     };
     let runs = tempfile::tempdir().expect("a directory");
     let directory = RunDir::create(runs.path(), "run", SystemTime::now()).expect("a directory");
-    let recovery = run_to_end(&system, &plan, &directory).await.expect("it runs");
-    judge(&plan, &directory, recovery, None).expect("it is judged").results
+    let recovery = run_to_end(&system, &plan, &directory).await.expect("the run completes");
+    judge(&plan, &directory, recovery, None).expect("the history can be checked").results
 }
 
 #[tokio::test]
-async fn cuts_and_pauses_leave_clients_without_answers_and_a_crash_loses_memory() {
+async fn partitions_and_pauses_cause_timeouts_and_a_crash_loses_memory() {
     let (cut, paused, killed) = tokio::join!(
         run("at 1s cut leader | rest"),
         run("at 1s pause leader"),
@@ -82,8 +82,8 @@ async fn cuts_and_pauses_leave_clients_without_answers_and_a_crash_loses_memory(
     );
     for results in [cut, paused] {
         assert_eq!(results.verdict, VerdictWord::Valid, "{}", results.why);
-        let [.., unknown] = results.totals();
-        assert!(unknown > 0, "the fault did nothing");
+        let [.., indeterminate] = results.totals();
+        assert!(indeterminate > 0, "the fault had no effect");
     }
     assert!(killed.finding.is_some(), "{}", killed.why);
     assert_eq!(killed.recovery.missing, None);
@@ -113,7 +113,8 @@ async fn a_panic_in_an_operation_is_reported_once_as_a_crash() {
     let system = InProcess::<Panicking>::default();
     let plan = Plan::new(system.profile(2).expect("a profile"), 2, 1, Duration::from_secs(1));
     let runs = tempfile::tempdir().expect("a directory");
-    let cluster = system.start(&plan, &RunDir::open(runs.path())).await.expect("it starts");
+    let cluster =
+        system.start(&plan, &RunDir::open(runs.path())).await.expect("the cluster starts");
     let mut client = cluster.client(0, 0).expect("a client");
     let write = Operation::new("write", "x".into(), 1);
     // Printing a backtrace can take longer than the client waits.

@@ -1,170 +1,181 @@
-//! A database that others built: etcd on three hosts, without root. Where it is not installed, or this machine
-//! has no hosts, the tests say so.
+//! Tests of etcd in three network namespaces, without root. If etcd or namespaces are unavailable,
+//! the tests report the missing prerequisite.
 
 use rashomon_harness::results::Results;
 
-use crate::support::{Bench, Finished, violations_in};
+use crate::support::{CommandOutput, TestDir, violations_in};
 
-fn test(bench: &Bench, store: &str, arguments: &[&str]) -> Option<Finished> {
+fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> Option<CommandOutput> {
     let common = ["--nodes", "3", "--rate", "150"];
-    bench.test_installed(store, &[&common, arguments].concat())
+    dir.test_database(store, &[&common, arguments].concat())
 }
 
 #[test]
-fn etcd_is_linearizable_under_every_kind_of_fault_that_it_can_have() {
-    let bench = Bench::new();
+fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
+    let dir = TestDir::new();
     let schedule = "at 1s cut leader | rest; at 3s heal; at 4s kill leader; at 5s restart; \
                     at 6s pause random 1; at 7s resume; at 7.5s drift leader at 150%; at 8.5s steady";
-    let Some(run) = test(&bench, "etcd", &["--time-limit", "10s", "--schedule", schedule]) else {
+    let Some(run) = test(&dir, "etcd", &["--time-limit", "10s", "--schedule", schedule]) else {
         return;
     };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("4, all took effect"), "{}", run.everything());
-    assert!(run.stdout.contains("operations are linearizable"), "{}", run.everything());
-    assert!(bench.latest().join("nodes/n1/log").is_file(), "its logs are kept");
-    assert!(bench.latest().join("report.html").is_file());
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("4, all took effect"), "{}", run.full_output());
+    assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
+    assert!(dir.latest_run().join("nodes/n1/log").is_file(), "the node's log was not saved");
+    assert!(dir.latest_run().join("report.html").is_file());
 }
 
-/// etcd refuses changes of its members for the first five seconds.
+/// etcd rejects membership changes during its first five seconds.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn members_of_etcd_come_and_go() {
-    let bench = Bench::new();
+fn etcd_is_linearizable_during_membership_changes() {
+    let dir = TestDir::new();
     let schedule = "at 5.5s add; at 8s transfer to n2; at 10s retire leader";
     let arguments = ["--time-limit", "14s", "--schedule", schedule];
-    let Some(run) = test(&bench, "etcd", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stderr.contains("add n4: done"), "{}", run.everything());
-    assert!(run.stdout.contains("operations are linearizable"), "{}", run.everything());
+    let Some(run) = test(&dir, "etcd", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stderr.contains("add n4: done"), "{}", run.full_output());
+    assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
 }
 
-/// A leader that is cut off answers serializable reads from what it has. Without root nothing else is known
-/// of them; the run says so as an example, or as a violation if they are to be linearizable.
+/// A partitioned leader serves serializable reads from its local state. These stale reads are a
+/// violation only with `--expect linearizable`.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn serializable_reads_of_etcd_are_caught_stale() {
-    let bench = Bench::new();
+fn stale_serializable_reads_of_etcd_are_caught() {
+    let dir = TestDir::new();
     let schedule = "every 3s from 1s until 9s cut leader | rest for 2s";
     let (store, arguments) =
         ("etcd:reads=serializable", ["--time-limit", "10s", "--schedule", schedule]);
     let expect = [&arguments[..], &["--expect", "linearizable", "--seed"]].concat();
-    for run in violations_in(4, |seed| test(&bench, store, &[&expect[..], &[seed]].concat())) {
-        let proofs = ["but that was stale", "would have to come first"];
-        assert!(proofs.iter().any(|words| run.stdout.contains(words)), "{}", run.everything());
-        assert!(run.stdout.contains("documented serializable reads"), "{}", run.everything());
+    for run in violations_in(4, |seed| test(&dir, store, &[&expect[..], &[seed]].concat())) {
+        let proofs = ["but that was stale", "must have been written before the other"];
+        assert!(proofs.iter().any(|words| run.stdout.contains(words)), "{}", run.full_output());
+        assert!(run.stdout.contains("documented serializable reads"), "{}", run.full_output());
     }
-    let Some(own) = test(&bench, store, &arguments) else { return };
-    assert_eq!(own.code(), Some(0), "it does not guarantee that\n{}", own.everything());
+    let Some(by_own_claims) = test(&dir, store, &arguments) else { return };
+    assert_eq!(
+        by_own_claims.code(),
+        Some(0),
+        "serializable reads may be stale\n{}",
+        by_own_claims.full_output()
+    );
 }
 
-/// What the user's configuration says holds, but for names and places.
+/// The user's configuration applies, except for names, addresses and paths.
 #[test]
-fn etcd_is_tested_as_the_user_configures_it() {
-    let bench = Bench::new();
+fn etcd_runs_with_the_configuration_of_the_user() {
+    let dir = TestDir::new();
     let config = "name: mine\nheartbeat-interval: 50 # ms\nelection-timeout: 500\n\
                   listen-client-urls: https://10.9.8.7:1\n";
-    let wal = bench.path().join("wal");
-    bench.write("mine.yml", format!("{config}wal-dir: {}\n", wal.display()));
+    let wal = dir.path().join("wal");
+    dir.write("mine.yml", format!("{config}wal-dir: {}\n", wal.display()));
     let arguments = ["--config", "mine.yml", "--time-limit", "1s", "--nemesis", "none"];
-    let Some(run) = test(&bench, "etcd:reads=linearizable", &arguments) else {
+    let Some(run) = test(&dir, "etcd:reads=linearizable", &arguments) else {
         return;
     };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(!wal.exists(), "the run writes where the user's own cluster does");
-    let node = bench.latest().join("nodes/n2");
-    let merged = std::fs::read_to_string(node.join("etcd.yml")).expect("it is kept with the run");
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(!wal.exists(), "the run wrote to the user's WAL directory");
+    let node = dir.latest_run().join("nodes/n2");
+    let merged = std::fs::read_to_string(node.join("etcd.yml")).expect("the merged configuration");
     assert!(merged.starts_with("heartbeat-interval: 50 # ms\nelection-timeout: 500\nname: n2\n"));
-    let plan = std::fs::read_to_string(bench.latest().join("plan.toml")).expect("the plan is kept");
-    let file = std::fs::canonicalize(bench.path().join("mine.yml")).expect("it was written");
+    let plan =
+        std::fs::read_to_string(dir.latest_run().join("plan.toml")).expect("plan.toml exists");
+    let file = std::fs::canonicalize(dir.path().join("mine.yml")).expect("the file exists");
     assert!(plan.contains(&format!("etcd:config={}", file.display())), "{plan}");
-    let none = bench.rashomon(&["test", "--store", "etcd", "--version", "no/such/etcd"]);
-    assert_eq!(none.code(), Some(2), "{}", none.everything());
-    assert!(none.stderr.contains("program=no/such/etcd: No such file"), "{}", none.stderr);
+    let missing_binary = dir.rashomon(&["test", "--store", "etcd", "--version", "no/such/etcd"]);
+    assert_eq!(missing_binary.code(), Some(2), "{}", missing_binary.full_output());
+    assert!(
+        missing_binary.stderr.contains("program=no/such/etcd: No such file"),
+        "{}",
+        missing_binary.stderr
+    );
 }
 
-/// The same database, described by a file alone.
+/// Uses only a store file, without the built-in etcd support.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn etcd_can_be_tested_by_a_file() {
-    let bench = Bench::new();
+fn etcd_can_be_tested_with_a_store_file() {
+    let dir = TestDir::new();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/etcd.toml");
-    // On a busy machine an election takes several tries.
+    // On a busy machine an election takes several attempts.
     let schedule = "at 0.5s cut leader | rest; at 9.5s heal";
     let arguments = ["-v", "--time-limit", "10s", "--workload", "delete", "--schedule", schedule];
-    let Some(run) = test(&bench, file, &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("(leader) and"), "{}", run.everything());
-    // Another election may follow when the old leader comes back.
+    let Some(run) = test(&dir, file, &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("(leader) and"), "{}", run.full_output());
+    // Another election may follow when the old leader rejoins.
     let cut = run.stdout.lines().find(|line| line.contains("no messages between"));
-    assert!(cut.is_some_and(|line| line.contains("elected")), "{}", run.everything());
+    assert!(cut.is_some_and(|line| line.contains("elected")), "{}", run.full_output());
 }
 
-/// etcd refuses with the status 200. A file that does not say so must not make that a violation.
+/// etcd reports a failed compare-and-set with status 200. A store file that overlooks this must
+/// cause a setup error, not a violation.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_refusal_by_version_that_the_file_takes_for_success_is_told_before_the_run() {
-    let bench = Bench::new();
+fn the_smoke_test_detects_a_failed_cas_that_the_store_file_treats_as_ok() {
+    let dir = TestDir::new();
     let right = include_str!("../../examples/etcd.toml")
         .replace(r#""VALUE","value":"{old|base64}""#, r#""MOD","mod_revision":"{version}""#)
         .replace("[read]\n", "[read]\nversion = \"/kvs/0/mod_revision\"\n");
     assert!(right.contains("{version}"));
     let wrong =
         right.lines().filter(|line| !line.contains("/succeeded")).collect::<Vec<_>>().join("\n");
-    bench.write("right.toml", right);
-    bench.write("wrong.toml", wrong);
+    dir.write("right.toml", right);
+    dir.write("wrong.toml", wrong);
     let arguments = ["--nemesis", "none", "--time-limit", "1s"];
-    let Some(run) = test(&bench, "right.toml", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    let run = bench.rashomon(&[&["test", "--store", "wrong.toml"], &arguments[..]].concat());
-    assert_eq!(run.code(), Some(4), "{}", run.everything());
-    assert!(run.stderr.contains("`fail` in `[cas]`"), "{}", run.everything());
+    let Some(run) = test(&dir, "right.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let run = dir.rashomon(&[&["test", "--store", "wrong.toml"], &arguments[..]].concat());
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    assert!(run.stderr.contains("`fail` in `[cas]`"), "{}", run.full_output());
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn transactions_of_etcd_are_strictly_serializable() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let schedule = "at 1s cut leader | rest; at 3s heal";
     let arguments = ["--workload", "list-append", "--time-limit", "4s", "--schedule", schedule];
-    let Some(run) = test(&bench, "etcd", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let Some(run) = test(&dir, "etcd", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(
-        run.stdout.contains("keep every guarantee: strict-serializable"),
+        run.stdout.contains("satisfy every guarantee: strict-serializable"),
         "{}",
-        run.everything()
+        run.full_output()
     );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn what_is_left_out_of_all_faults_is_told_once() {
-    let bench = Bench::new();
-    let Some(run) = test(&bench, "etcd", &["--time-limit", "1s", "--nemesis", "all"]) else {
+fn faults_omitted_from_nemesis_all_are_reported_once() {
+    let dir = TestDir::new();
+    let Some(run) = test(&dir, "etcd", &["--time-limit", "1s", "--nemesis", "all"]) else {
         return;
     };
-    let told = "--nemesis all: without disk, which etcd cannot have";
-    assert_eq!(run.stderr.matches(told).count(), 1, "{}", run.everything());
+    let note = "--nemesis all: skipping disk, which etcd does not support";
+    assert_eq!(run.stderr.matches(note).count(), 1, "{}", run.full_output());
 }
 
 #[test]
-fn what_etcd_cannot_have_is_refused_with_a_word() {
-    let bench = Bench::new();
+fn options_that_etcd_does_not_support_are_rejected() {
+    let dir = TestDir::new();
     for (arguments, word) in [
         (["--nemesis", "disk"], "disk"),
         (["--bug", "stale-read"], "no bugs can be planted"),
         (["--nodes", "9"], "runs on 1 to 7"),
     ] {
-        let run = bench.rashomon(&[&["test", "--store", "etcd"], &arguments[..]].concat());
-        assert_eq!(run.code(), Some(2), "{}", run.everything());
-        assert!(run.stderr.contains(word), "{}", run.everything());
+        let run = dir.rashomon(&[&["test", "--store", "etcd"], &arguments[..]].concat());
+        assert_eq!(run.code(), Some(2), "{}", run.full_output());
+        assert!(run.stderr.contains(word), "{}", run.full_output());
     }
 }
 
-/// No fault is a pause, after which etcd lets leases expire early: docs/findings/etcd.md.
+/// The schedule avoids pauses, after which etcd expires leases early (docs/findings/etcd.md).
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn locks_leases_and_watches_of_etcd_outlast_the_crash_of_a_node() {
-    let bench = Bench::new();
+fn locks_leases_and_watches_of_etcd_survive_a_node_crash() {
+    let dir = TestDir::new();
     for (workload, f, tested) in [
         ("lock", "add", &["linearizable"][..]),
         ("lease", "renew", &["no-early-expiry", "no-revived-leases"]),
@@ -173,10 +184,10 @@ fn locks_leases_and_watches_of_etcd_outlast_the_crash_of_a_node() {
     ] {
         let arguments = ["--workload", workload, "--time-limit", "4s", "--json"];
         let fault = ["--schedule", "at 3s kill n2"];
-        let Some(run) = test(&bench, "etcd", &[&arguments[..], &fault].concat()) else { return };
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        let Some(run) = test(&dir, "etcd", &[&arguments[..], &fault].concat()) else { return };
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
         let results: Results = serde_json::from_str(&run.stdout).expect("results");
-        assert!(results.functions.iter().any(|it| it.f == f && it.ok > 0), "{}", run.everything());
+        assert!(results.functions.iter().any(|it| it.f == f && it.ok > 0), "{}", run.full_output());
         for name in tested {
             let row = results.guarantees.iter().find(|row| row.guarantee == *name);
             assert!(row.is_some_and(|row| row.given && row.tested > Some(0)), "{name}: {row:?}");
@@ -184,15 +195,15 @@ fn locks_leases_and_watches_of_etcd_outlast_the_crash_of_a_node() {
     }
 }
 
-/// Nothing but the lock keeps these writes from overwriting each other.
-/// Without a lost write, the caveat is not shown.
+/// Without fencing, only the lock keeps these writes from overwriting each other. The caveat about
+/// locks is printed only if a write is lost.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn locks_of_etcd_exclude_others_while_nothing_fails() {
+fn etcd_locks_give_mutual_exclusion_without_faults() {
     let arguments = ["--workload", "lock", "--time-limit", "1s", "--nemesis", "none", "-v"];
-    let Some(run) = test(&Bench::new(), "etcd:fencing=off", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(!run.stdout.contains("a lock alone does not exclude others"), "{}", run.everything());
+    let Some(run) = test(&TestDir::new(), "etcd:fencing=off", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(!run.stdout.contains("does not ensure mutual exclusion"), "{}", run.full_output());
 }
 
 #[test]
@@ -200,24 +211,24 @@ fn locks_of_etcd_exclude_others_while_nothing_fails() {
 fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
     use std::os::unix::fs::PermissionsExt;
 
-    let bench = Bench::new();
-    if test(&bench, "etcd", &["--time-limit", "1s", "--nemesis", "none"]).is_none() {
+    let dir = TestDir::new();
+    if test(&dir, "etcd", &["--time-limit", "1s", "--nemesis", "none"]).is_none() {
         return;
     }
-    bench.write("etcd", "#!/bin/sh\nexec etcd --no-such-flag\n");
+    dir.write("etcd", "#!/bin/sh\nexec etcd --no-such-flag\n");
     let executable = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(bench.path().join("etcd"), executable).unwrap();
-    let run = bench.rashomon(&["test", "--store", "etcd", "--version", "./etcd"]);
-    assert_eq!(run.code(), Some(4), "{}", run.everything());
-    assert!(run.stderr.contains("not defined: -no-such-flag"), "{}", run.everything());
+    std::fs::set_permissions(dir.path().join("etcd"), executable).unwrap();
+    let run = dir.rashomon(&["test", "--store", "etcd", "--version", "./etcd"]);
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    assert!(run.stderr.contains("not defined: -no-such-flag"), "{}", run.full_output());
 }
 
-/// Members send all the time, so some packet arrives while the delay is being removed.
+/// Members send constantly, so some packet arrives while the delay is being removed.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_member_is_reachable_again_after_its_links_were_slow() {
     let schedule = "at 500ms slow n1 | rest by 200ms for 1s";
     let arguments = ["--workload", "set", "--time-limit", "3s", "--schedule", schedule];
-    let Some(run) = Bench::new().test_installed("etcd", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let Some(run) = TestDir::new().test_database("etcd", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }

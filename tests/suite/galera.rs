@@ -1,20 +1,22 @@
-//! MariaDB Galera Cluster: what its documentation warns of is seen, and what it promises is kept.
+//! Tests that MariaDB Galera Cluster meets its documented guarantees, and shows the anomalies that
+//! its documentation warns about.
 
-use crate::support::{Bench, violations_in};
+use crate::support::{TestDir, violations_in};
 
-/// Requires a violation with these `words` in a sample of runs.
-fn breaks(bench: &Bench, store: &str, arguments: &[&str], words: &str) {
-    let test = |seed: &str| bench.test_installed(store, &[arguments, &["--seed", seed]].concat());
+/// Asserts that a sample of runs has a violation whose explanation contains `words`.
+fn assert_violation(dir: &TestDir, store: &str, arguments: &[&str], words: &str) {
+    let test = |seed: &str| dir.test_database(store, &[arguments, &["--seed", seed]].concat());
     for run in violations_in(4, test) {
-        // Now and then the shortest proof is that two reads saw two writes in either order.
-        let is_cycle = run.stdout.contains("would have to come first");
-        assert!(is_cycle || run.stdout.contains(words), "{}", run.everything());
+        // Sometimes the minimal counterexample is instead two reads that observe two writes in
+        // opposite orders.
+        let is_cycle = run.stdout.contains("must have been written before the other");
+        assert!(is_cycle || run.stdout.contains(words), "{}", run.full_output());
     }
 }
 
 #[test]
 fn galera_with_sync_wait_is_linearizable() {
-    Bench::new().assert_valid_without_faults(
+    TestDir::new().assert_valid_without_faults(
         "galera:wsrep_sync_wait=1",
         "register",
         "linearizable",
@@ -23,30 +25,31 @@ fn galera_with_sync_wait_is_linearizable() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_node_may_not_have_heard_yet_of_what_another_has_confirmed() {
+fn galera_without_sync_wait_has_stale_reads() {
     let common = ["--workload", "register", "--rate", "400", "--time-limit", "6s"];
     let arguments = [&common[..], &["--nemesis", "none", "--expect", "linearizable"]].concat();
-    breaks(&Bench::new(), "galera", &arguments, "but that was stale");
+    assert_violation(&TestDir::new(), "galera", &arguments, "but that was stale");
 }
 
-/// MariaDB's documentation used to recommend this setting for Galera, because another node has the transactions.
+/// MariaDB's documentation once recommended this setting for Galera, on the grounds that other
+/// nodes have the transactions.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn servers_that_write_to_their_disks_late_forget_transactions_when_all_are_killed() {
-    let bench = Bench::new();
-    bench.write("late.cnf", "[mysqld]\ninnodb_flush_log_at_trx_commit = 0\n");
+fn delayed_log_flushes_lose_transactions_when_all_nodes_are_killed() {
+    let dir = TestDir::new();
+    dir.write("late.cnf", "[mysqld]\ninnodb_flush_log_at_trx_commit = 0\n");
     let common = ["--workload", "set", "--time-limit", "4s"];
     let schedule = ["--schedule", "at 3s kill everyone for 100ms"];
     let arguments = [&common[..], &schedule].concat();
-    breaks(&bench, "galera:config=late.cnf", &arguments, "but it is nowhere in the end");
+    assert_violation(&dir, "galera:config=late.cnf", &arguments, "but no final read contains it");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn with_sync_wait_registers_are_linearizable_although_nodes_are_killed_and_cut_off() {
+fn galera_with_sync_wait_is_linearizable_under_kills_and_partitions() {
     let schedule = "at 1s kill random 1 for 1s; at 8s cut random 1 | rest; at 10s heal";
     let arguments = ["--workload", "register", "--time-limit", "12s", "--schedule", schedule];
-    let bench = Bench::new();
-    let Some(run) = bench.test_installed("galera:wsrep_sync_wait=1", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let dir = TestDir::new();
+    let Some(run) = dir.test_database("galera:wsrep_sync_wait=1", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }

@@ -1,50 +1,50 @@
-//! `rashomon hunt` on the built-in Raft store.
+//! End-to-end tests of `rashomon hunt` on the built-in Raft store.
 
 use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-fn json(run: &Finished) -> Value {
-    serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.everything()))
+fn json(run: &CommandOutput) -> Value {
+    serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("no JSON\n{}", run.full_output()))
 }
 
 #[test]
 fn a_hunt_finds_a_planted_bug_and_its_log_can_be_resumed_and_merged() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let hunt = |budget: &str| {
         let words =
             "hunt --bug stale-read --until-violation --jobs 2 --out hunt --junit hunt.xml --json";
-        bench.rashomon(&Vec::from_iter(words.split(' ').chain(["--time-budget", budget])))
+        dir.rashomon(&Vec::from_iter(words.split(' ').chain(["--time-budget", budget])))
     };
-    // Short budgets leave little time for minimising, and each hunt continues the one before.
+    // Short budgets limit the time spent minimising. Each hunt resumes the previous one.
     let run = (0..10).map(|_| hunt("20s")).find(|run| run.code() == Some(1)).expect("a finding");
     let summary = json(&run);
     let finding = &summary["findings"][0];
     assert!(finding["command"].as_str().unwrap().contains("--bug stale-read"), "{finding}");
     let report = format!("hunt/{}/report.html", finding["run"].as_str().unwrap());
-    assert!(bench.path().join(&report).is_file() && run.stderr.contains(&report), "{finding}");
-    assert!(fs::read_to_string(bench.path().join("hunt.xml")).unwrap().contains("<failure"));
+    assert!(dir.path().join(&report).is_file() && run.stderr.contains(&report), "{finding}");
+    assert!(fs::read_to_string(dir.path().join("hunt.xml")).unwrap().contains("<failure"));
 
-    // Without time, a resumed hunt minimises nothing more.
-    for again in [hunt("1ms"), bench.rashomon(&["merge", "hunt", "--json"])] {
+    // With no time budget, a resumed hunt does not minimise any further.
+    for again in [hunt("1ms"), dir.rashomon(&["merge", "hunt", "--json"])] {
         assert_eq!((again.code(), json(&again)), (Some(1), summary.clone()));
     }
     for other in ["--bug=stale-read --seed=2", "--bug=stale-read --nodes=3", "--seed=1"] {
-        let other = bench
+        let other = dir
             .rashomon(&Vec::from_iter(["hunt", "--out=hunt"].into_iter().chain(other.split(' '))));
         assert!(
             other.code() == Some(2) && other.stderr.contains("belongs to"),
             "{}",
-            other.everything()
+            other.full_output()
         );
     }
 }
 
 #[test]
 fn wrong_options_are_usage_errors() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     for (words, error) in [
         ("hunt --bug no-such-bug", "no-such-bug"),
         ("hunt --binary ./etcd", "--binary takes"),
@@ -52,16 +52,16 @@ fn wrong_options_are_usage_errors() {
         ("hunt --store postgres --nodes 2", "2"),
         ("shrink nowhere", "results.json"),
     ] {
-        let run = bench.rashomon(&Vec::from_iter(words.split(' ')));
-        assert!(run.code() == Some(2) && run.stderr.contains(error), "{}", run.everything());
+        let run = dir.rashomon(&Vec::from_iter(words.split(' ')));
+        assert!(run.code() == Some(2) && run.stderr.contains(error), "{}", run.full_output());
     }
 }
 
 #[test]
 fn a_campaign_takes_a_schedule() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let schedule = "--schedule=at 1s kill n2 for 1s";
-    let run = bench.rashomon(&[
+    let run = dir.rashomon(&[
         "campaign",
         "--sim",
         "--seeds=1..2",
@@ -69,7 +69,7 @@ fn a_campaign_takes_a_schedule() {
         schedule,
         "--out=it",
     ]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    let log = fs::read_to_string(bench.path().join("it/runs.jsonl")).unwrap();
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let log = fs::read_to_string(dir.path().join("it/runs.jsonl")).unwrap();
     assert_eq!(log.matches("at 1s kill n2 for 1s").count(), 2, "{log}");
 }

@@ -1,63 +1,72 @@
-//! Nodes that speak Maelstrom's protocol: for each workload a right one passes, and one with a bug fails with the
-//! reason. They are written in Python; where that is missing, the tests say so.
+//! Tests of nodes that speak Maelstrom's protocol. For each workload, a correct node passes and a
+//! buggy node fails with an explanation. The nodes are written in Python; if Python is missing, the
+//! tests report that.
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
 const NODE: &str = include_str!("nodes/node.py");
 const KAFKA: &str = include_str!("nodes/kafka.py");
 
-/// A bench with the node of most workloads as a program that can be run; `None` without Python.
-fn bench() -> Option<Bench> {
-    bench_with(NODE)
+/// Returns a test directory with an executable `node.py` that implements most workloads, or `None`
+/// without Python.
+fn with_default_node() -> Option<TestDir> {
+    with_node(NODE)
 }
 
-fn bench_with(node: &str) -> Option<Bench> {
+fn with_node(node: &str) -> Option<TestDir> {
     let mut command = Command::new("python3");
     let found = command.args(["-c", "import sys; print(sys.executable)"]).output();
     let Some(found) = found.ok().filter(|output| output.status.success()) else {
         rashomon_prerequisite::missing("python3 is not installed");
         return None;
     };
-    let bench = Bench::new();
-    program(&bench, "node.py", &format!("#!{}{node}", String::from_utf8_lossy(&found.stdout)));
-    Some(bench)
+    let dir = TestDir::new();
+    write_executable(
+        &dir,
+        "node.py",
+        &format!("#!{}{node}", String::from_utf8_lossy(&found.stdout)),
+    );
+    Some(dir)
 }
 
-fn program(bench: &Bench, name: &str, text: &str) {
-    let path = bench.write(name, text);
-    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).expect("it is ours");
+fn write_executable(dir: &TestDir, name: &str, text: &str) {
+    let path = dir.write(name, text);
+    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755))
+        .expect("the file can be made executable");
 }
 
-/// A short run of a workload; `arguments` are the nodes' after `--`.
-fn test(bench: &Bench, workload: &str, arguments: &str) -> Finished {
-    test_on(3, bench, workload, arguments)
+/// Runs `workload` briefly on three nodes. Anything after `--` in `arguments` is passed to the
+/// nodes.
+fn test(dir: &TestDir, workload: &str, arguments: &str) -> CommandOutput {
+    test_on(3, dir, workload, arguments)
 }
 
-fn test_on(nodes: u16, bench: &Bench, workload: &str, arguments: &str) -> Finished {
+fn test_on(nodes: u16, dir: &TestDir, workload: &str, arguments: &str) -> CommandOutput {
     let words = format!(
         "maelstrom test -w {workload} --bin node.py --node-count {nodes} --time-limit 2 --rate 100 \
          --concurrency 2n --seed 7 {arguments}"
     );
-    bench.rashomon(&words.split_whitespace().collect::<Vec<_>>())
+    dir.rashomon(&words.split_whitespace().collect::<Vec<_>>())
 }
 
-/// Runs a right node, under partitions if there is more than one side to be on, and a broken one.
-fn tells_right_from_wrong(workload: &str, arguments: &str, why: &str) {
-    let Some(bench) = bench() else { return };
-    let right = test(
-        &bench,
+/// Asserts that the correct node passes under partitions, and that the buggy node fails with `why`
+/// in the output.
+fn assert_only_the_buggy_node_fails(workload: &str, arguments: &str, why: &str) {
+    let Some(dir) = with_default_node() else { return };
+    let correct = test(
+        &dir,
         workload,
         &format!("--nemesis partition --nemesis-interval 0.3 --recovery 3 -- {arguments}"),
     );
-    assert_eq!(right.code(), Some(0), "{workload}: {}", right.everything());
-    assert!(right.stdout.contains("for each operation"), "{}", right.everything());
-    let broken = test(&bench, workload, &format!("--recovery 1 -- --broken {arguments}"));
-    assert_eq!(broken.code(), Some(1), "{workload}: {}", broken.everything());
-    assert!(broken.stdout.contains(why), "{workload}: {}", broken.everything());
-    assert_eq!(bench.processes(), [""; 0]);
+    assert_eq!(correct.code(), Some(0), "{workload}: {}", correct.full_output());
+    assert!(correct.stdout.contains("for each operation"), "{}", correct.full_output());
+    let buggy = test(&dir, workload, &format!("--recovery 1 -- --broken {arguments}"));
+    assert_eq!(buggy.code(), Some(1), "{workload}: {}", buggy.full_output());
+    assert!(buggy.stdout.contains(why), "{workload}: {}", buggy.full_output());
+    assert_eq!(dir.processes(), [""; 0]);
 }
 
 #[test]
@@ -73,167 +82,173 @@ say(init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
         (r#"while True: say("n0", {"type": "x" * 1000000})"#, "n0 sends messages faster than"),
         ("os.ftruncate(2, 2 << 30); sys.stdin.read()", "n0 wrote more than 1"),
     ] {
-        let Some(bench) = bench_with(&format!("{start}{flood}")) else { return };
+        let Some(dir) = with_node(&format!("{start}{flood}")) else { return };
         let words = "maelstrom test -w echo --bin node.py --node-count 1 --time-limit 100";
-        let run = bench.rashomon(&words.split(' ').collect::<Vec<_>>());
-        assert_eq!(run.code(), Some(4), "{}", run.everything());
-        assert!(run.everything().contains(why), "{}", run.everything());
+        let run = dir.rashomon(&words.split(' ').collect::<Vec<_>>());
+        assert_eq!(run.code(), Some(4), "{}", run.full_output());
+        assert!(run.full_output().contains(why), "{}", run.full_output());
     }
 }
 
 #[test]
-fn an_echo() {
-    tells_right_from_wrong("echo", "", "back");
+fn echo_workload_catches_a_buggy_node() {
+    assert_only_the_buggy_node_fails("echo", "", "back");
 }
 
 #[test]
-fn identifiers() {
-    tells_right_from_wrong("unique-ids", "", "got it again");
+fn unique_ids_workload_catches_a_buggy_node() {
+    assert_only_the_buggy_node_fails("unique-ids", "", "got it again");
 }
 
 #[test]
-fn a_broadcast() {
-    tells_right_from_wrong("broadcast", "", "is missing at");
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_set() {
-    tells_right_from_wrong("g-set", "", "is missing at");
+fn broadcast_workload_catches_a_buggy_node() {
+    assert_only_the_buggy_node_fails("broadcast", "", "is missing at");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn counters() {
+fn set_workload_catches_a_buggy_node() {
+    assert_only_the_buggy_node_fails("g-set", "", "is missing at");
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
+fn counter_workloads_catch_a_buggy_node() {
     for workload in ["g-counter", "pn-counter"] {
-        tells_right_from_wrong(workload, "--counts", "what was added comes to");
+        assert_only_the_buggy_node_fails(workload, "--counts", "the additions sum to");
     }
 }
 
 #[test]
-fn registers() {
-    tells_right_from_wrong("lin-kv", "", "VIOLATION  key x");
+fn lin_kv_workload_catches_a_buggy_node() {
+    assert_only_the_buggy_node_fails("lin-kv", "", "VIOLATION  key x");
 }
 
 #[test]
-fn transactions() {
+fn transaction_workloads_catch_a_buggy_node() {
     for workload in ["txn-list-append", "txn-rw-register"] {
-        tells_right_from_wrong(workload, "", "strict-serializable is broken");
+        assert_only_the_buggy_node_fails(workload, "", "strict-serializable is violated");
     }
 }
 
-/// Logs that a node keeps by itself, and logs that all nodes share: a right node passes, also when its commits go back,
-/// which costs only that messages are processed twice.
+/// A correct node passes with both local and shared logs. Committed offsets may move backwards,
+/// because that only causes messages to be processed twice.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn logs() {
-    let Some(bench) = bench_with(KAFKA) else { return };
+fn kafka_workload_passes_correct_nodes() {
+    let Some(dir) = with_node(KAFKA) else { return };
     for (nodes, arguments) in [
         (1, "--recovery 2"),
         (1, "--recovery 2 -- --bug commits-back"),
         (3, "--recovery 2 --nemesis partition -- --shared"),
     ] {
-        let run = test_on(nodes, &bench, "kafka", arguments);
-        assert_eq!(run.code(), Some(0), "{arguments}: {}", run.everything());
+        let run = test_on(nodes, &dir, "kafka", arguments);
+        assert_eq!(run.code(), Some(0), "{arguments}: {}", run.full_output());
     }
-    // The history alone shows what it is of, and says the same.
-    let history = bench.path().join("runs/latest/history.jsonl");
-    std::fs::copy(history, bench.path().join("alone.jsonl")).expect("there is a history");
-    let check = bench.rashomon(&["check", "alone.jsonl"]);
-    assert_eq!(check.code(), Some(0), "{}", check.everything());
-    assert!(check.stdout.contains("operations, log,"), "{}", check.everything());
+    // Without its plan, the history still identifies its model and gives the same verdict.
+    let history = dir.path().join("runs/latest/history.jsonl");
+    std::fs::copy(history, dir.path().join("alone.jsonl")).expect("the history exists");
+    let check = dir.rashomon(&["check", "alone.jsonl"]);
+    assert_eq!(check.code(), Some(0), "{}", check.full_output());
+    assert!(check.stdout.contains("operations, log,"), "{}", check.full_output());
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn logs_that_are_wrong() {
-    let Some(bench) = bench_with(KAFKA) else { return };
+fn kafka_workload_catches_each_planted_bug() {
+    let Some(dir) = with_node(KAFKA) else { return };
     for (bug, why) in [
         ("loses", "no-lost-messages"),
-        ("forgets", "no-lost-messages is broken: key x"),
-        ("lags", "and it was missing when the final reader at n0 read the whole log"),
-        ("same-offset", "one-message-per-offset is broken: key x"),
-        ("refuses", "was told that it was not sent"),
-        ("backwards", "in-order is broken: key x"),
+        ("forgets", "no-lost-messages is violated: key x"),
+        ("lags", "but it was missing when the final reader at n0 read the whole log"),
+        ("same-offset", "one-message-per-offset is violated: key x"),
+        ("refuses", "failed to send it"),
+        ("backwards", "in-order is violated: key x"),
         ("repeats", "and then offset 0"),
         ("skips", "nothing-skipped"),
-        ("commits-ahead", "which nobody had read"),
+        ("commits-ahead", "which no consumer had read"),
     ] {
-        // Few operations assign a log. With this seed some of the first do, and only one client takes them all.
+        // Operations that assign a log to a consumer are rare. With this seed some come early, and
+        // a single client performs them all.
         let consumer = match bug {
             "repeats" | "skips" | "commits-ahead" => "--seed 2 --concurrency 1 --key-count 1",
             _ => "--key-count 2",
         };
-        let run =
-            test(&bench, "kafka", &format!("{consumer} --recovery 1 -- --shared --bug {bug}"));
-        assert_eq!(run.code(), Some(1), "{bug}: {}", run.everything());
-        assert!(run.stdout.contains(why), "{bug}: {}", run.everything());
-        assert!(run.stdout.lines().count() <= 12, "{bug}: {}", run.everything());
+        let run = test(&dir, "kafka", &format!("{consumer} --recovery 1 -- --shared --bug {bug}"));
+        assert_eq!(run.code(), Some(1), "{bug}: {}", run.full_output());
+        assert!(run.stdout.contains(why), "{bug}: {}", run.full_output());
+        assert!(run.stdout.lines().count() <= 12, "{bug}: {}", run.full_output());
     }
-    // Nodes that know nothing of each other give the same offsets.
-    let apart = test(&bench, "kafka", "--recovery 1");
-    assert!(apart.stdout.contains("one-message-per-offset is broken"), "{}", apart.everything());
-    assert_eq!(bench.processes(), [""; 0]);
+    // Nodes that share no state assign the same offsets.
+    let unshared = test(&dir, "kafka", "--recovery 1");
+    assert!(
+        unshared.stdout.contains("one-message-per-offset is violated"),
+        "{}",
+        unshared.full_output()
+    );
+    assert_eq!(dir.processes(), [""; 0]);
 }
 
-/// What is no node at all is told from one that is wrong.
+/// A node that fails to start is a setup error, whereas a node that breaks the protocol is a
+/// violation.
 #[test]
-fn what_breaks_the_protocol_is_told_in_words() {
-    let Some(bench) = bench() else { return };
-    let node = std::fs::read_to_string(bench.path().join("node.py")).expect("it was written");
+fn protocol_errors_are_explained() {
+    let Some(dir) = with_default_node() else { return };
+    let node = std::fs::read_to_string(dir.path().join("node.py")).expect("the file exists");
     for (change, code, words) in [
         (
             ("answer({\"type\": \"init_ok\"})", "sys.exit(\"no room\")"),
             4,
-            "ended with exit status: 1: no room",
+            "exited with exit status: 1: no room",
         ),
         (
             ("elif kind == \"echo\":", "elif kind == \"echo\":\n        print(\"hello\")"),
             1,
-            "which is no message",
+            "which is not a message",
         ),
         (
             ("elif kind == \"echo\":", "elif kind == \"echo\":\n        send(\"n9\", {})"),
             1,
-            "there is nobody of that name",
+            "to the unknown dest",
         ),
         (
             ("\"echo_ok\", \"echo\"", "\"echo_ok\", \"said\""),
             1,
-            "it is to be of type \"echo_ok\", with \"echo\"",
+            "expected type \"echo_ok\" with \"echo\"",
         ),
     ] {
-        program(&bench, "node.py", &node.replace(change.0, change.1));
-        let run = test(&bench, "echo", "--recovery 2");
-        assert_eq!(run.code(), Some(code), "{words}: {}", run.everything());
-        let said = format!("{}{}", run.stdout, run.stderr);
-        assert!(said.contains(words), "{words}: {}", run.everything());
+        write_executable(&dir, "node.py", &node.replace(change.0, change.1));
+        let run = test(&dir, "echo", "--recovery 2");
+        assert_eq!(run.code(), Some(code), "{words}: {}", run.full_output());
+        let output = format!("{}{}", run.stdout, run.stderr);
+        assert!(output.contains(words), "{words}: {}", run.full_output());
     }
 }
 
 #[test]
 fn a_crash_is_one_finding_with_the_end_of_the_log() {
-    let Some(bench) = bench() else { return };
-    let node = std::fs::read_to_string(bench.path().join("node.py")).expect("it was written");
+    let Some(dir) = with_default_node() else { return };
+    let node = std::fs::read_to_string(dir.path().join("node.py")).expect("the file exists");
     let echo = "elif kind == \"echo\":";
-    program(
-        &bench,
+    write_executable(
+        &dir,
         "node.py",
         &node.replace(echo, &format!("{echo}\n        sys.exit(\"no room\")")),
     );
-    let run = test_on(1, &bench, "echo", "--recovery 2");
-    let read = |name: &str| std::fs::read_to_string(bench.latest().join(name)).expect(name);
+    let run = test_on(1, &dir, "echo", "--recovery 2");
+    let read = |name: &str| std::fs::read_to_string(dir.latest_run().join(name)).expect(name);
     let history = read("history.jsonl");
     let crashes: Vec<&str> = history.lines().filter(|line| line.contains(r#""crash""#)).collect();
-    assert_eq!(crashes.len(), 1, "{}", run.everything());
+    assert_eq!(crashes.len(), 1, "{}", run.full_output());
     assert!(crashes[0].contains("n0 exited unexpectedly with status 1"), "{crashes:?}");
     assert!(crashes[0].contains("no room"), "{crashes:?}");
-    assert!(!read("remarks.json").contains("no room"), "it is also a protocol violation");
+    assert!(!read("remarks.json").contains("no room"), "the crash was reported twice");
 }
 
-/// A node whose `reply` function, given as Python, returns the fields of each answer but that to `init`.
-pub(crate) fn bench_replying(reply: &str) -> Option<Bench> {
-    bench_with(&format!(
+/// Returns a test directory with a node whose Python function `reply` supplies the fields of every
+/// response except the one to `init`.
+pub(crate) fn bench_replying(reply: &str) -> Option<TestDir> {
+    with_node(&format!(
         r#"
 import json, sys, time
 def send(dest, body): print(json.dumps({{"src": me, "dest": dest, "body": body}}), flush=True)
@@ -253,19 +268,19 @@ for line in sys.stdin:
     ))
 }
 
-pub(crate) fn run(bench: &Bench, words: &str) -> Finished {
+pub(crate) fn run(dir: &TestDir, words: &str) -> CommandOutput {
     let words = format!("maelstrom test --bin node.py --time-limit 1 --seed 1 {words}");
-    bench.rashomon(&words.split_whitespace().collect::<Vec<_>>())
+    dir.rashomon(&words.split_whitespace().collect::<Vec<_>>())
 }
 
-pub(crate) fn stored(bench: &Bench, name: &str) -> String {
-    std::fs::read_to_string(bench.latest().join(name)).expect(name)
+pub(crate) fn stored(dir: &TestDir, name: &str) -> String {
+    std::fs::read_to_string(dir.latest_run().join(name)).expect(name)
 }
 
-/// The first read after the wait is stale, and any later one would be right.
+/// The first read after the recovery wait is stale, and any later read would be correct.
 #[test]
 fn the_final_read_is_made_once_after_the_wait() {
-    let Some(bench) = bench_replying(
+    let Some(dir) = bench_replying(
         r#"
 total, last = 0, time.monotonic()
 def reply(body):
@@ -277,14 +292,14 @@ def reply(body):
     ) else {
         return;
     };
-    let run = run(&bench, "-w g-counter --node-count 1 --rate 50 --recovery 3");
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(run.stdout.contains("what was added comes to"), "{}", run.everything());
+    let run = run(&dir, "-w g-counter --node-count 1 --rate 50 --recovery 3");
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stdout.contains("the additions sum to"), "{}", run.full_output());
 }
 
 #[test]
 fn transactions_need_not_converge() {
-    let Some(bench) = bench_replying(
+    let Some(dir) = bench_replying(
         r#"
 values = {}
 def reply(body):
@@ -297,16 +312,16 @@ def reply(body):
         return;
     };
     let run = run(
-        &bench,
+        &dir,
         "-w txn-rw-register --node-count 2 --rate 100 --consistency-models read-committed",
     );
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }
 
 #[test]
-fn a_partition_begins_at_once_and_counts_without_traffic() {
-    // The only message goes from a node to itself, so none meets a partition.
-    let Some(bench) = bench_replying(
+fn a_partition_starts_immediately_and_counts_without_traffic() {
+    // The only message goes from a node to itself, so no message crosses a partition.
+    let Some(dir) = bench_replying(
         r#"
 def reply(body):
     if body["msg_id"] == 1: send(me, {"type": "hello"})
@@ -316,59 +331,53 @@ def reply(body):
         return;
     };
     for (nodes, is_cut) in [(1, false), (2, true), (3, true), (7, true)] {
-        let run =
-            run(&bench, &format!("-w echo --rate 50 --node-count {nodes} --nemesis partition"));
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
-        assert_eq!(run.everything().contains("no messages"), is_cut, "{}", run.everything());
-        assert_eq!(stored(&bench, "plan.toml").contains("at 0s cut"), is_cut);
+        let run = run(&dir, &format!("-w echo --rate 50 --node-count {nodes} --nemesis partition"));
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        assert_eq!(run.full_output().contains("no messages"), is_cut, "{}", run.full_output());
+        assert_eq!(stored(&dir, "plan.toml").contains("at 0s cut"), is_cut);
     }
 }
 
 #[test]
 fn nodes_get_their_names_and_arguments() {
-    let Some(bench) = bench_replying(r#"def reply(body): return {"echo": body["echo"]}"#) else {
+    let Some(dir) = bench_replying(r#"def reply(body): return {"echo": body["echo"]}"#) else {
         return;
     };
-    let named = run(&bench, "-w echo --rate 50 one --node c --nodes a,b two -- --three");
-    assert_eq!(named.code(), Some(2), "`c` is a client's name: {}", named.everything());
-    let named =
-        run(&bench, "-w echo --rate 50 one -n n1 --nodes a,b two --test-count 2 -- --three");
-    assert_eq!(named.code(), Some(0), "{}", named.everything());
-    assert_eq!(named.stdout.matches("VALID").count(), 2, "{}", named.everything());
-    let again = bench.rashomon(&["again", "runs/latest"]);
-    assert_eq!(again.code(), Some(0), "{}", again.everything());
-    assert_eq!(stored(&bench, "nodes/b/log"), "b of a b n1 with one two --three\n");
+    let named = run(&dir, "-w echo --rate 50 one --node c --nodes a,b two -- --three");
+    assert_eq!(named.code(), Some(2), "`c` is a client's name: {}", named.full_output());
+    let named = run(&dir, "-w echo --rate 50 one -n n1 --nodes a,b two --test-count 2 -- --three");
+    assert_eq!(named.code(), Some(0), "{}", named.full_output());
+    assert_eq!(named.stdout.matches("VALID").count(), 2, "{}", named.full_output());
+    let again = dir.rashomon(&["again", "runs/latest"]);
+    assert_eq!(again.code(), Some(0), "{}", again.full_output());
+    assert_eq!(stored(&dir, "nodes/b/log"), "b of a b n1 with one two --three\n");
     for (words, why) in [
         ("\u{2013}-nemesis partition", "dash; write `--nemesis`"),
         ("--nodes a,a", "given twice"),
         ("--nodes ../a", "letters and digits"),
         ("--nemesis partition --nemesis-interval 0", "at least 1ms"),
     ] {
-        let run = run(&bench, words);
-        assert_eq!(run.code(), Some(2), "{}", run.everything());
-        assert!(run.stderr.contains(why), "{}", run.everything());
+        let run = run(&dir, words);
+        assert_eq!(run.code(), Some(2), "{}", run.full_output());
+        assert!(run.stderr.contains(why), "{}", run.full_output());
     }
 }
 
 #[test]
 fn a_rate_of_zero_sends_no_operations() {
-    let Some(bench) = bench() else { return };
-    for run in [run(&bench, "--node-count 1 --rate 0"), bench.rashomon(&["again", "runs/latest"])] {
-        assert_eq!(run.code(), Some(3), "{}", run.everything());
+    let Some(dir) = with_default_node() else { return };
+    for run in [run(&dir, "--node-count 1 --rate 0"), dir.rashomon(&["again", "runs/latest"])] {
+        assert_eq!(run.code(), Some(3), "{}", run.full_output());
     }
-    assert!(!stored(&bench, "history.jsonl").contains("invoke"));
+    assert!(!stored(&dir, "history.jsonl").contains("invoke"));
 }
 
-/// The plan has all that is needed to run it again.
 #[test]
 fn a_run_can_be_repeated() {
-    let Some(bench) = bench() else { return };
-    let first = test(
-        &bench,
-        "broadcast",
-        "--latency 20 --latency-dist uniform --topology line --recovery 2",
-    );
-    assert_eq!(first.code(), Some(0), "{}", first.everything());
-    let again = bench.rashomon(&["again", "runs/latest"]);
-    assert_eq!(again.code(), Some(0), "{}", again.everything());
+    let Some(dir) = with_default_node() else { return };
+    let first =
+        test(&dir, "broadcast", "--latency 20 --latency-dist uniform --topology line --recovery 2");
+    assert_eq!(first.code(), Some(0), "{}", first.full_output());
+    let again = dir.rashomon(&["again", "runs/latest"]);
+    assert_eq!(again.code(), Some(0), "{}", again.full_output());
 }

@@ -1,4 +1,5 @@
-//! The messages of Maelstrom's nodes: the `--log-*` options, the record, its diagram, and `maelstrom serve`.
+//! Tests of message logging for Maelstrom nodes: the `--log-*` options, the message log, its
+//! diagram, and `maelstrom serve`.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -11,9 +12,10 @@ use rashomon_harness::run::run_dir::RunDir;
 use serde_json::Value;
 
 use crate::browser::{self, Browser};
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-/// Serves `echo`, and `broadcast` without retries. It also asks `lin-kv` for a missing key.
+/// A node that implements `echo`, and `broadcast` without retries. It also reads a missing key from
+/// `lin-kv`.
 const NODE: &str = r#"#!/usr/bin/env python3
 import json, sys
 def send(dest, **body): print(json.dumps({"src": me, "dest": dest, "body": body}), flush=True)
@@ -45,50 +47,51 @@ const PARTITIONED: &str =
     "-w broadcast --node-count 2 --latency 5 --nemesis partition --nemesis-interval 100";
 
 /// Runs the node and asserts the exit code. Returns `None` without Python.
-fn run(words: &str, code: i32) -> Option<(Bench, Finished)> {
+fn run(words: &str, code: i32) -> Option<(TestDir, CommandOutput)> {
     if !Command::new("python3").arg("-V").output().is_ok_and(|it| it.status.success()) {
         rashomon_prerequisite::missing("python3 is not installed");
         return None;
     }
-    let bench = Bench::new();
-    let node = bench.write("node.py", NODE);
-    fs::set_permissions(node, PermissionsExt::from_mode(0o755)).expect("it is ours");
+    let dir = TestDir::new();
+    let node = dir.write("node.py", NODE);
+    fs::set_permissions(node, PermissionsExt::from_mode(0o755))
+        .expect("the file can be made executable");
     let command = format!(
         "maelstrom test --bin node.py --time-limit 2 --rate 20 --seed 7 --recovery 1 {words}"
     );
-    let run = bench.rashomon(&command.split_whitespace().collect::<Vec<_>>());
-    assert_eq!(run.code(), Some(code), "{}", run.everything());
-    Some((bench, run))
+    let run = dir.rashomon(&command.split_whitespace().collect::<Vec<_>>());
+    assert_eq!(run.code(), Some(code), "{}", run.full_output());
+    Some((dir, run))
 }
 
-fn events(bench: &Bench) -> Vec<Event> {
+fn events(dir: &TestDir) -> Vec<Event> {
     let mut events = Vec::new();
-    read(&RunDir::open(bench.latest()), |event| events.push(event));
+    read(&RunDir::open(dir.latest_run()), |event| events.push(event));
     events
 }
 
-fn logged(run: &Finished, prefix: &str) -> Vec<Value> {
+fn logged(run: &CommandOutput, prefix: &str) -> Vec<Value> {
     let lines = run.stderr.lines().filter_map(|line| line.strip_prefix(prefix));
     lines.map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
 /// Returns the message section of a page in the latest run.
-fn section(bench: &Bench, page: &str) -> String {
-    let page = fs::read_to_string(bench.latest().join(page)).expect("there is a page");
-    let (_, rest) = page.split_once("<section id=\"messages\">").expect("it has a diagram");
+fn section(dir: &TestDir, page: &str) -> String {
+    let page = fs::read_to_string(dir.latest_run().join(page)).expect("the page exists");
+    let (_, rest) = page.split_once("<section id=\"messages\">").expect("the page has a diagram");
     rest.split_once("</section>").expect("the section ends").0.to_owned()
 }
 
 #[test]
 fn logs_go_to_standard_error_escaped_and_complete() {
     let words = format!("{ECHO} --json --log-net-send --log-net-recv --log-stderr");
-    let Some((bench, run)) = run(&words, 0) else { return };
+    let Some((dir, run)) = run(&words, 0) else { return };
     let results: Value = serde_json::from_str(&run.stdout).expect("standard output is JSON");
     assert_eq!(results["verdict"], "valid");
     let sent = logged(&run, "send ");
     assert_eq!((&sent[0]["id"], &sent[0]["body"]["type"]), (&0.into(), &"init".into()));
     assert_eq!(sent, logged(&run, "recv "));
-    let recorded = events(&bench).into_iter().filter(|it| matches!(it, Event::Send { .. }));
+    let recorded = events(&dir).into_iter().filter(|it| matches!(it, Event::Send { .. }));
     assert_eq!(sent.len(), recorded.count());
     let lines = ["n0 stderr: hello \\u{1b}[2J from n0\n", "n0 stderr: unfinished\n"];
     assert!(lines.iter().all(|line| run.stderr.contains(line)), "{}", run.stderr);
@@ -97,26 +100,27 @@ fn logs_go_to_standard_error_escaped_and_complete() {
 
 #[test]
 fn lost_messages_are_not_logged_as_received() {
-    let Some((_bench, run)) = run(&format!("{PARTITIONED} --log-net-recv"), 1) else { return };
+    let Some((_dir, run)) = run(&format!("{PARTITIONED} --log-net-recv"), 1) else { return };
     let received = logged(&run, "recv ");
-    let highest = received.iter().filter_map(|it| it["id"].as_u64()).max().expect("some arrived");
+    let highest =
+        received.iter().filter_map(|it| it["id"].as_u64()).max().expect("a received message");
     assert!(received.len() as u64 <= highest, "{}", run.stderr);
     assert!(logged(&run, "send ").is_empty() && !run.stderr.contains("stderr: "));
 }
 
 #[test]
 fn a_failed_start_is_logged_and_recorded() {
-    let Some((bench, run)) = run(&format!("{ECHO} --log-stderr crash"), 4) else { return };
+    let Some((dir, run)) = run(&format!("{ECHO} --log-stderr crash"), 4) else { return };
     assert!(run.stderr.contains("n0 stderr: unfinished\n"), "{}", run.stderr);
-    assert!(matches!(&events(&bench)[0], Event::Send { kind, .. } if kind == "init"));
+    assert!(matches!(&events(&dir)[0], Event::Send { kind, .. } if kind == "init"));
 }
 
 #[test]
 fn the_report_shows_the_messages_of_a_violation_also_when_rebuilt() {
-    let Some((bench, _)) = run(PARTITIONED, 1) else { return };
-    assert_eq!(bench.rashomon(&["report", "runs/latest"]).code(), Some(1));
+    let Some((dir, _)) = run(PARTITIONED, 1) else { return };
+    assert_eq!(dir.rashomon(&["report", "runs/latest"]).code(), Some(1));
     for page in ["report.html", "history.html"] {
-        let section = section(&bench, page);
+        let section = section(&dir, page);
         for part in [
             "<details open><summary>Around the counterexample",
             "lost: the link is cut",
@@ -125,32 +129,32 @@ fn the_report_shows_the_messages_of_a_violation_also_when_rebuilt() {
             ">lin-kv</text>",
             ">gossip</text>",
             "&lt;/title&gt;&lt;script&gt;",
-            " begins</text>",
+            " invoked</text>",
             "fault: ",
         ] {
             assert!(section.contains(part), "{page} lacks {part}");
         }
     }
-    // The record is not mistaken for histories.
-    let checked = bench.rashomon(&["check", "runs"]);
-    assert_eq!(checked.code(), Some(1), "{}", checked.everything());
-    assert!(!checked.everything().contains("000000.jsonl"), "{}", checked.everything());
-    let Some(program) = browser::find() else {
+    // The files of the message log are not mistaken for histories.
+    let checked = dir.rashomon(&["check", "runs"]);
+    assert_eq!(checked.code(), Some(1), "{}", checked.full_output());
+    assert!(!checked.full_output().contains("000000.jsonl"), "{}", checked.full_output());
+    let Some(binary) = browser::find() else {
         rashomon_prerequisite::missing("Chromium is not installed");
         return;
     };
-    let mut browser = Browser::start(&program);
-    browser.open(&bench.latest().join("report.html"));
-    let drawn =
+    let mut browser = Browser::start(&binary);
+    browser.open(&dir.latest_run().join("report.html"));
+    let is_rendered =
         "document.querySelector('#messages [open] g.lost').getBoundingClientRect().width > 0";
-    assert_eq!(browser.evaluate(drawn), true);
-    assert_eq!(browser.complaints(), [""; 0]);
+    assert_eq!(browser.evaluate(is_rendered), true);
+    assert_eq!(browser.problems(), [""; 0]);
 }
 
 #[test]
-fn a_large_record_gives_a_small_page_with_the_late_counterexample() {
-    let bench = Bench::new();
-    let run = RunDir::create(&bench.path().join("runs"), "large", std::time::UNIX_EPOCH).unwrap();
+fn a_large_message_log_gives_a_small_page_that_shows_a_late_counterexample() {
+    let dir = TestDir::new();
+    let run = RunDir::create(&dir.path().join("runs"), "large", std::time::UNIX_EPOCH).unwrap();
     // A stale read at n7, 60 s into a run with a message each millisecond.
     let history = [(0, "write", "1", 50), (0, "write", "2", 55), (1, "read", "1", 60)];
     let history = history.map(|(process, f, value, second): (u8, &str, &str, u64)| {
@@ -176,27 +180,27 @@ fn a_large_record_gives_a_small_page_with_the_late_counterexample() {
     }
     writer.write(&Event::Gap { reason: "a test".into() }).unwrap();
     writer.flush().unwrap();
-    let report = bench.rashomon(&["report", "runs/latest/history.jsonl"]);
-    assert_eq!(report.code(), Some(1), "{}", report.everything());
-    let section = section(&bench, "history.html");
+    let report = dir.rashomon(&["report", "runs/latest/history.jsonl"]);
+    assert_eq!(report.code(), Some(1), "{}", report.full_output());
+    let section = section(&dir, "history.html");
     assert!(section.len() < 1_000_000, "{}", section.len());
     for part in ["100,000 messages", "#0 ", "#60006 n7 → n10", "#99999 ", "incomplete: a test"] {
         assert!(section.contains(part), "{part}");
     }
-    assert!(!section.contains("#60007 "), "it is between other nodes");
+    assert!(!section.contains("#60007 "), "a message between unrelated nodes is shown");
 }
 
 #[test]
-fn serve_listens_on_loopback_and_answers_only_to_its_own_names() {
-    let bench = Bench::new();
-    fs::create_dir(bench.path().join("runs")).unwrap();
+fn serve_listens_on_loopback_and_rejects_other_host_names() {
+    let dir = TestDir::new();
+    fs::create_dir(dir.path().join("runs")).unwrap();
     for options in ["--port 0", "-p 0 -b localhost"] {
         let mut server = Command::new(env!("CARGO_BIN_EXE_rashomon"))
             .args(["maelstrom", "serve"].into_iter().chain(options.split(' ')))
-            .current_dir(bench.path())
+            .current_dir(dir.path())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("it starts");
+            .expect("the binary starts");
         let mut line = String::new();
         let _ = BufReader::new(server.stderr.take().unwrap()).read_line(&mut line);
         let address = line.split_whitespace().find_map(|word| word.strip_prefix("http://"));
@@ -205,13 +209,13 @@ fn serve_listens_on_loopback_and_answers_only_to_its_own_names() {
             let mut stream =
                 TcpStream::connect(address.filter(|it| it.ip().is_loopback())?).ok()?;
             write!(stream, "GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).ok()?;
-            answer.split(' ').nth(1)?.parse::<u16>().ok()
+            let mut response = String::new();
+            stream.read_to_string(&mut response).ok()?;
+            response.split(' ').nth(1)?.parse::<u16>().ok()
         };
-        let own = address.map(|it| it.to_string()).unwrap_or_default();
-        let statuses = [&own, "localhost:1", "other.invalid"].map(status);
-        server.kill().and_then(|()| server.wait()).expect("it is ours");
+        let own_host = address.map(|it| it.to_string()).unwrap_or_default();
+        let statuses = [&own_host, "localhost:1", "other.invalid"].map(status);
+        server.kill().and_then(|()| server.wait()).expect("the server can be stopped");
         assert_eq!(statuses, [Some(200), Some(200), Some(403)], "{line}");
     }
 }
@@ -219,7 +223,7 @@ fn serve_listens_on_loopback_and_answers_only_to_its_own_names() {
 #[test]
 fn demo_and_doc_name_their_replacements() {
     for words in [&["maelstrom", "demo", "--time-limit", "5"][..], &["maelstrom", "doc"]] {
-        let run = Bench::new().rashomon(words);
+        let run = TestDir::new().rashomon(words);
         assert_eq!(run.code(), Some(2));
         assert!(run.stderr.contains("`rashomon maelstrom test "), "{}", run.stderr);
     }

@@ -1,10 +1,11 @@
-//! The details of Maelstrom's protocol: what nodes receive, which answers count, and how mistakes are reported.
+//! Tests of the details of Maelstrom's protocol: the messages that nodes receive, which responses
+//! are accepted, and how mistakes are reported.
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
 /// A correct echo node. A test redefines `init` or `handle`.
 const PRELUDE: &str = r#"
@@ -32,29 +33,31 @@ for line in stdin:
     else: handle()
 "#;
 
-/// Runs `nodes` nodes and asserts the exit code and a part of the output. Returns `None` without Python.
+/// Runs `nodes` nodes and asserts the exit code and a part of the output. Returns `None` without
+/// Python.
 fn run(
     workload: &str,
     nodes: u16,
     node: &str,
     code: i32,
     words: &str,
-) -> Option<(Bench, Finished)> {
+) -> Option<(TestDir, CommandOutput)> {
     if !Command::new("python3").arg("-V").output().is_ok_and(|it| it.status.success()) {
         rashomon_prerequisite::missing("python3 is not installed");
         return None;
     }
-    let bench = Bench::new();
-    let path = bench.write("node.py", format!("#!/usr/bin/env python3{PRELUDE}{node}{MAIN}"));
-    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).expect("it is ours");
+    let dir = TestDir::new();
+    let path = dir.write("node.py", format!("#!/usr/bin/env python3{PRELUDE}{node}{MAIN}"));
+    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755))
+        .expect("the file can be made executable");
     let command = format!(
         "maelstrom test -w {workload} --bin node.py --node-count {nodes} --time-limit 2 --rate 100 \
          --seed 7 --recovery 1"
     );
-    let run = bench.rashomon(&command.split_whitespace().collect::<Vec<_>>());
-    assert_eq!(run.code(), Some(code), "{}", run.everything());
-    assert!(run.everything().contains(words), "{words}: {}", run.everything());
-    Some((bench, run))
+    let run = dir.rashomon(&command.split_whitespace().collect::<Vec<_>>());
+    assert_eq!(run.code(), Some(code), "{}", run.full_output());
+    assert!(run.full_output().contains(words), "{words}: {}", run.full_output());
+    Some((dir, run))
 }
 
 #[test]
@@ -68,7 +71,7 @@ def handle():
     reply()
 "#;
     if let Some((_, run)) = run("broadcast", 1, broadcast, 0, "VALID") {
-        assert!(!run.stdout.contains("warning"), "{}", run.everything());
+        assert!(!run.stdout.contains("warning"), "{}", run.full_output());
     }
     // Null is an empty list, so this node loses messages rather than breaking the protocol.
     run("broadcast", 1, &broadcast.replace("known or ", ""), 1, "no-lost-writes");
@@ -100,12 +103,12 @@ def handle():
     open("arrived", "w").close()
 "#;
     let node = format!("os.chdir(os.path.dirname(os.path.abspath(__file__))){node}");
-    let Some((bench, _)) = run("echo", 2, &node, 0, "VALID") else { return };
-    assert!(bench.path().join("arrived").exists());
+    let Some((dir, _)) = run("echo", 2, &node, 0, "VALID") else { return };
+    assert!(dir.path().join("arrived").exists());
 }
 
 #[test]
-fn services_keep_numbers_exact_and_answer_during_init() {
+fn services_keep_numbers_exact_and_respond_during_init() {
     let node = r#"
 def init():
     big = 2**100
@@ -143,7 +146,7 @@ def handle():
     else: reply(offsets={key: -1 for key in body["keys"]})
 "#;
     let Some((_, run)) = run("kafka", 1, node, 0, "VALID") else { return };
-    assert!(!run.stdout.contains("warning"), "{}", run.everything());
+    assert!(!run.stdout.contains("warning"), "{}", run.full_output());
 }
 
 #[test]
@@ -154,14 +157,14 @@ fn an_unexpected_field_is_a_warning() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn an_answer_to_init_without_a_newline_is_explained() {
+fn an_init_response_without_a_newline_is_explained() {
     let node = "def init(): print('{}', end='', flush=True)";
     let Some((_, run)) = run("echo", 1, node, 4, "does not end in a newline") else { return };
-    assert!(run.stderr.contains("node n0 did not come up"), "{}", run.everything());
+    assert!(run.stderr.contains("node n0 did not come up"), "{}", run.full_output());
 }
 
 #[test]
-fn an_answer_to_init_without_in_reply_to_is_explained() {
+fn an_init_response_without_in_reply_to_is_explained() {
     let node = "def init(): send(message['src'], type='init_ok')";
     run("echo", 1, node, 4, r#"it sent {"type":"init_ok"}; set in_reply_to"#);
 }
@@ -176,9 +179,9 @@ fn a_crash_shows_the_panic_above_the_stack_trace() {
 }
 
 #[test]
-fn the_children_of_a_node_end_with_the_run() {
+fn child_processes_of_a_node_exit_with_the_run() {
     let node = "subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(100)', \
                 os.path.abspath(__file__)], stdin=subprocess.DEVNULL)";
-    let Some((bench, _)) = run("echo", 2, node, 0, "VALID") else { return };
-    assert_eq!(bench.processes_after(Duration::from_secs(30)), [""; 0]);
+    let Some((dir, _)) = run("echo", 2, node, 0, "VALID") else { return };
+    assert_eq!(dir.processes_after(Duration::from_secs(30)), [""; 0]);
 }

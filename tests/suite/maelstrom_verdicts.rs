@@ -1,18 +1,19 @@
-//! Verdicts of `maelstrom test`: where they are Maelstrom's, and how they explain where they are stricter.
+//! Tests that the verdicts of `maelstrom test` match Maelstrom's, and that stricter checks are
+//! explained.
 
 use crate::maelstrom::{bench_replying, run, stored};
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-const UNCHECKED: &str = "Maelstrom does not check";
+const STRICTER_NOTE: &str = "Maelstrom does not check";
 
-fn assert_run(bench: &Bench, words: &str, code: i32, text: &str) -> Finished {
-    let run = run(bench, &format!("--rate 200 --recovery 1 {words}"));
-    assert_eq!(run.code(), Some(code), "{words}: {}", run.everything());
-    assert!(run.everything().contains(text), "{words}: {}", run.everything());
+fn assert_run(dir: &TestDir, words: &str, code: i32, text: &str) -> CommandOutput {
+    let run = run(dir, &format!("--rate 200 --recovery 1 {words}"));
+    assert_eq!(run.code(), Some(code), "{words}: {}", run.full_output());
+    assert!(run.full_output().contains(text), "{words}: {}", run.full_output());
     run
 }
 
-/// Registers that each node keeps to itself. The argument names a bug.
+/// A node with local, unreplicated registers. Its argument selects a bug.
 const REGISTERS: &str = r#"
 values, bug = {}, sys.argv[1]
 def reply(body):
@@ -29,31 +30,32 @@ def reply(body):
 
 #[test]
 fn each_kind_of_operation_must_succeed() {
-    let Some(bench) = bench_replying(REGISTERS) else { return };
-    assert_run(&bench, "--node-count 1 none", 0, "linearizable");
-    assert_run(&bench, "--node-count 1 cas", 1, "but no cas did");
+    let Some(dir) = bench_replying(REGISTERS) else { return };
+    assert_run(&dir, "--node-count 1 none", 0, "linearizable");
+    assert_run(&dir, "--node-count 1 cas", 1, "but no cas did");
 }
 
 #[test]
 fn a_false_error_20_is_explained_as_stricter() {
-    let Some(bench) = bench_replying(REGISTERS) else { return };
-    assert_run(&bench, "--node-count 1 missing", 1, "does not check that error 20");
+    let Some(dir) = bench_replying(REGISTERS) else { return };
+    assert_run(&dir, "--node-count 1 missing", 1, "does not check that a key is really missing");
     // Maelstrom rejects these nodes too.
-    let apart = assert_run(&bench, "--node-count 2 --time-limit 3 none", 1, "VIOLATION");
-    assert!(!apart.stdout.contains(UNCHECKED), "{}", apart.everything());
+    let unreplicated = assert_run(&dir, "--node-count 2 --time-limit 3 none", 1, "VIOLATION");
+    assert!(!unreplicated.stdout.contains(STRICTER_NOTE), "{}", unreplicated.full_output());
 }
 
 #[test]
-fn every_echo_must_come_back() {
+fn every_echo_must_get_a_response() {
     let node = r#"
 def reply(body):
     return {"type": "error", "code": 13} if body["msg_id"] == 2 else {"echo": body["echo"]}
 "#;
-    let Some(bench) = bench_replying(node) else { return };
-    assert_run(&bench, "-w echo --node-count 1", 1, "every echo must come back, but 1 of");
+    let Some(dir) = bench_replying(node) else { return };
+    assert_run(&dir, "-w echo --node-count 1", 1, "every echo must succeed, but 1 of");
 }
 
-/// Nodes that share their messages through a file in their working directory, and learn of them late.
+/// Nodes that share broadcast messages through a file in their working directory, and return them
+/// only after an idle period.
 const BROADCAST: &str = r#"
 bug = sys.argv[1]
 open("messages", "a").close()
@@ -71,37 +73,37 @@ def reply(body):
 
 #[test]
 fn a_pass_does_not_mention_stale_reads() {
-    let Some(bench) = bench_replying(BROADCAST) else { return };
-    let run = assert_run(&bench, "-w broadcast --node-count 2 none", 0, "no-values-from-nowhere\n");
+    let Some(dir) = bench_replying(BROADCAST) else { return };
+    let run = assert_run(&dir, "-w broadcast --node-count 2 none", 0, "no-values-from-nowhere\n");
     assert_eq!(run.stderr.matches("waiting 1 s before the final reads").count(), 1);
-    assert!(bench.path().join("messages").exists(), "nodes run in the current directory");
+    assert!(dir.path().join("messages").exists(), "nodes run in the current directory");
 }
 
 #[test]
 fn the_first_message_is_zero() {
-    let Some(bench) = bench_replying(BROADCAST) else { return };
-    let run = assert_run(&bench, "-w broadcast --node-count 1 zero", 1, "no-lost-writes");
-    assert!(!run.stdout.contains(UNCHECKED), "{}", run.everything());
+    let Some(dir) = bench_replying(BROADCAST) else { return };
+    let run = assert_run(&dir, "-w broadcast --node-count 1 zero", 1, "no-lost-writes");
+    assert!(!run.stdout.contains(STRICTER_NOTE), "{}", run.full_output());
 }
 
 #[test]
 fn verdicts_and_histories_use_the_names_of_the_nodes() {
-    let Some(bench) = bench_replying(BROADCAST) else { return };
+    let Some(dir) = bench_replying(BROADCAST) else { return };
     for (nodes, first, absent) in
         [("--node-count 2", "n0", "n2"), ("--nodes left,right", "left", "n1")]
     {
         let words = format!("-w broadcast --nemesis partition {nodes} twice");
-        let run = assert_run(&bench, &words, 1, "does not check for duplicates");
+        let run = assert_run(&dir, &words, 1, "does not check for duplicates");
         let progress = run.stderr.lines().filter(|line| line.contains("cut")).collect::<String>();
-        // The directory of the run may have any letters.
+        // Ignore the rest of the output, because the run directory's name may contain anything.
         let verdict = run.stdout.split("\ntested").next().unwrap_or_default().to_owned();
-        for text in [verdict, progress, stored(&bench, "history.jsonl")] {
+        for text in [verdict, progress, stored(&dir, "history.jsonl")] {
             assert!(text.contains(first) && !text.contains(absent), "{text}");
         }
     }
 }
 
-/// Transactions on registers that each node keeps to itself. The argument names a bug.
+/// A node that runs transactions on local, unreplicated registers. Its argument selects a bug.
 const TRANSACTIONS: &str = r#"
 values, bug = {}, sys.argv[1]
 def reply(body):
@@ -115,35 +117,36 @@ def reply(body):
 
 #[test]
 fn transactions_are_explained_where_the_check_is_stricter() {
-    let Some(bench) = bench_replying(TRANSACTIONS) else { return };
+    let Some(dir) = bench_replying(TRANSACTIONS) else { return };
     let words = |rest| format!("-w txn-rw-register --node-count 1 --max-txn-length 20 {rest}");
     let weakest = "--consistency-models read-uncommitted";
-    assert_run(&bench, &words(format!("{weakest} zero")), 1, "answer null for a missing key");
-    assert_run(&bench, &words(format!("{weakest} own")), 1, "reads its own writes under");
-    let strict = assert_run(&bench, &words("own".into()), 1, "internal inconsistency");
-    assert!(!strict.stdout.contains(UNCHECKED), "{}", strict.everything());
+    assert_run(&dir, &words(format!("{weakest} zero")), 1, "return null for a missing key");
+    assert_run(&dir, &words(format!("{weakest} own")), 1, "reads its own writes under");
+    let strict = assert_run(&dir, &words("own".into()), 1, "internal inconsistency");
+    assert!(!strict.stdout.contains(STRICTER_NOTE), "{}", strict.full_output());
 }
 
 #[test]
 fn every_listed_model_is_checked_also_by_later_commands() {
-    let Some(bench) = bench_replying(TRANSACTIONS) else { return };
+    let Some(dir) = bench_replying(TRANSACTIONS) else { return };
     let words = "-w txn-rw-register --node-count 1 --key-count 1 --time-limit 2 forgets --consistency-models";
     assert_run(
-        &bench,
+        &dir,
         &format!("{words} PL-2,monotonic-atomic-view"),
         0,
         "read-committed, monotonic",
     );
     let words = format!("{words} cursor-stability,read-committed");
-    assert_run(&bench, &words, 1, "cursor-stability is broken: lost update");
-    let check = bench.rashomon(&["check", "runs/latest/history.jsonl"]);
-    assert_eq!(check.code(), Some(1), "{}", check.everything());
-    assert!(check.stdout.contains("cursor-stability"), "{}", check.everything());
+    assert_run(&dir, &words, 1, "cursor-stability is violated: lost update");
+    let check = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
+    assert_eq!(check.code(), Some(1), "{}", check.full_output());
+    assert!(check.stdout.contains("cursor-stability"), "{}", check.full_output());
 }
 
-/// Adya's read committed, unlike the level of `check`, lets a transaction read an older version after a newer one.
+/// Adya's read committed, unlike the level of `check`, lets a transaction read an older version
+/// after a newer one.
 #[test]
-fn read_committed_allows_reads_that_go_back() {
+fn read_committed_allows_non_monotonic_reads() {
     let node = r#"
 versions = {}
 def reply(body):
@@ -156,12 +159,12 @@ def reply(body):
     versions.update(own)
     return {"txn": body["txn"]}
 "#;
-    let Some(bench) = bench_replying(node) else { return };
+    let Some(dir) = bench_replying(node) else { return };
     let words =
         "-w txn-rw-register --node-count 1 --key-count 1 --time-limit 2 --consistency-models";
-    assert_run(&bench, &format!("{words} read-committed"), 0, "VALID");
-    let check = bench.rashomon(&["check", "-c", "read-committed", "runs/latest/history.jsonl"]);
-    assert!(check.stdout.contains("non-monotonic read"), "{}", check.everything());
+    assert_run(&dir, &format!("{words} read-committed"), 0, "VALID");
+    let check = dir.rashomon(&["check", "-c", "read-committed", "runs/latest/history.jsonl"]);
+    assert!(check.stdout.contains("non-monotonic read"), "{}", check.full_output());
 }
 
 #[test]
@@ -170,15 +173,15 @@ fn arguments_arrive_whole_and_relative_paths_work() {
 if sys.argv[1] == "--config=node.conf": open("node.conf")
 def reply(body): return {"echo": body["echo"]}
 "#;
-    let Some(bench) = bench_replying(node) else { return };
-    bench.write("node.conf", "");
+    let Some(dir) = bench_replying(node) else { return };
+    dir.write("node.conf", "");
     let words =
         "maelstrom test -w echo --bin node.py --time-limit 1 --rate 50 -- --config=node.conf";
     let words: Vec<&str> = words.split(' ').chain(["a  'b'"]).collect();
     for words in [&words[..], &["again", "runs/latest"]] {
-        let run = bench.rashomon(words);
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
-        let log = stored(&bench, "nodes/n5/log");
+        let run = dir.rashomon(words);
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        let log = stored(&dir, "nodes/n5/log");
         assert_eq!(log, "n5 of n1 n2 n3 n4 n5 with --config=node.conf a  'b'\n");
     }
 }
@@ -193,13 +196,13 @@ def reply(body):
         assert json.loads(input())["body"]["in_reply_to"] == 2
     return {"echo": body["echo"]}
 "#;
-    let Some(bench) = bench_replying(node) else { return };
-    assert_run(&bench, "-w echo --node-count 1", 0, "\"delete\", which gets no answer");
+    let Some(dir) = bench_replying(node) else { return };
+    assert_run(&dir, "-w echo --node-count 1", 0, "\"delete\", which is ignored");
 }
 
 #[test]
-fn a_rate_of_zero_is_reproduced_as_such() {
-    let Some(bench) = bench_replying("") else { return };
-    assert_run(&bench, "--node-count 1 --rate 0", 3, " 0 operations/s");
-    assert!(stored(&bench, "results.json").contains(r#""reproduce": "rashomon again "#));
+fn a_run_with_a_rate_of_zero_is_reproduced_with_again() {
+    let Some(dir) = bench_replying("") else { return };
+    assert_run(&dir, "--node-count 1 --rate 0", 3, " 0 operations/s");
+    assert!(stored(&dir, "results.json").contains(r#""reproduce": "rashomon again "#));
 }

@@ -1,4 +1,5 @@
-//! End to end, over the real binary; one test program, so that it is linked once.
+//! End-to-end tests of the `rashomon` binary. They form a single test binary, so that linking
+//! happens only once.
 
 mod admin;
 mod again;
@@ -11,50 +12,50 @@ mod compat;
 #[cfg(target_os = "linux")]
 mod confinement;
 mod convert;
-mod described;
+mod custom_workloads;
+mod database_disks;
 mod determinism;
 mod disks;
 mod doctor;
-mod doctor_killed;
+mod doctor_cleanup;
 #[cfg(target_os = "linux")]
 mod durability;
 mod elections;
 mod embedded;
 mod etcd;
-mod folders;
-mod foreign;
+mod first_use;
 mod galera;
 mod heal;
-mod home;
 mod hunt;
-mod inputs;
 mod limits;
+mod live_runs;
 mod maelstrom;
 mod maelstrom_messages;
 mod maelstrom_protocol;
 mod maelstrom_verdicts;
 mod members;
+mod multiple_files;
 mod nats;
-mod newcomers;
 mod node_failures;
+mod other_checkers;
 mod outputs;
-mod overlaps;
-mod own_workloads;
+mod overlapping_faults;
 mod paths;
 mod patroni;
 mod postgres;
-mod power;
 mod primary_backup;
 mod rabbitmq;
 mod recordings;
 mod redis;
 mod report;
 mod retries;
-mod runs;
+mod run_index;
+mod saved_inputs;
 mod setup_errors;
 mod sim;
 mod snapshot;
 mod ssh;
+mod store_files;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod supervisor;
 mod support;

@@ -1,5 +1,6 @@
-//! Crashes and log patterns are recorded as findings, exits that faults cause are not, and the fault commands of a
-//! store file count only if their effect is observed. These tests need Python and user namespaces.
+//! Crashes and log patterns are recorded as findings, exits that faults cause are not, and the
+//! fault commands of a store file count only if their effect is observed. These tests need Python
+//! and user namespaces.
 #![cfg(target_os = "linux")]
 
 use std::fs;
@@ -8,9 +9,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{Bench, Finished, Running};
+use crate::support::{CommandOutput, RunningCommand, TestDir};
 
-/// A client that keeps the data in a file, and a node that accepts connections. n2 fails once, when the run has begun.
+/// A client that keeps the data in a file, and a node that only accepts connections. n2 crashes
+/// once, after the workload has started.
 const STORE: &str = r#"
 import json, os, socket, sys, threading, time
 shelf = lambda: json.load(open("data")) if os.path.exists("data") else {}
@@ -41,82 +43,82 @@ print("panic: commit > last_index", flush=True)
 os._exit(134)
 "#;
 
-fn events(bench: &Bench) -> Vec<Value> {
-    let history = fs::read_to_string(bench.latest().join("history.jsonl")).expect("a history");
+fn events(dir: &TestDir) -> Vec<Value> {
+    let history = fs::read_to_string(dir.latest_run().join("history.jsonl")).expect("a history");
     history.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
 /// Returns the findings about nodes in the history of the latest run.
-fn findings(bench: &Bench) -> Vec<Value> {
+fn findings(dir: &TestDir) -> Vec<Value> {
     let is_finding = |event: &Value| event["process"] == "monitor" && event["f"] == "finding";
-    let all = events(bench).into_iter().filter(is_finding).map(|event| event["value"].clone());
+    let all = events(dir).into_iter().filter(is_finding).map(|event| event["value"].clone());
     all.filter(|it| ["crash", "log-pattern", "run-failed"].iter().any(|kind| it["kind"] == *kind))
         .collect()
 }
 
-fn test(bench: &Bench, store: &str, nodes: &str, schedule: &str) -> Finished {
+fn test(dir: &TestDir, store: &str, nodes: &str, schedule: &str) -> CommandOutput {
     let load = ["--time-limit", "4s", "--rate", "20", "--concurrency", "1"];
     let arguments = ["test", "--store", store, "--nodes", nodes, "--schedule", schedule];
-    let run = bench.rashomon(&[&arguments[..], &load].concat());
-    assert!(bench.latest().join("results.json").is_file(), "{}", run.everything());
+    let run = dir.rashomon(&[&arguments[..], &load].concat());
+    assert!(dir.latest_run().join("results.json").is_file(), "{}", run.full_output());
     run
 }
 
 /// Runs two nodes of [`STORE`], with more lines in the store file.
-fn test_crashing_store(lines: &str, schedule: &str) -> (Vec<Value>, Finished) {
-    let bench = Bench::new();
-    bench.write("store.py", STORE);
+fn test_crashing_store(lines: &str, schedule: &str) -> (Vec<Value>, CommandOutput) {
+    let dir = TestDir::new();
+    dir.write("store.py", STORE);
     let file = "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n";
-    bench.write("store.toml", format!("{file}{lines}"));
-    let run = test(&bench, "store.toml", "2", schedule);
-    (findings(&bench), run)
+    dir.write("store.toml", format!("{file}{lines}"));
+    let run = test(&dir, "store.toml", "2", schedule);
+    (findings(&dir), run)
 }
 
 #[test]
 fn a_crash_is_not_hidden_by_a_later_kill() {
     let (found, run) = test_crashing_store("", "at 3s kill n1, n2");
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
     for text in [&run.stdout, &run.stderr] {
         assert!(
             text.contains(" s, n2 exited unexpectedly with status 134"),
             "{}",
-            run.everything()
+            run.full_output()
         );
     }
-    assert!(run.stdout.contains("| panic: commit > last_index"), "{}", run.everything());
+    assert!(run.stdout.contains("| panic: commit > last_index"), "{}", run.full_output());
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0]["kind"], "crash");
     assert_eq!(found[0]["details"][0], "panic: commit > last_index");
 }
 
 /// Runs [`STORE`] with one piece of its text replaced.
-fn test_changed_store(old: &str, new: &str, nodes: &str) -> Finished {
-    let bench = Bench::new();
+fn test_changed_store(old: &str, new: &str, nodes: &str) -> CommandOutput {
+    let dir = TestDir::new();
     assert!(STORE.contains(old));
-    bench.write("store.py", STORE.replace(old, new));
-    bench.write(
+    dir.write("store.py", STORE.replace(old, new));
+    dir.write(
         "store.toml",
         "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n",
     );
-    test(&bench, "store.toml", nodes, "at 3s pause n1")
+    test(&dir, "store.toml", nodes, "at 3s pause n1")
 }
 
 #[test]
-fn a_node_that_is_stopped_from_outside_fails_the_run_and_is_no_violation() {
+fn a_node_stopped_from_outside_fails_the_run_without_a_violation() {
     let run = test_changed_store("os._exit(134)", "os.kill(os.getpid(), 15)", "2");
-    assert_eq!(run.code(), Some(4), "{}", run.everything());
-    assert!(run.stdout.starts_with("UNKNOWN    the run failed"), "{}", run.everything());
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
+    assert!(run.stdout.starts_with("UNKNOWN    the run failed"), "{}", run.full_output());
 }
 
 #[test]
-fn an_extra_line_of_a_client_is_not_taken_for_the_next_answer() {
+fn an_extra_line_from_a_client_is_not_taken_as_the_next_response() {
     let twice = r#"sys.stdout.write((json.dumps(answer) + "\n") * (1 + (op["f"] == "cas" and os.path.exists("begun")))); sys.stdout.flush()"#;
     let run = test_changed_store("print(json.dumps(answer), flush=True)", twice, "1");
-    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.everything());
+    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     assert!(
-        run.stdout.contains(" unknown)") || run.stdout.contains(" refused"),
+        run.stdout.contains(" indeterminate)") || run.stdout.contains(" failed)"),
         "{}",
-        run.everything()
+        run.full_output()
     );
 }
 
@@ -124,42 +126,42 @@ fn an_extra_line_of_a_client_is_not_taken_for_the_next_answer() {
 fn a_store_file_declares_log_patterns_and_expected_exits() {
     let lines = "log_patterns = ['^panic']\nexpected_exits = [{ status = 134 }]";
     let (found, run) = test_crashing_store(lines, "at 3s pause n1");
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(!run.stdout.contains("n2 does not answer"), "not restarted: {}", run.everything());
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(!run.stdout.contains("n2 does not answer"), "not restarted: {}", run.full_output());
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!((&found[0]["kind"], &found[0]["name"]), (&"log-pattern".into(), &"^panic".into()));
 }
 
 #[test]
 fn exits_of_built_in_nodes_that_faults_cause_are_not_findings() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let schedule = "at 0.2s kill n1; at 0.4s restart; at 0.6s stop n2; at 0.8s restart; at 1s unplug n3; \
                     at 1.2s restart; at 1.4s fill n1; at 1.4s balk n2; at 2.5s clear; at 2.7s kill n3; \
                     at 2.8s flip n3; at 3s restart";
-    let run = test(&bench, "raft", "3", schedule);
-    assert_eq!(findings(&bench), [""; 0], "{}", run.everything());
+    let run = test(&dir, "raft", "3", schedule);
+    assert_eq!(findings(&dir), [""; 0], "{}", run.full_output());
 }
 
 #[test]
-fn a_node_that_refuses_damaged_files_is_left_out() {
-    let bench = Bench::new();
-    bench.write("store.py", STORE);
-    // Nodes by another name do not fail by themselves.
+fn a_run_continues_without_a_node_that_rejects_corrupted_files() {
+    let dir = TestDir::new();
+    dir.write("store.py", STORE);
+    // The script passes `node` as the name, so that n2 does not crash on its own.
     let start = "mkdir -p $1; [ -e $1/f ] || printf whole > $1/f; grep -qx whole $1/f && exec python3 store.py node $2";
-    bench.write("start.sh", start);
-    bench.write(
+    dir.write("start.sh", start);
+    dir.write(
         "store.toml",
         "start = 'sh start.sh {data} {address}'\nclient = 'python3 store.py client'\n",
     );
     let run =
-        test(&bench, "store.toml", "3", "at 0.5s kill n2; at 0.7s truncate n2; at 0.9s restart");
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("(kill, truncate, bit-rot)"), "{}", run.everything());
+        test(&dir, "store.toml", "3", "at 0.5s kill n2; at 0.7s truncate n2; at 0.9s restart");
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("(kill, truncate, bit-rot)"), "{}", run.full_output());
 }
 
-/// Runs two nodes of [`STORE`] outside of the run. Their processes are killed at the end.
-fn test_running_nodes(faults: &str, schedule: &str) -> (Bench, Finished) {
-    struct Nodes(Vec<Running>);
+/// Starts two nodes of [`STORE`] outside Rashomon, runs a test against them, and kills them.
+fn test_running_nodes(faults: &str, schedule: &str) -> (TestDir, CommandOutput) {
+    struct Nodes(Vec<RunningCommand>);
     impl Drop for Nodes {
         fn drop(&mut self) {
             for node in self.0.drain(..) {
@@ -168,74 +170,71 @@ fn test_running_nodes(faults: &str, schedule: &str) -> (Bench, Finished) {
             }
         }
     }
-    let bench = Bench::new();
-    bench.write("store.py", STORE);
+    let dir = TestDir::new();
+    dir.write("store.py", STORE);
     let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
     let addresses = ports.map(|port| port.local_addr().expect("an address").to_string());
     let mut nodes = Nodes(Vec::new());
     for (address, name) in addresses.iter().zip(["n1", "n2"]) {
         nodes.0.push(
-            bench.spawn(
-                std::process::Command::new("python3").args(["store.py", "healthy", address]),
-            ),
+            dir.spawn(std::process::Command::new("python3").args(["store.py", "healthy", address])),
         );
-        let began = Instant::now();
+        let started = Instant::now();
         while std::net::TcpStream::connect(address).is_err() {
-            assert!(began.elapsed() < Duration::from_secs(60), "{name} does not start");
+            assert!(started.elapsed() < Duration::from_secs(60), "{name} did not start in time");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
     let file =
         format!("nodes = {addresses:?}\nclient = 'python3 store.py client'\n[faults]\n{faults}");
-    bench.write("store.toml", file);
-    let run = test(&bench, "store.toml", "2", schedule);
-    (bench, run)
+    dir.write("store.toml", file);
+    let run = test(&dir, "store.toml", "2", schedule);
+    (dir, run)
 }
 
 #[test]
 fn fault_commands_that_do_nothing_have_no_effect() {
     let commands =
         ["cut", "heal", "kill", "start", "pause", "resume"].map(|it| format!("{it} = 'true'\n"));
-    // Each fault is shorter than a stall, so that a busy machine cannot pass for its effect.
+    // Each fault is too brief to count as a stall, so a busy machine cannot be mistaken for its
+    // effect.
     let schedule = "at 0.5s cut n1 | n2; at 0.5s heal; at 1s kill n1; at 1s restart; at 2s pause n1; at 2s resume";
-    let (bench, run) = test_running_nodes(&commands.concat(), schedule);
-    let unobserved = events(&bench)
-        .iter()
-        .filter(|it| it.to_string().contains("no effect was observed"))
-        .count();
-    assert_eq!(unobserved, 3, "{}", run.everything());
+    let (dir, run) = test_running_nodes(&commands.concat(), schedule);
+    let unobserved =
+        events(&dir).iter().filter(|it| it.to_string().contains("no effect was observed")).count();
+    assert_eq!(unobserved, 3, "{}", run.full_output());
 }
 
 #[test]
-fn a_cut_has_an_effect_if_it_dropped_packets() {
-    let (bench, run) = test_running_nodes(
+fn a_partition_takes_effect_if_it_drops_packets() {
+    let (dir, run) = test_running_nodes(
         "cut = 'true'\nheal = 'true'\ndropped = 'echo 21'",
         "at 1s cut n1 | n2; at 1s heal",
     );
     assert!(
-        events(&bench).iter().any(|it| it.to_string().contains("42 packets were dropped")),
+        events(&dir).iter().any(|it| it.to_string().contains("42 packets were dropped")),
         "{}",
-        run.everything()
+        run.full_output()
     );
 }
 
 #[test]
 fn a_signal_reaches_the_run_in_the_sandbox_and_is_not_a_crash() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
-        let bench = Bench::new();
-        bench.write("store.py", STORE);
-        bench.write(
+        let dir = TestDir::new();
+        dir.write("store.py", STORE);
+        dir.write(
             "store.toml",
             "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'",
         );
         let words = "test --store store.toml --nodes 1 --concurrency 1 --rate 20 --nemesis none --time-limit 10m";
-        let (running, began) = (bench.start(&words.split(' ').collect::<Vec<_>>()), Instant::now());
-        while !bench.path().join("begun").exists() && began.elapsed() < Duration::from_secs(90) {
+        let (running, started) = (dir.start(&words.split(' ').collect::<Vec<_>>()), Instant::now());
+        while !dir.path().join("begun").exists() && started.elapsed() < Duration::from_secs(90) {
             std::thread::sleep(Duration::from_millis(50));
         }
         running.signal(signal);
         let run = running.finish();
-        assert_eq!(run.code(), Some(code), "{}", run.everything());
-        assert!(findings(&bench).iter().all(|it| it["kind"] != "crash"), "{}", run.everything());
+        assert_eq!(run.code(), Some(code), "{}", run.full_output());
+        assert!(findings(&dir).iter().all(|it| it["kind"] != "crash"), "{}", run.full_output());
     }
 }

@@ -1,47 +1,50 @@
-//! PostgreSQL under Patroni: by default a failover loses acknowledged transactions, with `synchronous_mode` none.
+//! Tests of PostgreSQL under Patroni. By default a failover loses acknowledged transactions; with
+//! `synchronous_mode` it loses none.
 
-use crate::support::{Bench, Finished, violations_in};
+use crate::support::{CommandOutput, TestDir, violations_in};
 
-/// The server that takes writes is cut off, until the others have replaced it. Without the programs nothing.
-fn fail_over(bench: &Bench, store: &str, seed: &str) -> Option<Finished> {
+/// Partitions the primary until the other nodes have replaced it. Returns `None` if Patroni is not
+/// installed.
+fn fail_over(dir: &TestDir, store: &str, seed: &str) -> Option<CommandOutput> {
     let common = ["--workload", "set", "--time-limit", "32s", "--expect", "no-lost-writes"];
     let schedule = ["--seed", seed, "--schedule", "at 2s cut leader | rest"];
-    bench.test_installed(store, &[&common[..], &schedule].concat())
+    dir.test_database(store, &[&common[..], &schedule].concat())
 }
 
-/// Whether a run ended in another fault of Patroni 3.0.2, once in eighteen runs: two servers with the same timeline
-/// (docs/findings/patroni.md). It says nothing about what a failover loses.
-fn has_two_leaders(run: &Finished) -> bool {
+/// Returns `true` if the run hit an unrelated bug in Patroni 3.0.2, seen once in eighteen runs: two
+/// servers on the same timeline (docs/findings/patroni.md). Such a run shows nothing about data
+/// loss in a failover.
+fn has_two_leaders(run: &CommandOutput) -> bool {
     run.stdout.contains("did not recover")
 }
 
 #[test]
 fn patroni_is_serializable_without_a_failover() {
-    Bench::new().assert_valid_without_faults("patroni", "list-append", "serializable");
+    TestDir::new().assert_valid_without_faults("patroni", "list-append", "serializable");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_failover_loses_acknowledged_transactions() {
-    let bench = Bench::new();
-    let runs = violations_in(3, |seed| fail_over(&bench, "patroni", seed));
+    let dir = TestDir::new();
+    let runs = violations_in(3, |seed| fail_over(&dir, "patroni", seed));
     assert!(runs.is_empty() || !runs.iter().all(has_two_leaders), "no run recovered");
     for run in runs.iter().filter(|run| !has_two_leaders(run)) {
-        assert!(run.stdout.contains("but it is nowhere in the end"), "{}", run.everything());
-        assert!(run.stdout.contains("a failover may lose"), "{}", run.everything());
+        assert!(run.stdout.contains("but no final read contains it"), "{}", run.full_output());
+        assert!(run.stdout.contains("a failover may lose"), "{}", run.full_output());
     }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn synchronous_mode_loses_none() {
-    let bench = Bench::new();
-    let test = |seed| fail_over(&bench, "patroni:synchronous_mode=on", seed);
+fn synchronous_mode_loses_no_acknowledged_transactions() {
+    let dir = TestDir::new();
+    let test = |seed| fail_over(&dir, "patroni:synchronous_mode=on", seed);
     let Some(runs) = ["1", "2", "3"].map(test).into_iter().collect::<Option<Vec<_>>>() else {
         return;
     };
     assert!(!runs.iter().all(has_two_leaders), "no run recovered");
     for run in runs.iter().filter(|run| !has_two_leaders(run)) {
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
     }
 }

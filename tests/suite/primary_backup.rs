@@ -1,17 +1,17 @@
-//! The example of a store of one's own does what it says.
+//! Tests the primary-backup example, a user-defined store, in the simulator.
 
 use rashomon_simulator::shrink::{Size, Symptom};
 
 #[path = "../../examples/primary_backup.rs"]
-#[allow(dead_code, reason = "the other test uses the rest")]
+#[allow(dead_code, reason = "tests/own_core.rs uses the rest")]
 mod example;
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_naive_primary_backup_is_caught_and_shrunk() {
-    let shrunk = example::hunt().expect("it is caught");
+    let shrunk = example::hunt().expect("the bug is found");
     assert!(matches!(shrunk.symptom, Symptom::Anomaly(_)), "{:?}", shrunk.symptom);
     let size = Size::of(&shrunk.run.scenario);
     assert!(size.operations <= 4 && size.faults <= 1, "{size:?}");
-    example::main().expect("and told of");
+    example::main().expect("the example runs");
 }

@@ -1,63 +1,66 @@
-//! Redis with Sentinel: a server that is cut off goes on acknowledging writes, which are lost when it comes back.
+//! Tests of Redis with Sentinel and of Redis Cluster. A partitioned primary keeps acknowledging
+//! writes, which are lost when it rejoins.
 
-use crate::support::{Bench, violations_in};
+use crate::support::{TestDir, violations_in};
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_server_that_is_cut_off_loses_acknowledged_writes() {
-    let bench = Bench::new();
+fn a_partitioned_primary_loses_acknowledged_writes() {
+    let dir = TestDir::new();
     let schedule = "at 1s cut leader | rest; at 7s heal";
     let common = ["--workload", "set", "--time-limit", "8s", "--schedule", schedule];
     let common = [&common[..], &["--expect", "no-lost-writes", "--seed"]].concat();
-    let test = |seed: &str| bench.test_installed("redis", &[&common[..], &[seed]].concat());
+    let test = |seed: &str| dir.test_database("redis", &[&common[..], &[seed]].concat());
     for run in violations_in(3, test) {
-        assert!(run.stdout.contains("but it is nowhere in the end"), "{}", run.everything());
+        assert!(run.stdout.contains("but no final read contains it"), "{}", run.full_output());
     }
 }
 
-/// A server of a cluster takes writes until it notices that it is alone, and a copy of it has taken over by then.
+/// A Redis Cluster primary accepts writes until it notices the partition, and by then a replica has
+/// taken over.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_cluster_loses_what_a_server_acknowledges_alone() {
-    let bench = Bench::new();
+fn redis_cluster_loses_writes_acknowledged_by_a_partitioned_primary() {
+    let dir = TestDir::new();
     let store = "redis-cluster";
-    let sound = ["--workload", "append", "--time-limit", "3s", "--nemesis", "none"];
-    let Some(run) = bench.test_installed(store, &sound) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let without_faults = ["--workload", "append", "--time-limit", "3s", "--nemesis", "none"];
+    let Some(run) = dir.test_database(store, &without_faults) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let common = ["--workload", "set", "--time-limit", "8s", "--expect", "no-lost-writes"];
     let cut = [&common[..], &["--schedule", "at 1s cut n1 | rest; at 7s heal", "--seed"]].concat();
-    let test = |seed: &str| bench.test_installed(store, &[&cut[..], &[seed]].concat());
+    let test = |seed: &str| dir.test_database(store, &[&cut[..], &[seed]].concat());
     for run in violations_in(3, test) {
-        assert!(run.stdout.contains("n1 had confirmed"), "{}", run.everything());
+        assert!(run.stdout.contains("n1 had acknowledged"), "{}", run.full_output());
     }
 }
 
-/// Copies follow a server that has lost everything. Redis's documentation warns of that.
+/// Replicas resynchronise from a primary that restarted empty. The Redis documentation warns about
+/// this.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_server_without_persistence_wipes_its_copies_when_it_is_killed() {
-    let bench = Bench::new();
-    // What belongs to another cluster is left out.
+fn a_primary_without_persistence_wipes_its_replicas_when_killed() {
+    let dir = TestDir::new();
+    // Settings that refer to another deployment must be ignored.
     let config = "save \"\"\nappendonly no\ndir /no/such/folder\nreplicaof 10.9.8.7 6379\n";
-    let file = bench.write("memory.conf", config);
+    let file = dir.write("memory.conf", config);
     let common = ["--workload", "set", "--time-limit", "4s", "--expect", "no-lost-writes"];
     let schedule = ["--schedule", "at 2s kill leader for 100ms"];
     let store = "redis:config=memory.conf";
-    let Some(run) = bench.test_installed(store, &[&common[..], &schedule].concat()) else { return };
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(run.stdout.contains("came back at"), "{}", run.everything());
-    let left = std::fs::read_to_string(file).expect("it is the user's");
-    assert_eq!(left, config, "servers write to their configuration");
+    let Some(run) = dir.test_database(store, &[&common[..], &schedule].concat()) else { return };
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stdout.contains("restarted at"), "{}", run.full_output());
+    let after_run = std::fs::read_to_string(file).expect("the file exists");
+    assert_eq!(after_run, config, "the user's configuration file was modified");
 }
 
 #[test]
 fn a_cluster_ignores_the_configured_state_file() {
-    let bench = Bench::new();
-    let file = bench.path().join("nodes.conf");
-    bench.write("mine.conf", format!("cluster-config-file {}\n", file.display()));
+    let dir = TestDir::new();
+    let file = dir.path().join("nodes.conf");
+    dir.write("mine.conf", format!("cluster-config-file {}\n", file.display()));
     let arguments = ["--time-limit", "2s", "--nemesis", "none"];
     let store = "redis-cluster:config=mine.conf";
-    let Some(run) = bench.test_installed(store, &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let Some(run) = dir.test_database(store, &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(!file.exists());
 }

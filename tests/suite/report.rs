@@ -1,10 +1,10 @@
-//! The report as people meet it: opened from disk in a browser, with every network off. Where
-//! there is no Chromium the tests say so on stderr; the page's own tests need none.
+//! Opens HTML reports from disk in a browser with networking disabled. Without Chromium these tests
+//! report a missing prerequisite; the report crate's own tests need no browser.
 
 use std::path::PathBuf;
 
-use crate::browser::{self, Browser, is_in_sight};
-use crate::support::Bench;
+use crate::browser::{self, Browser, is_in_viewport};
+use crate::support::TestDir;
 use rashomon_checker::Verdict;
 use rashomon_checker::history::{History, read_file};
 use rashomon_checker::model::Model;
@@ -17,8 +17,8 @@ use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
 use rashomon_nemesis::FaultPlan;
 use rashomon_report::html;
 
-/// A new leader has acknowledged 2 when the old one, cut off, still answers 1. `TEXT` stands
-/// wherever a client or a store may write what it likes.
+/// A history in which the new leader acknowledges a write of 2 while the partitioned old leader
+/// still returns 1. `TEXT` marks each place where a client or a store controls the text.
 const STALE: &str = r#"
 {"index":0,"time":100000000,"process":0,"type":"invoke","f":"write","key":"xTEXT","value":"1TEXT","node":"n1TEXT"}
 {"index":1,"time":104000000,"process":0,"type":"ok","f":"write","key":"xTEXT","value":"1TEXT","node":"n1TEXT"}
@@ -32,10 +32,10 @@ const STALE: &str = r#"
 
 const HOSTILE: &str = r#"</script><img src=x onerror=\"document.title='owned'\">"#;
 
-/// The browser, or `None` and a plain word about it.
+/// Starts the browser, or reports the missing prerequisite and returns `None`.
 pub(crate) fn start_browser() -> Option<Browser> {
     match browser::find() {
-        Some(program) => Some(Browser::start(&program)),
+        Some(binary) => Some(Browser::start(&binary)),
         None => {
             rashomon_prerequisite::missing("no Chromium on the PATH or in RASHOMON_CHROMIUM");
             None
@@ -43,12 +43,12 @@ pub(crate) fn start_browser() -> Option<Browser> {
     }
 }
 
-/// The report of a run with the history above.
-fn report_of_stale_read(bench: &Bench, text: &str) -> PathBuf {
+/// Writes the report for [`STALE`], with `TEXT` replaced by `text`, and returns its path.
+fn report_of_stale_read(dir: &TestDir, text: &str) -> PathBuf {
     let lines = STALE.trim_start().replace("TEXT", text);
-    let recording = read_file(&bench.write("history.jsonl", lines)).expect("the history is sound");
-    let history = History::from_events(&recording.events).expect("the history is sound");
-    let model: Model = "register".parse().expect("there is such a model");
+    let recording = read_file(&dir.write("history.jsonl", lines)).expect("a well-formed history");
+    let history = History::from_events(&recording.events).expect("a well-formed history");
+    let model: Model = "register".parse().expect("a known model");
     let verdict = rashomon_checker::check(&history, &model, &Default::default());
     let Ok(Verdict::Invalid(explanation)) = verdict else { panic!("{verdict:?}") };
     let steps = "seed 1
@@ -116,22 +116,22 @@ at 1s cut leader | rest
         messages: Vec::new(),
         stopped_by: None,
         reproduce: plan.command(),
-        run: bench.path().to_owned(),
+        run: dir.path().to_owned(),
         plan,
     };
     let operations = html::Operations::of(&history, results.finding.as_ref());
-    bench.write("report.html", html::render(&results, &operations))
+    dir.write("report.html", html::render(&results, &operations))
 }
 
-/// Waits until the timeline is drawn: the canvas is painted a frame after the page says what is on
-/// it. More than ten colours are more than an empty one has. A copy is looked at: the browser warns
-/// who reads the page's own canvas twice, and a page must not have warnings.
+/// Waits until the timeline's canvas is painted, which happens one frame after its description
+/// appears. An empty canvas has at most ten colours. The check reads a copy, because Chromium logs
+/// a warning if the page's own canvas is read twice, and the tests allow no warnings.
 fn wait_for_timeline(browser: &mut Browser) {
-    browser.wait_for(&format!("({IS_DRAWN})()"));
+    browser.wait_for(&format!("({IS_PAINTED})()"));
 }
 
-/// See [`wait_for_timeline`].
-const IS_DRAWN: &str = "() => { const canvas = document.querySelector('.surface canvas'); \
+/// A JavaScript function that returns whether the timeline is painted. See [`wait_for_timeline`].
+const IS_PAINTED: &str = "() => { const canvas = document.querySelector('.surface canvas'); \
      const copy = new OffscreenCanvas(canvas.width, canvas.height); \
      const brush = copy.getContext('2d', { willReadFrequently: true }); \
      brush.drawImage(canvas, 0, 0); \
@@ -139,169 +139,174 @@ const IS_DRAWN: &str = "() => { const canvas = document.querySelector('.surface 
      return new Set(new Uint32Array(data.buffer)).size > 10; }";
 
 #[test]
-fn a_violation_is_in_sight_at_once() {
+fn a_violation_is_visible_without_scrolling() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    let page = report_of_stale_read(&bench, "");
+    let dir = TestDir::new();
+    let page = report_of_stale_read(&dir, "");
     for dark in [false, true] {
         browser.set_dark(dark);
         browser.open(&page);
         for selector in ["h1", ".why", ".picture", ".op.culprit", ".op.proof", "#command"] {
-            assert!(is_in_sight(&mut browser, selector), "{selector} is out of sight");
+            assert!(is_in_viewport(&mut browser, selector), "{selector} is outside the viewport");
         }
         wait_for_timeline(&mut browser);
-        assert_eq!(browser.complaints(), [] as [&str; 0]);
+        assert_eq!(browser.problems(), [] as [&str; 0]);
     }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn the_timeline_answers_to_keys_wheel_filter_and_clicks() {
+fn the_timeline_responds_to_keys_wheel_filter_and_clicks() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    browser.open(&report_of_stale_read(&bench, ""));
-    let chosen = "document.querySelector('.inspector h3').textContent";
-    let situation = "document.querySelector('.situation').textContent";
+    let dir = TestDir::new();
+    browser.open(&report_of_stale_read(&dir, ""));
+    let selected = "document.querySelector('.inspector h3').textContent";
+    let status_line = "document.querySelector('.situation').textContent";
     assert!(
-        browser.evaluate(chosen).as_str().unwrap().starts_with("read ->"),
-        "the culprit is chosen"
+        browser.evaluate(selected).as_str().unwrap().starts_with("read ->"),
+        "the offending read must be selected initially"
     );
 
     browser.evaluate("document.querySelector('.surface').focus()");
     browser.press("ArrowLeft");
-    let spoken = browser.wait_for("document.querySelector('.spoken').textContent");
+    let announced = browser.wait_for("document.querySelector('.spoken').textContent");
     assert!(
-        spoken.as_str().unwrap().starts_with("write \"2\" on x, process 1 at n2, ok"),
-        "{spoken}"
+        announced.as_str().unwrap().starts_with("write \"2\" on x, process 1 at n2, ok"),
+        "{announced}"
     );
 
-    let before = browser.evaluate(situation);
+    let before = browser.evaluate(status_line);
     browser.wheel(".surface", -400.0);
-    browser.wait_for(&format!("{situation} !== {before}"));
+    browser.wait_for(&format!("{status_line} !== {before}"));
     browser.press("0");
-    browser.wait_for(&format!("{situation}.includes('4 operations from 0')"));
+    browser.wait_for(&format!("{status_line}.includes('4 operations from 0')"));
 
     browser.evaluate(
         "(() => { const filter = document.querySelector('#filter'); filter.value = 'type:info during:cut'; \
          filter.dispatchEvent(new Event('input')); })()",
     );
-    browser.wait_for(&format!("{situation}.startsWith('1 of 4 match')"));
+    browser.wait_for(&format!("{status_line}.startsWith('1 of 4 match')"));
     browser.evaluate("document.querySelector('a.op.proof').dispatchEvent(new MouseEvent('click', {bubbles: true, cancelable: true}))");
-    browser.wait_for(&format!("{chosen}.startsWith('write')"));
-    // Out of sight, and back again.
+    browser.wait_for(&format!("{selected}.startsWith('write')"));
+    // Hide the timeline, then show it again.
     for display in ["none", ""] {
         browser.evaluate(&format!("document.querySelector('main').style.display = '{display}'"));
         browser.wait_for_frame();
     }
     wait_for_timeline(&mut browser);
     browser.wait_for("location.hash.includes('filter=type') && location.hash.includes('op=')");
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }
 
-/// Who is named in the cause is pointed out on the timeline; faults can be chosen, by pointer and by key; and
-/// words say what they mean.
+/// Focusing a node in the diagnosis highlights it on the timeline, faults can be selected by mouse
+/// and keyboard, and terms have tooltips.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn nodes_faults_and_words_explain_themselves() {
+fn nodes_faults_and_terms_show_details_on_selection() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    browser.open(&report_of_stale_read(&bench, ""));
-    let drawn = "document.querySelector('.surface canvas').toDataURL()";
-    let before = browser.evaluate(drawn);
+    let dir = TestDir::new();
+    browser.open(&report_of_stale_read(&dir, ""));
+    let canvas = "document.querySelector('.surface canvas').toDataURL()";
+    let before = browser.evaluate(canvas);
     browser.evaluate("document.querySelector('.because .node').focus()");
-    browser.wait_for(&format!("{drawn} !== {before}"));
+    browser.wait_for(&format!("{canvas} !== {before}"));
 
-    let chosen = "document.querySelector('.inspector').textContent";
+    let selected = "document.querySelector('.inspector').textContent";
     browser.evaluate("document.querySelector('.surface').focus()");
     browser.press("f");
-    browser.wait_for(&format!("{chosen}.includes('was cut off from n2 and n3')"));
+    browser.wait_for(&format!("{selected}.includes('was cut off from n2 and n3')"));
     browser.press("Escape");
-    browser.wait_for(&format!("{chosen}.includes('No operation chosen')"));
-    // Its name stands in the first row, above all lanes.
+    browser.wait_for(&format!("{selected}.includes('No operation chosen')"));
+    // The fault's label is in the top row, above all lanes.
     browser.evaluate(
         "(() => { const surface = document.querySelector('.surface'); \
          const { left, top, width } = surface.getBoundingClientRect(); \
          surface.dispatchEvent(new MouseEvent('click', \
              {clientX: left + width / 2, clientY: top + 8, bubbles: true})); })()",
     );
-    browser.wait_for(&format!("{chosen}.includes('stopped 44 messages')"));
+    browser.wait_for(&format!("{selected}.includes('stopped 44 messages')"));
 
     browser.evaluate("document.querySelector('h1 .cause .word').focus()");
-    assert!(is_in_sight(&mut browser, "h1 .cause .tip"), "what a stale read is can be read");
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    assert!(
+        is_in_viewport(&mut browser, "h1 .cause .tip"),
+        "the tooltip for a stale read must be visible"
+    );
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }
 
-/// The longest legal order, by keys alone: the last step says why the read cannot come next.
+/// Steps through the longest valid order with the keyboard. The last step explains why the read
+/// cannot come next.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn one_can_step_through_the_failed_search() {
+fn the_failed_search_can_be_stepped_through() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    browser.open(&report_of_stale_read(&bench, ""));
-    let here = "document.querySelector('#steps [aria-current=step]')?.textContent ?? ''";
-    assert_eq!(browser.evaluate(here), "", "nothing is marked before anybody steps");
+    let dir = TestDir::new();
+    browser.open(&report_of_stale_read(&dir, ""));
+    let current_step = "document.querySelector('#steps [aria-current=step]')?.textContent ?? ''";
+    assert_eq!(browser.evaluate(current_step), "", "no step may be highlighted initially");
     browser.press("]");
-    browser.wait_for(&format!("{here}.includes('at first')"));
+    browser.wait_for(&format!("{current_step}.includes('start')"));
     browser.press("]");
-    browser.wait_for(&format!("{here}.includes('write \"1\"')"));
+    browser.wait_for(&format!("{current_step}.includes('write \"1\"')"));
     let marked = |kind: &str| format!("document.querySelector('.picture .op.{kind}')?.textContent");
     let now = browser.evaluate(&marked("now"));
     assert!(now.as_str().unwrap().contains("write \"1\""), "{now}");
     browser.press("]");
     browser.press("]");
-    browser.wait_for(&format!("{here}.includes('read -> \"1\"')"));
-    let last = browser.evaluate(here);
+    browser.wait_for(&format!("{current_step}.includes('read -> \"1\"')"));
+    let last = browser.evaluate(current_step);
     assert!(last.as_str().unwrap().contains("but the state is \"2\""), "{last}");
-    let refused = browser.evaluate(&marked("refused"));
-    assert!(refused.as_str().unwrap().contains("read -> \"1\""), "{refused}");
-    let spoken = browser.evaluate("document.querySelector('#steps [role=status]').textContent");
-    assert!(spoken.as_str().unwrap().starts_with("Step 2 of 2: write \"2\""), "{spoken}");
+    let rejected = browser.evaluate(&marked("refused"));
+    assert!(rejected.as_str().unwrap().contains("read -> \"1\""), "{rejected}");
+    let announced = browser.evaluate("document.querySelector('#steps [role=status]').textContent");
+    assert!(announced.as_str().unwrap().starts_with("Step 2 of 2: write \"2\""), "{announced}");
     browser.press("[");
-    browser.wait_for(&format!("{here}.includes('write \"1\"')"));
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    browser.wait_for(&format!("{current_step}.includes('write \"1\"')"));
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }
 
-/// There is no further frame on the way to paper: what is drawn when the page hears of it is what is printed.
+/// The browser renders no further frame before printing, so the timeline must be painted by the
+/// time the print media query changes.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn the_timeline_is_on_paper_too() {
+fn the_timeline_appears_in_print() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    browser.open(&report_of_stale_read(&bench, ""));
+    let dir = TestDir::new();
+    browser.open(&report_of_stale_read(&dir, ""));
     wait_for_timeline(&mut browser);
     browser.evaluate(&format!(
         "matchMedia('print').addEventListener('change', ({{ matches }}) => {{ if (matches) \
-         window.printed = [({IS_DRAWN})(), getComputedStyle(document.querySelector('.pointer')).display]; }})"
+         window.printed = [({IS_PAINTED})(), getComputedStyle(document.querySelector('.pointer')).display]; }})"
     ));
     browser.print();
     let printed = browser.wait_for("JSON.stringify(window.printed)");
     assert_eq!(printed, "[true,\"none\"]", "an empty layer would cover the timeline");
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }
 
 #[test]
-fn hostile_values_stay_text() {
+fn markup_in_values_is_escaped() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    browser.open(&report_of_stale_read(&bench, HOSTILE));
+    let dir = TestDir::new();
+    browser.open(&report_of_stale_read(&dir, HOSTILE));
     assert_eq!(browser.evaluate("document.images.length"), 0);
     assert_eq!(browser.evaluate("document.scripts.length"), 3);
     let title = browser.evaluate("document.title");
     assert!(title.as_str().unwrap().starts_with("VIOLATION"), "{title}");
     let shown = browser.evaluate("document.querySelector('.inspector').textContent");
     assert!(shown.as_str().unwrap().contains("<img src=x onerror="), "{shown}");
-    assert!(is_in_sight(&mut browser, ".op.culprit"));
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    assert!(is_in_viewport(&mut browser, ".op.culprit"));
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }
 
 #[test]
-fn a_real_run_opens() {
+fn the_report_of_a_live_run_opens() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
-    let run = bench.rashomon(&["test", "--bug", "stale-read", "--seed", "1", "--time-limit", "6s"]);
-    // Whether the bug shows in so short a run is for other tests; the page has to suit either way.
-    assert!(matches!(run.code(), Some(0 | 1 | 3)), "{}", run.everything());
-    browser.open(&bench.latest().join("report.html"));
+    let dir = TestDir::new();
+    let run = dir.rashomon(&["test", "--bug", "stale-read", "--seed", "1", "--time-limit", "6s"]);
+    // Other tests check that the bug is found. The page must work for any verdict.
+    assert!(matches!(run.code(), Some(0 | 1 | 3)), "{}", run.full_output());
+    browser.open(&dir.latest_run().join("report.html"));
     let word = match run.code() {
         Some(0) => "VALID",
         Some(1) => "VIOLATION",
@@ -310,31 +315,32 @@ fn a_real_run_opens() {
     let heading = browser.evaluate("document.querySelector('h1').textContent");
     assert!(heading.as_str().unwrap().starts_with(word), "{heading}");
     if browser.evaluate("document.querySelector('.picture') !== null") == true {
-        assert!(is_in_sight(&mut browser, ".op.culprit"));
+        assert!(is_in_viewport(&mut browser, ".op.culprit"));
     }
     wait_for_timeline(&mut browser);
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }
 
-/// A history that no run of ours left: no plan, no command to repeat it, and Jepsen's nemesis.
+/// An imported history has no plan and no command to reproduce it, and uses Jepsen's nemesis
+/// events.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn the_page_of_a_foreign_history_opens() {
+fn the_report_of_an_imported_history_opens() {
     let Some(mut browser) = start_browser() else { return };
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let fault = r#"{"time":1000000000,"process":"nemesis","type":"info","f":"start","value":null}
 {"time":1100000000,"process":"nemesis","type":"info","f":"start","value":["n1"]}
 "#;
     let lines = fault.to_owned() + STALE.trim_start().replace("TEXT", "").as_str();
-    bench.write("history.jsonl", lines);
-    let report = bench.rashomon(&["report", "history.jsonl"]);
-    assert_eq!(report.code(), Some(1), "{}", report.everything());
-    browser.open(&bench.path().join("history.html"));
+    dir.write("history.jsonl", lines);
+    let report = dir.rashomon(&["report", "history.jsonl"]);
+    assert_eq!(report.code(), Some(1), "{}", report.full_output());
+    browser.open(&dir.path().join("history.html"));
     for selector in ["h1", ".why", ".picture", ".op.culprit"] {
-        assert!(is_in_sight(&mut browser, selector), "{selector} is out of sight");
+        assert!(is_in_viewport(&mut browser, selector), "{selector} is outside the viewport");
     }
     wait_for_timeline(&mut browser);
     let faults = browser.evaluate("document.body.textContent.includes('told by the nemesis')");
     assert_eq!(faults, true);
-    assert_eq!(browser.complaints(), [] as [&str; 0]);
+    assert_eq!(browser.problems(), [] as [&str; 0]);
 }

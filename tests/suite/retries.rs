@@ -1,4 +1,5 @@
-//! A correct store that deduplicates writes by `{id}` and loses some answers must never be accused.
+//! Tests that a correct store that deduplicates writes by `{id}` and drops some responses never
+//! gets a violation.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -9,7 +10,7 @@ use axum::http::{Method, StatusCode};
 use axum::routing::any;
 use serde_json::{Value, json};
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 #[derive(Default)]
 struct Store {
@@ -18,11 +19,11 @@ struct Store {
     /// The version that each applied request carried, by request id.
     applied: HashMap<String, String>,
     retries: usize,
-    /// Requests that had a known id and another version.
+    /// Number of retries whose version differs from that of the original request.
     changed_retries: usize,
 }
 
-async fn answer(
+async fn handle_request(
     State(store): State<Arc<Mutex<Store>>>,
     method: Method,
     Path((key, id, version)): Path<(String, String, String)>,
@@ -52,17 +53,17 @@ async fn answer(
 }
 
 #[test]
-fn retries_and_repeated_runs_do_not_accuse_a_correct_store() {
+fn retries_and_repeated_runs_cause_no_false_violation() {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap();
     let store = Arc::new(Mutex::new(Store::default()));
     let routes =
-        Router::new().route("/{key}/{id}/{version}", any(answer)).with_state(store.clone());
+        Router::new().route("/{key}/{id}/{version}", any(handle_request)).with_state(store.clone());
     runtime.spawn(async { axum::serve(listener, routes).await });
 
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let requests = r#"
         retries_safe = true
         fail = ["429"]
@@ -70,10 +71,10 @@ fn retries_and_repeated_runs_do_not_accuse_a_correct_store() {
         write = { request = "PUT /{key}/{id}/any", body = "{value}" }
         cas = { request = "PUT /{key}/{id}/{version}", body = "{new}", fail = ["409"] }
     "#;
-    bench.write("store.toml", format!("nodes = [\"{address}\"]{requests}"));
+    dir.write("store.toml", format!("nodes = [\"{address}\"]{requests}"));
     for _ in 0..2 {
-        let run = bench.rashomon(&["test", "--store", "store.toml", "--time-limit", "2s"]);
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        let run = dir.rashomon(&["test", "--store", "store.toml", "--time-limit", "2s"]);
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
     }
     let store = store.lock().unwrap();
     assert!(store.retries >= 2, "no retry was rejected");

@@ -1,18 +1,19 @@
-//! Problems of the setup exit with 2 or 4, and never look like a violation. These tests need Python.
+//! Tests that setup problems exit with 2 or 4, and never look like a violation. These tests need
+//! Python.
 
 use std::net::TcpListener;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
 /// Runs a workload with a client program that keeps the data itself.
-fn test(bench: &Bench, client: &str, workload: &str) -> Finished {
+fn test(dir: &TestDir, client: &str, workload: &str) -> CommandOutput {
     let node = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = node.local_addr().expect("an address");
-    bench.write("client.py", client);
-    bench.write("store.toml", format!("nodes = ['{address}']\nclient = 'python3 client.py'"));
+    dir.write("client.py", client);
+    dir.write("store.toml", format!("nodes = ['{address}']\nclient = 'python3 client.py'"));
     let words =
         "test --store store.toml --time-limit 2s --rate 100 --concurrency 1 --seed 1 --workload";
-    bench.rashomon(&words.split(' ').chain([workload]).collect::<Vec<_>>())
+    dir.rashomon(&words.split(' ').chain([workload]).collect::<Vec<_>>())
 }
 
 #[test]
@@ -22,29 +23,29 @@ import sys
 for line in sys.stdin:
     print('{"type":"fail","error":"unknown operation"}', flush=True)
 "#;
-    let run = test(&Bench::new(), client, "queue");
-    assert_eq!(run.code(), Some(4), "{}", run.everything());
+    let run = test(&TestDir::new(), client, "queue");
+    assert_eq!(run.code(), Some(4), "{}", run.full_output());
     let message = "the workload needs `drain`, which never succeeds: unknown operation";
-    assert!(run.stderr.contains(message), "{}", run.everything());
+    assert!(run.stderr.contains(message), "{}", run.full_output());
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn the_smoke_test_leaves_nothing_that_makes_a_correct_store_look_wrong() {
-    let bench = Bench::new();
-    // The second watch also meets the events of the first.
+fn data_left_by_the_smoke_test_causes_no_false_violation() {
+    let dir = TestDir::new();
+    // `watch` runs twice, so that the second run also sees the events of the first.
     for workload in ["bank", "queue", "log", "lease", "watch", "watch"] {
-        let run = test(&bench, include_str!("nodes/collections.py"), workload);
+        let run = test(&dir, include_str!("nodes/collections.py"), workload);
         // A short run on a busy machine may test too little, which is exit code 3.
-        assert!(matches!(run.code(), Some(0 | 3)), "{workload}: {}", run.everything());
+        assert!(matches!(run.code(), Some(0 | 3)), "{workload}: {}", run.full_output());
     }
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
-    let bench = Bench::new();
-    bench.write("store.toml", "start = 'true'\nclient = 'true'");
+    let dir = TestDir::new();
+    dir.write("store.toml", "start = 'true'\nclient = 'true'");
     for command in
         ["test --store store.toml", "compare store.toml raft", "doctor --store store.toml"]
     {
@@ -52,10 +53,10 @@ fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
         let script =
             format!("echo 0 > /proc/sys/user/max_user_namespaces && exec \"$0\" {command}");
         let mut unshare = std::process::Command::new("unshare");
-        let run = bench
+        let run = dir
             .spawn(unshare.args(["-r", "sh", "-c", &script, env!("CARGO_BIN_EXE_rashomon")]))
             .finish();
-        assert_eq!(run.code(), Some(4), "{}", run.everything());
-        assert!(run.everything().contains("user.max_user_namespaces"), "{}", run.everything());
+        assert_eq!(run.code(), Some(4), "{}", run.full_output());
+        assert!(run.full_output().contains("user.max_user_namespaces"), "{}", run.full_output());
     }
 }

@@ -1,4 +1,4 @@
-//! `rashomon snapshot` over the real binary, of a cluster that is being tested.
+//! End-to-end test of `rashomon snapshot` on a cluster under test.
 
 use std::fs;
 use std::thread;
@@ -6,30 +6,30 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
-/// How long the cluster may take to be there. Generous: the machine may be busy.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Time allowed for the cluster to start. It is generous, because the machine may be busy.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Takes snapshots of the latest run until one is complete.
-fn snapshot(bench: &Bench, more: &[&str]) -> Finished {
-    let began = Instant::now();
+fn snapshot(dir: &TestDir, more: &[&str]) -> CommandOutput {
+    let started = Instant::now();
     loop {
         let mut arguments = vec!["snapshot", "runs/latest"];
         arguments.extend(more);
-        let taken = bench.rashomon(&arguments);
-        if taken.code() == Some(0) && !taken.stderr.contains("left out") {
-            return taken;
+        let attempt = dir.rashomon(&arguments);
+        if attempt.code() == Some(0) && !attempt.stderr.contains("omitted from the snapshot") {
+            return attempt;
         }
-        assert!(began.elapsed() < PATIENCE, "{}", taken.everything());
+        assert!(started.elapsed() < STARTUP_TIMEOUT, "{}", attempt.full_output());
         thread::sleep(Duration::from_millis(100));
     }
 }
 
 #[test]
-fn a_running_cluster_is_seen_as_it_was_at_one_moment() {
-    let bench = Bench::new();
-    let run = bench.start(&[
+fn a_snapshot_captures_every_node_and_channel_of_a_running_cluster() {
+    let dir = TestDir::new();
+    let run = dir.start(&[
         "test",
         "--store",
         "eventual",
@@ -42,28 +42,33 @@ fn a_running_cluster_is_seen_as_it_was_at_one_moment() {
         "--rate",
         "50",
     ]);
-    let taken = snapshot(&bench, &["--json"]);
-    let json: Json = serde_json::from_str(&taken.stdout).expect("stdout is JSON");
+    let attempt = snapshot(&dir, &["--json"]);
+    let json: Json = serde_json::from_str(&attempt.stdout).expect("stdout is JSON");
     assert_eq!((&json["schema"], &json["left_out"]), (&1.into(), &Json::Array(Vec::new())));
     let nodes = json["nodes"].as_array().expect("a list");
     assert_eq!(nodes.len(), 3, "{json:#}");
     for node in nodes {
         assert_eq!(node["snapshot"], json["snapshot"]);
-        let channels = node["channels"].as_object().expect("links by sender");
+        let channels = node["channels"].as_object().expect("channels by sender");
         assert!(channels.values().all(|channel| channel["closed"] == true), "{json:#}");
     }
-    let text = snapshot(&bench, &[]);
-    assert!(text.stdout.contains("snapshot ") && text.stdout.contains("on its way: "));
+    let text = snapshot(&dir, &[]);
+    assert!(text.stdout.contains("snapshot ") && text.stdout.contains("in flight: "));
     assert!(text.stdout.lines().filter(|line| line.starts_with('n')).count() >= 4);
-    let first = fs::read_to_string(bench.latest().join("nodes/n1/address")).expect("it runs");
-    let alone = bench.rashomon(&["snapshot", &format!("http://{}", first.trim()), "--json"]);
-    let json: Json = serde_json::from_str(&alone.stdout).expect("stdout is JSON");
-    assert_eq!(json["left_out"], serde_json::json!([2, 3]), "members without an address here");
-    assert!(alone.stderr.contains("n3 is left out"), "{}", alone.stderr);
+    let first =
+        fs::read_to_string(dir.latest_run().join("nodes/n1/address")).expect("the node's address");
+    let one_node = dir.rashomon(&["snapshot", &format!("http://{}", first.trim()), "--json"]);
+    let json: Json = serde_json::from_str(&one_node.stdout).expect("stdout is JSON");
+    assert_eq!(
+        json["left_out"],
+        serde_json::json!([2, 3]),
+        "nodes without a given address are omitted"
+    );
+    assert!(one_node.stderr.contains("n3 is omitted from the snapshot"), "{}", one_node.stderr);
     run.signal("INT");
     run.finish();
-    let over = bench.rashomon(&["snapshot", "runs/latest"]);
-    assert_eq!(over.code(), Some(4), "{}", over.everything());
-    assert!(over.stderr.contains("no node answers"), "{}", over.everything());
-    assert_eq!(bench.rashomon(&["snapshot", "runs"]).code(), Some(2));
+    let after_exit = dir.rashomon(&["snapshot", "runs/latest"]);
+    assert_eq!(after_exit.code(), Some(4), "{}", after_exit.full_output());
+    assert!(after_exit.stderr.contains("no node answers"), "{}", after_exit.full_output());
+    assert_eq!(dir.rashomon(&["snapshot", "runs"]).code(), Some(2));
 }

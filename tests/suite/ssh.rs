@@ -1,5 +1,5 @@
-//! Nodes on other machines, broken over the system's `ssh`: etcd beside a real sshd in each of three network
-//! namespaces. sshd needs root.
+//! Tests fault injection on remote machines through the system's `ssh`. Each of three network
+//! namespaces runs etcd and a real sshd, which needs root.
 #![cfg(target_os = "linux")]
 
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rashomon_nemesis::hosts::sandbox_of_root;
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 const NODES: &str = r#"
 nodes = ["10.9.0.1:2379", "10.9.0.2:2379", "10.9.0.3:2379"]
@@ -21,23 +21,22 @@ logs = "cat /run/{node}.log"
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn nodes_on_other_machines_are_broken_over_ssh_and_left_sound() {
-    let needs =
+fn faults_are_injected_and_healed_over_ssh() {
+    let probe_script =
         "for it in sshd ssh etcd nft ps; do PATH=$PATH:/usr/sbin command -v $it || exit 1; done";
     let sandbox = || sandbox_of_root(Path::new("sh")).ok();
-    let tried = sandbox().and_then(|mut it| it.args(["-c", needs]).output().ok());
-    if !tried.is_some_and(|tried| tried.status.success()) {
+    let probe = sandbox().and_then(|mut it| it.args(["-c", probe_script]).output().ok());
+    if !probe.is_some_and(|probe| probe.status.success()) {
         rashomon_prerequisite::missing("it needs root, sshd, etcd and nft");
         return;
     }
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let etcd = include_str!("../../examples/etcd.toml");
-    bench
-        .write("remote.toml", NODES.to_owned() + &etcd[etcd.find("\n[").expect("it has tables")..]);
-    // The last three faults are left for the end of the run to undo.
+    dir.write("remote.toml", NODES.to_owned() + &etcd[etcd.find("\n[").expect("a TOML table")..]);
+    // The last three faults stay active, so the end of the run must heal them.
     let schedule = "at 0.5s cut leader | rest; at 6.5s heal; at 7s stop n1; at 8s restart; \
                     at 9s cut n1 | rest; at 9s pause n2; at 9s kill n3";
-    let mut command = sandbox().expect("there was one");
+    let mut command = sandbox().expect("the probe created a sandbox");
     command.args([
         "-c",
         include_str!("ssh.sh"),
@@ -56,17 +55,17 @@ fn nodes_on_other_machines_are_broken_over_ssh_and_left_sound() {
         "--schedule",
         schedule,
     ]);
-    let run = bench.spawn(&mut command).finish();
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("5, all took effect"), "{}", run.everything());
+    let run = dir.spawn(&mut command).finish();
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("5, all took effect"), "{}", run.full_output());
     let cut = run.stdout.lines().find(|line| line.contains("no messages between"));
-    assert!(cut.is_some_and(|line| line.contains("elected")), "{}", run.everything());
-    let read = |path: &Path| fs::read_to_string(bench.path().join(path)).expect("it was written");
+    assert!(cut.is_some_and(|line| line.contains("elected")), "{}", run.full_output());
+    let read = |path: &Path| fs::read_to_string(dir.path().join(path)).expect("the file exists");
     assert_eq!(read("rules".as_ref()), "");
     let states = read("states".as_ref());
     assert!(states.lines().count() == 3 && !states.contains(['T', 'Z']), "{states}");
     for (node, starts) in [("n1", 2), ("n2", 1), ("n3", 2)] {
-        let log = read(&bench.latest().join("nodes").join(node).join("log"));
+        let log = read(&dir.latest_run().join("nodes").join(node).join("log"));
         assert_eq!(log.matches("ready to serve client requests").count(), starts, "{log}");
     }
 }

@@ -1,4 +1,4 @@
-# Three machines with sshd and etcd, as network namespaces of a sandbox. Then the command that is given.
+# Starts three "machines" with sshd and etcd as network namespaces inside a sandbox, then runs the given command.
 set -eu
 PATH=$PATH:/usr/sbin:/sbin
 mkdir /run/sshd
@@ -18,7 +18,7 @@ for n in 1 2 3; do
   ip -n m$n address add 10.9.0.$n/24 dev eth0
   ip -n m$n link set eth0 up
   ip -n m$n link set lo up
-  # Another home, so that logins do not run the start-up files of this machine's root.
+  # HOME is overridden, so that logins do not run the shell start-up files of the real root user.
   ip netns exec m$n "$(command -v sshd)" -f /dev/null -h "$PWD/key" -o "AuthorizedKeysFile $PWD/key.pub" \
     -o 'StrictModes no' -o 'PidFile none' -o 'SetEnv HOME=/run'
   ip netns exec m$n sh /run/start $n

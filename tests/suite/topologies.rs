@@ -1,4 +1,5 @@
-//! Roles, custom faults, SQL by URL and container images, as docs/topologies.md describes them.
+//! Tests of roles, custom faults, SQL by URL and container images, as described in
+//! docs/topologies.md.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -6,10 +7,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::described::{lacks_hosts, python};
-use crate::support::{Bench, Finished};
+use crate::store_files::{lacks_network_namespaces, python};
+use crate::support::{CommandOutput, TestDir};
 
-const IDS: &str = r#"
+const ID_STORE: &str = r#"
 confine = true
 host_names = true
 init = "echo init >> {data}/initialized"
@@ -44,11 +45,11 @@ inject = "sh -c 'test -e /proc/$NODE_PID && echo inject {node} >> events'"
 heal = "sh -c 'echo heal {node} >> events'"
 "#;
 
-fn ids() -> Option<Bench> {
-    let (bench, python) = (Bench::new(), python()?);
-    bench.write("ids.py", include_str!("nodes/ids.py"));
-    bench.write("store.toml", IDS.replace("PYTHON", &python));
-    Some(bench)
+fn with_id_store() -> Option<TestDir> {
+    let (dir, python) = (TestDir::new(), python()?);
+    dir.write("ids.py", include_str!("nodes/ids.py"));
+    dir.write("store.toml", ID_STORE.replace("PYTHON", &python));
+    Some(dir)
 }
 
 fn read(path: &Path) -> String {
@@ -56,14 +57,14 @@ fn read(path: &Path) -> String {
 }
 
 #[test]
-fn roles_start_in_order_and_clients_use_only_theirs() {
-    let Some(bench) = ids() else { return };
+fn roles_start_in_order_and_clients_connect_only_to_gateways() {
+    let Some(dir) = with_id_store() else { return };
     let schedule = "at 0.5s kill n2 for 0.2s; at 1s inject mark on leader for 0.2s; at 2s inject mark on role:server";
     let arguments =
         ["--time-limit", "3s", "--rate", "60", "--schedule", schedule, "--operation-timeout", "2s"];
-    let Some(run) = bench.test_installed("store.toml", &arguments) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    let events = read(&bench.path().join("events"));
+    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let events = read(&dir.path().join("events"));
     let (restarts, others): (Vec<&str>, Vec<&str>) =
         events.lines().partition(|it| it.starts_with("restarted"));
     assert_eq!(restarts, ["restarted n2"]);
@@ -71,19 +72,19 @@ fn roles_start_in_order_and_clients_use_only_theirs() {
     sorted.sort_unstable();
     assert_eq!(sorted, ["heal n1", "heal n3", "inject n1", "inject n3", "set up n1:7000"]);
     assert_eq!(others[..2], ["set up n1:7000", "inject n3"]);
-    let log = |node: &str| read(&bench.latest().join("nodes").join(node).join("log"));
+    let log = |node: &str| read(&dir.latest_run().join("nodes").join(node).join("log"));
     assert!(log("n1").starts_with("uid 65534 on n1 after ['init']\n"), "{}", log("n1"));
     assert_eq!(log("n2").matches("uid 0 on n2 after ['init']\n").count(), 2, "{}", log("n2"));
-    let history = read(&bench.latest().join("history.jsonl"));
+    let history = read(&dir.latest_run().join("history.jsonl"));
     let mut operations = history.lines().filter(|line| line.contains(r#""f":"generate""#));
     assert!(operations.all(|line| !line.contains(r#""node":"n1""#)));
-    assert!(read(&bench.latest().join("plan.toml")).contains("operation_timeout_ms = 2000"));
+    assert!(read(&dir.latest_run().join("plan.toml")).contains("operation_timeout_ms = 2000"));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_fault_of_a_role_breaks_a_built_in_model() {
-    let Some(bench) = ids() else { return };
+fn killing_a_role_causes_a_violation_of_a_built_in_model() {
+    let Some(dir) = with_id_store() else { return };
     let arguments = [
         "--time-limit",
         "20s",
@@ -93,20 +94,20 @@ fn a_fault_of_a_role_breaks_a_built_in_model() {
         "--schedule",
         "at 1s kill role:server for 0.1s",
     ];
-    let Some(run) = bench.test_installed("store.toml", &arguments) else { return };
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    let checked = bench.rashomon(&["check", "runs/latest/history.jsonl"]);
-    assert_eq!(checked.code(), Some(1), "{}", checked.everything());
-    assert!(checked.stdout.contains("unique-ids"), "{}", checked.everything());
+    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    let checked = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
+    assert_eq!(checked.code(), Some(1), "{}", checked.full_output());
+    assert!(checked.stdout.contains("unique-ids"), "{}", checked.full_output());
 }
 
 #[test]
-fn mistakes_are_refused_before_anything_starts() {
-    let bench = Bench::new();
+fn invalid_topologies_are_rejected_before_anything_starts() {
+    let dir = TestDir::new();
     for (right, wrong, schedule, words) in [
         ("", "", "at 1s kill role:master", "no role `master`; it has server, gateway"),
         ("", "", "at 1s inject other on n1", "mark"),
-        ("{role:server}", "{role:master}", "at 1s heal", "line 19: there is no role `master`"),
+        ("{role:server}", "{role:master}", "at 1s heal", "line 19: unknown role `master`"),
         ("count = 2", "count = 0", "at 1s heal", "store.toml, line 16"),
         ("host_names = true", "", "at 1s heal", "needs `host_names = true`"),
         ("f = \"generate\"", "f = \"next\"", "at 1s heal", "[operations.next]"),
@@ -115,13 +116,13 @@ fn mistakes_are_refused_before_anything_starts() {
             "confine = true",
             "confine = true\nsql = \"http://x\"",
             "at 1s heal",
-            "line 3: `sql` begins with postgres:// or mysql://",
+            "line 3: `sql` must begin with postgres:// or mysql://",
         ),
     ] {
-        bench.write("store.toml", IDS.replacen(right, wrong, 1));
-        let run = bench.rashomon(&["test", "--store", "store.toml", "--schedule", schedule]);
-        assert_eq!(run.code(), Some(2), "{wrong}: {}", run.everything());
-        assert!(run.stderr.contains(words), "{wrong}: {}", run.everything());
+        dir.write("store.toml", ID_STORE.replacen(right, wrong, 1));
+        let run = dir.rashomon(&["test", "--store", "store.toml", "--schedule", schedule]);
+        assert_eq!(run.code(), Some(2), "{wrong}: {}", run.full_output());
+        assert!(run.stderr.contains(words), "{wrong}: {}", run.full_output());
     }
 }
 
@@ -139,14 +140,14 @@ start = "BIN/postgres -D {data}/db -h {host} -k '' -F"
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_url_gives_a_database_the_transaction_workloads() {
+fn an_sql_url_enables_the_transaction_workloads() {
     let Some(installed) =
         fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().next()
     else {
         return rashomon_prerequisite::missing("PostgreSQL is not installed");
     };
-    let bench = Bench::new();
-    bench.write(
+    let dir = TestDir::new();
+    dir.write(
         "store.toml",
         POSTGRES.replace("BIN", &installed.path().join("bin").to_string_lossy()),
     );
@@ -156,21 +157,20 @@ fn a_url_gives_a_database_the_transaction_workloads() {
         ("repeatable-read", "write-skew", "30s", 1),
     ] {
         let arguments = [&common[..], &["--workload", workload, "--time-limit", limit]].concat();
-        let Some(run) = bench.test_installed(&format!("store.toml:level={level}"), &arguments)
-        else {
+        let Some(run) = dir.test_database(&format!("store.toml:level={level}"), &arguments) else {
             return;
         };
-        assert_eq!(run.code(), Some(code), "{}", run.everything());
+        assert_eq!(run.code(), Some(code), "{}", run.full_output());
     }
 }
 
-/// Runs `rashomon test` with a cache of images in the bench.
-fn test_image(bench: &Bench, image: &str, arguments: &[&str]) -> Finished {
+/// Runs `rashomon test` on `image`, with the image cache inside the test directory.
+fn test_image(dir: &TestDir, image: &str, arguments: &[&str]) -> CommandOutput {
     let store = include_str!("../../examples/image/store.toml");
-    bench.write("store.toml", store.replace("\"etcd.tar\"", &format!("{image:?}")));
+    dir.write("store.toml", store.replace("\"etcd.tar\"", &format!("{image:?}")));
     let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
     command.args(["test", "--store", "store.toml"]).args(arguments);
-    bench.spawn(command.env("XDG_CACHE_HOME", bench.path().join("cache"))).finish()
+    dir.spawn(command.env("XDG_CACHE_HOME", dir.path().join("cache"))).finish()
 }
 
 #[test]
@@ -180,30 +180,30 @@ fn a_node_runs_from_an_archive_or_a_registry() {
     if let Some(missing) = needed.iter().find(|it| !Path::new("/usr/bin").join(it).exists()) {
         return rashomon_prerequisite::missing(format!("{missing} is not installed"));
     }
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let shell = |script: &str| {
-        let done = bench.spawn(Command::new("sh").args(["-c", script])).finish();
-        assert_eq!(done.code(), Some(0), "{}", done.everything());
+        let finished = dir.spawn(Command::new("sh").args(["-c", script])).finish();
+        assert_eq!(finished.code(), Some(0), "{}", finished.full_output());
     };
     shell(include_str!("../../examples/image/build.sh"));
     let schedule = "at 1s when n1 calls fdatasync on wal/* then kill n1 for 0.2s";
     let arguments = ["--nodes", "1", "--time-limit", "4s", "--schedule", schedule];
-    let run = test_image(&bench, "etcd.tar", &arguments);
-    if lacks_hosts(&run) {
+    let run = test_image(&dir, "etcd.tar", &arguments);
+    if lacks_network_namespaces(&run) {
         return;
     }
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("all took effect"), "{}", run.everything());
-    let log = read(&bench.latest().join("nodes/n1/log"));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stdout.contains("all took effect"), "{}", run.full_output());
+    let log = read(&dir.latest_run().join("nodes/n1/log"));
     assert!(log.contains("ETCD_ELECTION_TIMEOUT"), "the image's environment is used: {log}");
 
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let storage = "storage: {filesystem: {rootdirectory: registry}}";
-    bench.write("registry.yml", format!("version: 0.1\n{storage}\nhttp: {{addr: '{address}'}}\n"));
-    let registry = bench.spawn(Command::new("docker-registry").args(["serve", "registry.yml"]));
-    let began = Instant::now();
+    dir.write("registry.yml", format!("version: 0.1\n{storage}\nhttp: {{addr: '{address}'}}\n"));
+    let registry = dir.spawn(Command::new("docker-registry").args(["serve", "registry.yml"]));
+    let started = Instant::now();
     while TcpStream::connect(address).is_err() {
-        assert!(began.elapsed() < Duration::from_secs(60), "the registry does not start");
+        assert!(started.elapsed() < Duration::from_secs(60), "the registry did not start in time");
         std::thread::sleep(Duration::from_millis(20));
     }
     shell(&format!(
@@ -213,27 +213,28 @@ fn a_node_runs_from_an_archive_or_a_registry() {
         ("missing.tar".to_owned(), "cannot read"),
         (format!("{address}/etcd:2"), "manifest unknown"),
     ] {
-        let run = test_image(&bench, &image, &[]);
-        assert_eq!(run.code(), Some(4), "{}", run.everything());
+        let run = test_image(&dir, &image, &[]);
+        assert_eq!(run.code(), Some(4), "{}", run.full_output());
         assert!(
             run.stderr.contains(&format!("image {image}: ")) && run.stderr.contains(words),
             "{}",
             run.stderr
         );
     }
-    // This machine has `ls`, and the image has not.
+    // The host has `ls` and the image does not, so the output shows which file system the node
+    // sees.
     let script = format!(
         "image = \"{address}/etcd:1\"\nstart = \"sh -c 'echo /bin/l[s] /usr/bin/etc[d]'\"\nread = {{ request = \"GET /\" }}\nclient = \"true\""
     );
-    bench.write("other.toml", script);
+    dir.write("other.toml", script);
     let list = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
         command.args(["test", "--store", "other.toml", "--nodes", "1", "--nemesis", "none"]);
-        let run = bench.spawn(command.env("XDG_CACHE_HOME", bench.path().join("cache"))).finish();
-        assert!(run.stderr.contains("/bin/l[s] /usr/bin/etcd"), "{}", run.everything());
+        let run = dir.spawn(command.env("XDG_CACHE_HOME", dir.path().join("cache"))).finish();
+        assert!(run.stderr.contains("/bin/l[s] /usr/bin/etcd"), "{}", run.full_output());
     };
     list();
-    // The second run finds it in the cache.
+    // The second run must find the image in the cache.
     drop(registry);
     list();
 }

@@ -1,14 +1,14 @@
-//! Node traces over the real binary: of simulated nodes and of real processes that are killed.
+//! End-to-end tests of node traces, from simulated nodes and from real processes that are killed.
 
 use std::fs;
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 #[test]
 fn the_nodes_of_a_simulated_run_leave_traces_that_can_be_ordered() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let sim = |path: &str| {
-        let run = bench.rashomon(&[
+        let run = dir.rashomon(&[
             "sim",
             "--seed",
             "3",
@@ -19,70 +19,73 @@ fn the_nodes_of_a_simulated_run_leave_traces_that_can_be_ordered() {
             "--trace-nodes",
             path,
         ]);
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
     };
     sim("first");
     sim("again");
     sim("all.jsonl");
     for node in ["n1", "n2", "n3"] {
-        let read = |from: &str| fs::read(bench.path().join(format!("{from}/{node}.jsonl")));
+        let read = |from: &str| fs::read(dir.path().join(format!("{from}/{node}.jsonl")));
         let (first, again) = (read("first").expect("a trace"), read("again").expect("a trace"));
-        assert!(!first.is_empty() && first == again, "{node}: other bytes");
+        assert!(
+            !first.is_empty() && first == again,
+            "{node}: the trace is empty or not reproducible"
+        );
     }
-    let summary = bench.rashomon(&["trace", "first", "--shiviz", "shiviz.log"]);
-    assert_eq!(summary.code(), Some(0), "{}", summary.everything());
-    assert!(summary.stdout.contains("are right"), "{}", summary.everything());
-    assert_eq!(bench.rashomon(&["trace", "all.jsonl"]).stdout, summary.stdout);
-    let shiviz = fs::read_to_string(bench.path().join("shiviz.log")).expect("it was written");
+    let summary = dir.rashomon(&["trace", "first", "--shiviz", "shiviz.log"]);
+    assert_eq!(summary.code(), Some(0), "{}", summary.full_output());
+    assert!(summary.stdout.contains("are right"), "{}", summary.full_output());
+    assert_eq!(dir.rashomon(&["trace", "all.jsonl"]).stdout, summary.stdout);
+    let shiviz = fs::read_to_string(dir.path().join("shiviz.log")).expect("the file exists");
     assert!(shiviz.starts_with("(?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n"));
 
-    let merged = bench.rashomon(&["trace", "first", "--merge"]).stdout;
+    let merged = dir.rashomon(&["trace", "first", "--merge"]).stdout;
     assert!(merged.starts_with("n1:1 "), "{merged}");
     let order = |one: &str, other: &str| {
-        let said = bench.rashomon(&["trace", "first", "--order", one, other]);
-        assert_eq!(said.code(), Some(0), "{}", said.everything());
-        said.stdout.lines().last().unwrap_or_default().to_owned()
+        let ordered = dir.rashomon(&["trace", "first", "--order", one, other]);
+        assert_eq!(ordered.code(), Some(0), "{}", ordered.full_output());
+        ordered.stdout.lines().last().unwrap_or_default().to_owned()
     };
     assert_eq!(order("n1:1", "n1:2"), "the first happened before the second");
     assert_eq!(order("n1:2", "n1:1"), "the second happened before the first");
     assert!(order("n1:1", "n2:1").starts_with("they are concurrent"));
-    let nothing = bench.rashomon(&["trace", "first", "--order", "n1:1", "n9:1"]);
-    assert_eq!(nothing.code(), Some(2), "{}", nothing.everything());
+    let unknown_event = dir.rashomon(&["trace", "first", "--order", "n1:1", "n9:1"]);
+    assert_eq!(unknown_event.code(), Some(2), "{}", unknown_event.full_output());
 }
 
 #[test]
-fn wrong_clocks_are_a_violation_and_no_trace_is_unreadable() {
-    let bench = Bench::new();
+fn wrong_vector_clocks_are_a_violation_and_invalid_traces_are_errors() {
+    let dir = TestDir::new();
     let line = |node: u16, clock: &str, rest: &str| {
         format!(r#"{{"node":{node},"incarnation":1,"at_ns":0,"clock":"{clock}",{rest}}}"#) + "\n"
     };
     let sent = line(1, "n1:1", r#""kind":"send","to":2,"number":1"#);
     let right = line(2, "n1:1,n2:1", r#""kind":"receive","from":1,"sent_in":1,"number":1"#);
-    bench.write("right.jsonl", sent.clone() + &right + r#"{"node":2,"#);
-    let run = bench.rashomon(&["trace", "right.jsonl"]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stderr.contains("cut off"), "{}", run.everything());
-    bench.write("wrong.jsonl", sent + &right.replace("n1:1,", ""));
-    let run = bench.rashomon(&["trace", "wrong.jsonl"]);
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(run.stderr.contains("n2:1 is n2:1 and has to be n1:1,n2:1"), "{}", run.everything());
-    bench.write("none.jsonl", "{}\n");
-    let run = bench.rashomon(&["trace", "none.jsonl"]);
-    assert_eq!(run.code(), Some(2), "{}", run.everything());
-    assert!(run.stderr.contains("line 1"), "{}", run.everything());
-    assert_eq!(bench.rashomon(&["trace", "."]).code(), Some(2));
-    assert_eq!(bench.rashomon(&["trace", "missing"]).code(), Some(2));
-    bench.write("history.jsonl", "");
-    let run = bench.rashomon(&["trace", "."]);
-    assert_eq!(run.code(), Some(2), "{}", run.everything());
-    assert!(run.stderr.contains("the run . has no traces"), "{}", run.everything());
+    dir.write("right.jsonl", sent.clone() + &right + r#"{"node":2,"#);
+    let run = dir.rashomon(&["trace", "right.jsonl"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stderr.contains("which is truncated"), "{}", run.full_output());
+    dir.write("wrong.jsonl", sent + &right.replace("n1:1,", ""));
+    let run = dir.rashomon(&["trace", "wrong.jsonl"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stderr.contains("n2:1 is n2:1, but should be n1:1,n2:1"), "{}", run.full_output());
+    dir.write("none.jsonl", "{}\n");
+    let run = dir.rashomon(&["trace", "none.jsonl"]);
+    assert_eq!(run.code(), Some(2), "{}", run.full_output());
+    assert!(run.stderr.contains("line 1"), "{}", run.full_output());
+    assert_eq!(dir.rashomon(&["trace", "."]).code(), Some(2));
+    assert_eq!(dir.rashomon(&["trace", "missing"]).code(), Some(2));
+    dir.write("history.jsonl", "");
+    let run = dir.rashomon(&["trace", "."]);
+    assert_eq!(run.code(), Some(2), "{}", run.full_output());
+    assert!(run.stderr.contains("the run . has no traces"), "{}", run.full_output());
 }
 
-/// Processes that are killed leave traces all the same, and go on with them when they come back.
+/// A killed process still leaves a trace, and continues that trace after a restart.
 #[test]
-fn live_nodes_that_are_killed_leave_traces_that_fit_together() {
-    let bench = Bench::new();
-    let run = bench.rashomon(&[
+fn killed_live_nodes_leave_consistent_traces() {
+    let dir = TestDir::new();
+    let run = dir.rashomon(&[
         "test",
         "--nodes",
         "3",
@@ -96,11 +99,12 @@ fn live_nodes_that_are_killed_leave_traces_that_fit_together() {
         "kill",
         "--trace-nodes",
     ]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    let traced = bench.rashomon(&["trace", "runs/latest"]);
-    assert_eq!(traced.code(), Some(0), "{}", traced.everything());
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let traced = dir.rashomon(&["trace", "runs/latest"]);
+    assert_eq!(traced.code(), Some(0), "{}", traced.full_output());
     let starts = |line: &str| line.split_whitespace().nth(2)?.parse::<u32>().ok();
-    let most = traced.stdout.lines().filter(|line| line.starts_with('n')).filter_map(starts).max();
-    assert!(most > Some(1), "nobody was started again\n{}", traced.everything());
-    assert!(bench.latest().join("trace/n3.jsonl").is_file());
+    let max_starts =
+        traced.stdout.lines().filter(|line| line.starts_with('n')).filter_map(starts).max();
+    assert!(max_starts > Some(1), "no node was restarted\n{}", traced.full_output());
+    assert!(dir.latest_run().join("trace/n3.jsonl").is_file());
 }

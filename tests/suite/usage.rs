@@ -1,13 +1,13 @@
-//! Wrong arguments: each is answered by a sentence that says what would be right, and exit code 2.
+//! Tests that invalid arguments exit with code 2 and a message that describes the valid values.
 
 use std::fs::OpenOptions;
 use std::process::{Command, Stdio};
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 #[test]
-fn wrong_values_are_refused_with_what_would_be_right() {
-    let bench = Bench::new();
+fn invalid_values_are_rejected_with_the_valid_ones() {
+    let dir = TestDir::new();
     for (arguments, words) in [
         (
             &["test", "--bug", "stale-raed"][..],
@@ -23,35 +23,43 @@ fn wrong_values_are_refused_with_what_would_be_right() {
         (&["compare", "raft", "--runs", "0"], "0 is not in 1..=100000"),
         (&["zoo", "--bug", "stale-raed"], "did you mean stale-read?"),
         (&["list"], "stores, workloads, faults, guarantees, models or bugs"),
-        (&["test", "--workload", "queue"], "queue needs `enqueue`, which raft does not have"),
+        (&["test", "--workload", "queue"], "queue needs `enqueue`, which raft does not support"),
         #[cfg(target_os = "linux")]
-        (&["test", "--store", "rabbitmq", "--workload", "set"], "it can have: queue"),
+        (&["test", "--store", "rabbitmq", "--workload", "set"], "supported workloads: queue"),
         #[cfg(target_os = "linux")]
         (&["sim", "--store", "etcd"], "etcd cannot be simulated; choose one of raft, "),
     ] {
-        let run = bench.rashomon(arguments);
-        assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.everything());
-        assert!(run.stderr.contains(words), "{arguments:?}\n{}", run.everything());
+        let run = dir.rashomon(arguments);
+        assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.full_output());
+        assert!(run.stderr.contains(words), "{arguments:?}\n{}", run.full_output());
     }
-    assert!(!bench.path().join("runs").exists(), "nothing was run");
+    assert!(!dir.path().join("runs").exists(), "no run may have started");
 }
 
-/// Results that are lost are an error of the machine, whatever the verdict; only a violation stays one.
+/// Failing to write the results exits with code 4, unless the verdict is a violation.
 #[cfg(target_os = "linux")]
 #[test]
 fn results_that_cannot_be_written_are_an_error() {
-    let bench = Bench::new();
+    let dir = TestDir::new();
     let event = |kind: &str, f: &str, value: &str| {
         format!(r#"{{"index":0,"time":0,"process":0,"type":"{kind}","f":"{f}","value":{value}}}"#)
             + "\n"
     };
-    let done = |f, asked, answer| event("invoke", f, asked) + &event("ok", f, answer);
-    let valid =
-        [done("write", "1", "1"), done("write", "2", "2"), done("read", "null", "2")].concat();
-    let stale =
-        [done("write", "1", "1"), done("write", "2", "2"), done("read", "null", "1")].concat();
-    bench.write("valid.jsonl", valid);
-    bench.write("stale.jsonl", stale);
+    let operation = |f, argument, result| event("invoke", f, argument) + &event("ok", f, result);
+    let valid = [
+        operation("write", "1", "1"),
+        operation("write", "2", "2"),
+        operation("read", "null", "2"),
+    ]
+    .concat();
+    let stale = [
+        operation("write", "1", "1"),
+        operation("write", "2", "2"),
+        operation("read", "null", "1"),
+    ]
+    .concat();
+    dir.write("valid.jsonl", valid);
+    dir.write("stale.jsonl", stale);
     for (arguments, code) in [
         ("list stores", 4),
         ("list bugs --markdown", 4),
@@ -61,27 +69,33 @@ fn results_that_cannot_be_written_are_an_error() {
         ("check --json valid.jsonl", 4),
         ("check stale.jsonl", 1),
     ] {
-        let full = OpenOptions::new().write(true).open("/dev/full").expect("Linux has it");
+        let full =
+            OpenOptions::new().write(true).open("/dev/full").expect("/dev/full exists on Linux");
         let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-        command.args(arguments.split(' ')).current_dir(bench.path()).stdout(Stdio::from(full));
-        let run = command.output().expect("it runs");
-        let said = String::from_utf8_lossy(&run.stderr);
-        assert_eq!(run.status.code(), Some(code), "{arguments}: {said}");
-        assert!(said.contains("cannot be written"), "{arguments}: {said}");
+        command.args(arguments.split(' ')).current_dir(dir.path()).stdout(Stdio::from(full));
+        let run = command.output().expect("the binary starts");
+        let message = String::from_utf8_lossy(&run.stderr);
+        assert_eq!(run.status.code(), Some(code), "{arguments}: {message}");
+        assert!(message.contains("cannot be written"), "{arguments}: {message}");
     }
 }
 
-/// A reader that has seen enough, such as `head`, is nobody's failure, on standard error neither.
+/// A reader that closes the pipe early, such as `head`, is not an error on standard output or
+/// standard error.
 #[test]
-fn a_reader_that_leaves_is_no_error() {
-    let bench = Bench::new();
+fn a_closed_pipe_is_not_an_error() {
+    let dir = TestDir::new();
     for arguments in ["list bugs", "sim --seeds 1..3 --time-limit 2s", "list nothing"] {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
         let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
-        command.args(arguments.split(' ')).current_dir(bench.path());
-        command.stdout(writer.try_clone().expect("it can be shared")).stderr(writer);
+        command.args(arguments.split(' ')).current_dir(dir.path());
+        command.stdout(writer.try_clone().expect("the pipe can be cloned")).stderr(writer);
         let expected = if arguments.ends_with("nothing") { 2 } else { 0 };
-        assert_eq!(command.status().expect("it runs").code(), Some(expected), "{arguments}");
+        assert_eq!(
+            command.status().expect("the binary starts").code(),
+            Some(expected),
+            "{arguments}"
+        );
     }
 }

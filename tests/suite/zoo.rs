@@ -1,39 +1,39 @@
-//! `rashomon zoo` and `rashomon list` as their users meet them.
+//! End-to-end tests of `rashomon zoo` and `rashomon list`.
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 #[test]
-fn a_visit_catches_mutants_and_leaves_controls_alone() {
-    let bench = Bench::new();
-    let some = ["zoo", "--bug", "follower-read,answered-twice", "--control-seeds", "2"];
-    let visit = |more: &[&str]| bench.rashomon(&[&some[..], more].concat());
-    let run = visit(&["--jobs", "2"]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
+fn the_zoo_catches_mutants_and_passes_controls() {
+    let dir = TestDir::new();
+    let arguments = ["zoo", "--bug", "follower-read,answered-twice", "--control-seeds", "2"];
+    let zoo = |more: &[&str]| dir.rashomon(&[&arguments[..], more].concat());
+    let run = zoo(&["--jobs", "2"]);
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
     for words in ["stale-read", "caught", "clean", "1 of 1 mutants caught", "1 of 1 controls"] {
-        assert!(run.stdout.contains(words), "{words} is missing\n{}", run.everything());
+        assert!(run.stdout.contains(words), "{words} is missing\n{}", run.full_output());
     }
     assert!(run.stderr.contains("follower-read: caught after "), "{}", run.stderr);
-    let json = visit(&["--json"]);
+    let json = zoo(&["--json"]);
     let json: serde_json::Value = serde_json::from_str(&json.stdout).expect("one JSON object");
     assert_eq!((&json["schema"], &json["good"]), (&1.into(), &true.into()));
     assert_eq!(json["reports"][0]["fate"], "caught");
-    let stranger = bench.rashomon(&["zoo", "--bug", "unicorn"]);
-    assert_eq!(stranger.code(), Some(2), "{}", stranger.everything());
-    assert!(stranger.stderr.contains("rashomon list bugs"), "{}", stranger.stderr);
+    let unknown_bug = dir.rashomon(&["zoo", "--bug", "unicorn"]);
+    assert_eq!(unknown_bug.code(), Some(2), "{}", unknown_bug.full_output());
+    assert!(unknown_bug.stderr.contains("rashomon list bugs"), "{}", unknown_bug.stderr);
 }
 
 #[test]
 fn a_mutant_that_is_not_found_in_time_has_escaped() {
-    let bench = Bench::new();
-    let run = bench.rashomon(&["zoo", "--bug", "follower-read", "--time-limit", "0s"]);
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(run.stdout.contains("ESCAPED"), "{}", run.everything());
+    let dir = TestDir::new();
+    let run = dir.rashomon(&["zoo", "--bug", "follower-read", "--time-limit", "0s"]);
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    assert!(run.stdout.contains("ESCAPED"), "{}", run.full_output());
 }
 
 #[test]
-fn what_there_is_can_be_listed() {
-    let bench = Bench::new();
-    for (what, word) in [
+fn list_prints_each_category_as_text_and_json() {
+    let dir = TestDir::new();
+    for (category, word) in [
         ("bugs", "vote-forgotten (mutant, durability)"),
         ("stores", "raft"),
         ("stores", "paxos"),
@@ -43,14 +43,14 @@ fn what_there_is_can_be_listed() {
         ("faults", "partition"),
         ("guarantees", "read-your-writes"),
     ] {
-        let run = bench.rashomon(&["list", what]);
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        let run = dir.rashomon(&["list", category]);
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
         assert!(
             run.stdout.lines().any(|line| line.split("  ").next() == Some(word)),
             "{}",
-            run.everything()
+            run.full_output()
         );
-        let json = bench.rashomon(&["list", what, "--json"]);
+        let json = dir.rashomon(&["list", category, "--json"]);
         let json: serde_json::Value = serde_json::from_str(&json.stdout).expect("a JSON array");
         assert!(json.as_array().is_some_and(|all| !all.is_empty()));
     }

@@ -24,14 +24,18 @@ use super::{data, read};
 /// settings and the number of nodes.
 fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
     let is_any = workload == "any";
-    let named = WorkloadName::all().find(|it| it.to_string() == workload);
+    let named_workload = WorkloadName::all().find(|it| it.to_string() == workload);
     let profile = Stores.profile(store, 5).expect("a built-in store");
     let all = "all".parse().expect("valid fault kinds");
     let settings = Settings {
         nemesis: suiting(all, &profile).expect("the store supports some faults"),
         profile,
         bug: None,
-        workload: if is_any { WorkloadName::default() } else { named.expect("a workload") },
+        workload: if is_any {
+            WorkloadName::default()
+        } else {
+            named_workload.expect("a workload")
+        },
         schedule: None,
         swarm: faults == "swarm",
         choices: Choices::new(store, None, Some(4), Some(40.0)).filter(|_| is_any),
@@ -49,7 +53,7 @@ fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
 }
 
 /// Returns the lines of the store's digest file that this build does not reproduce.
-fn changed(store: &str) -> Vec<String> {
+fn changed_digests(store: &str) -> Vec<String> {
     let path = data(&format!("digests/{store}.txt"));
     let expected = read(&path);
     assert!(!expected.is_empty(), "{} lists no seeds", path.display());
@@ -66,15 +70,15 @@ fn changed(store: &str) -> Vec<String> {
 
 #[test]
 fn raft_histories_are_unchanged() {
-    assert_eq!(changed("raft"), [""; 0]);
+    assert_eq!(changed_digests("raft"), [""; 0]);
 }
 
 #[test]
 fn paxos_histories_are_unchanged() {
-    assert_eq!(changed("paxos"), [""; 0]);
+    assert_eq!(changed_digests("paxos"), [""; 0]);
 }
 
 #[test]
 fn eventual_histories_are_unchanged() {
-    assert_eq!(changed("eventual"), [""; 0]);
+    assert_eq!(changed_digests("eventual"), [""; 0]);
 }

@@ -23,11 +23,11 @@ const ALIASES: [&str; 7] = [
 fn probe(workspace: &Workspace, words: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
     command.args(words.split_whitespace()).arg("--help").stdin(Stdio::null());
-    command.current_dir(workspace.bench.path()).output().expect("the binary starts")
+    command.current_dir(workspace.dir.path()).output().expect("the binary starts")
 }
 
 /// Returns a valid value for a flag whose help lists neither a default nor possible values.
-fn sample(flag: &str, placeholder: &str) -> &'static str {
+fn sample_value(flag: &str, placeholder: &str) -> &'static str {
     match (flag, placeholder) {
         (_, "<DIR>" | "<FILE>" | "<PATH>" | "<DIR|FILE>" | "<COMMAND>") => "name",
         (_, "<TIME_LIMIT>" | "<TIME_BUDGET>") => "3s",
@@ -76,13 +76,13 @@ fn entries(help: &str) -> Vec<String> {
 }
 
 /// Returns the arguments that exercise one entry: each spelling, and each listed value.
-fn uses(entry: &str) -> Vec<String> {
+fn probes_for_entry(entry: &str) -> Vec<String> {
     let mut values: Vec<&str> =
         bracketed(entry, "possible values").map_or(Vec::new(), |it| it.split(", ").collect());
     let described = entry.split_once("Possible values:").map_or("", |(_, list)| list);
     values.extend(described.split(" - ").filter_map(|item| Some(item.split_once(':')?.0)));
     if !entry.starts_with('-') {
-        // A store's name is also valid as a path or a word.
+        // This is a positional argument. "raft" is valid as a store name, a path or a search term.
         values.extend(values.is_empty().then_some("raft"));
         return values.into_iter().map(str::to_owned).collect();
     }
@@ -94,7 +94,9 @@ fn uses(entry: &str) -> Vec<String> {
         None => values = vec![""],
         Some(_) if !values.is_empty() => {}
         Some(placeholder) => {
-            values.push(bracketed(entry, "default").unwrap_or_else(|| sample(long, placeholder)));
+            values.push(
+                bracketed(entry, "default").unwrap_or_else(|| sample_value(long, placeholder)),
+            );
         }
     }
     let short = short.map(|short| format!("{short} {}", values[0]));
@@ -109,10 +111,10 @@ fn probes() -> Vec<String> {
         probes.push(command.to_owned());
         // Arguments that follow `--` would swallow `--help`, and start a real run.
         for entry in entries(help).iter().filter(|entry| !entry.starts_with("[ARGUMENTS]")) {
-            probes.extend(uses(entry).iter().map(|words| format!("{command}{words}")));
+            probes.extend(probes_for_entry(entry).iter().map(|words| format!("{command}{words}")));
         }
     }
-    // It needs to be the last word, and has a test of its own.
+    // `test --version` must be the last argument, so it is tested separately.
     probes.retain(|words| words != "test --version ");
     probes.sort();
     probes.dedup();
@@ -148,7 +150,7 @@ fn a_probe_fails_for_an_unknown_subcommand_flag_or_value() {
 }
 
 #[test]
-fn flags_of_the_first_release_have_their_effect() {
+fn flags_of_the_first_release_still_work() {
     let workspace = Workspace::new();
     let sim =
         "rashomon sim --workload register --nodes 3 --rate 20 --time-limit 1s --seed 1 --json";
@@ -181,6 +183,6 @@ fn flags_of_the_first_release_have_their_effect() {
     ] {
         let run = workspace.shell(command);
         let has_output = run.stdout.contains(stdout) && run.stderr.contains(stderr);
-        assert!(has_output, "{command}: {}", run.everything());
+        assert!(has_output, "{command}: {}", run.full_output());
     }
 }

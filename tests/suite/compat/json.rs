@@ -24,7 +24,7 @@ const MAPS: [&str; 7] = [
     ".sometimes",
 ];
 
-/// How often a case runs when recording. Only fields that appear every time are pinned.
+/// Number of times a case runs when recording. Only fields that appear every time are pinned.
 const RECORDINGS: usize = 3;
 
 /// Lines of the form `PATH TYPE`.
@@ -69,7 +69,7 @@ impl Case {
     fn run(&self, workspace: &Workspace) -> Result<BTreeMap<&str, Fields>, String> {
         let run = workspace.shell(&self.command);
         let failure =
-            |problem: String| format!("{}\n{problem}: {}", self.command, run.everything());
+            |problem: String| format!("{}\n{problem}: {}", self.command, run.full_output());
         if let Some(exit) = self.exit.filter(|exit| run.code() != Some(*exit)) {
             return Err(failure(format!("expected exit {exit}")));
         }
@@ -77,7 +77,7 @@ impl Case {
         for (name, file) in &self.outputs {
             let text = match file.as_str() {
                 "-" => run.stdout.clone(),
-                _ => fs::read_to_string(workspace.bench.path().join(file))
+                _ => fs::read_to_string(workspace.dir.path().join(file))
                     .map_err(|error| failure(format!("{file}: {error}")))?,
             };
             let documents =
@@ -168,9 +168,9 @@ fn listings_keep_their_fields() {
     assert_no_failures(&failures("listings"));
 }
 
-/// The stored results of the first release show which fields it had.
+/// The expected fields come from the first release's stored results.
 #[test]
-fn fields_of_the_first_release_are_beside_their_successors() {
+fn fields_of_the_first_release_are_still_written() {
     let workspace = Workspace::new();
     let fields = |json: &str| {
         let mut fields = Fields::new();
@@ -196,12 +196,12 @@ fn fields_of_the_first_release_are_beside_their_successors() {
         ("shrink --scenario 92e839f/shrunk.toml --tries 1", ".results.promises[].promise string"),
     ] {
         let run = workspace.shell(&format!("rashomon {command} --json"));
-        assert!(fields(&run.stdout).contains(field), "{command}: {}", run.everything());
+        assert!(fields(&run.stdout).contains(field), "{command}: {}", run.full_output());
     }
 }
 
 #[test]
-fn removed_and_retyped_fields_are_noticed_and_new_ones_are_not() {
+fn removed_and_retyped_fields_fail_but_new_fields_pass() {
     let fields = |value: Value| {
         let mut fields = Fields::new();
         collect(&value, "", &mut fields);

@@ -1,4 +1,5 @@
-//! Compatibility with the releases 92e839f and 41b64f6: their stored files, flags, JSON fields and simulated histories.
+//! Compatibility with the releases 92e839f and 41b64f6: their stored files, flags, JSON fields and
+//! simulated histories.
 //!
 //! The expectations in `tests/data/compat` come from those releases. A failure here means that a
 //! change breaks existing users. `CONTRIBUTING.md` explains how to record new expectations.
@@ -21,7 +22,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 use std::{env, fs};
 
-use crate::support::{Bench, Finished};
+use crate::support::{CommandOutput, TestDir};
 
 /// Returns the path of `name` in the directory of pinned data.
 fn data(name: &str) -> PathBuf {
@@ -32,13 +33,14 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The release's binary, if expectations are being recorded from it instead of checked.
+/// Returns the path of the release's binary if expectations are being recorded from it.
 fn recording_binary() -> Option<PathBuf> {
     let path = env::var_os("RASHOMON_COMPAT_RECORD")?;
     Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
 }
 
-/// The Python interpreter itself. `python3` on the path may be a wrapper that starts slowly.
+/// Path of the real Python interpreter. `python3` on the `PATH` may be a wrapper that starts
+/// slowly.
 static PYTHON: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
     let script = "import sys; print(sys.executable)";
     let output = Command::new("python3").args(["-c", script]).output().ok()?;
@@ -59,7 +61,7 @@ fn lacks_python(command: &str) -> bool {
 
 /// A temporary copy of the release's stored files, in which shell commands can call `rashomon`.
 struct Workspace {
-    bench: Bench,
+    dir: TestDir,
     search_path: OsString,
 }
 
@@ -69,9 +71,9 @@ impl Workspace {
     }
 
     fn with_binary(binary: &Path) -> Self {
-        let bench = Bench::new();
-        copy_directory(&data("stored"), bench.path()).expect("the stored files can be copied");
-        let bin = bench.path().join("bin");
+        let dir = TestDir::new();
+        copy_directory(&data("stored"), dir.path()).expect("the stored files can be copied");
+        let bin = dir.path().join("bin");
         fs::create_dir(&bin).expect("the directory is writable");
         symlink(binary, bin.join("rashomon")).expect("the directory is writable");
         if let Some(python) = &*PYTHON {
@@ -79,13 +81,13 @@ impl Workspace {
         }
         let inherited = env::var_os("PATH").unwrap_or_default();
         let search_path = env::join_paths([bin].into_iter().chain(env::split_paths(&inherited)));
-        Workspace { bench, search_path: search_path.expect("no directory name contains a colon") }
+        Workspace { dir, search_path: search_path.expect("no directory name contains a colon") }
     }
 
-    fn shell(&self, script: &str) -> Finished {
+    fn shell(&self, script: &str) -> CommandOutput {
         let mut command = Command::new("sh");
         command.args(["-c", script]).env("PATH", &self.search_path).stdin(Stdio::null());
-        self.bench.spawn(&mut command).finish()
+        self.dir.spawn(&mut command).finish()
     }
 }
 
@@ -108,5 +110,5 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
 /// Fails with all `failures` at once, so that one run shows everything that a change broke.
 #[track_caller]
 fn assert_no_failures(failures: &[String]) {
-    assert!(failures.is_empty(), "{} broken:\n\n{}", failures.len(), failures.join("\n\n"));
+    assert!(failures.is_empty(), "{} failures:\n\n{}", failures.len(), failures.join("\n\n"));
 }

@@ -16,7 +16,7 @@ use super::{Workspace, assert_no_failures, data, lacks_python, read};
 /// The prefix of rows that start a node on a stored data directory and read its keys.
 const READ_NODE: &str = "read-node ";
 
-/// How long a node may take to start and answer. Only a hang reaches this limit.
+/// Time allowed for a node to start and respond. Only a hang reaches this limit.
 const NODE_DEADLINE: Duration = Duration::from_secs(120);
 
 struct Row {
@@ -64,7 +64,7 @@ impl Row {
         }
         let has_text = run.stdout.contains(text) || run.stderr.contains(text);
         (run.code() != Some(*exit) || !has_text)
-            .then(|| format!("{command}\nexpected exit {exit} and {text:?}: {}", run.everything()))
+            .then(|| format!("{command}\nexpected exit {exit} and {text:?}: {}", run.full_output()))
     }
 }
 
@@ -109,8 +109,8 @@ fn stored_runs_of_external_stores_can_be_repeated() {
 fn nodes_read_stored_data_directories() {
     for row in rows(&Group::Node) {
         let directory = &row.command[READ_NODE.len()..];
-        let Workspace { bench, .. } = Workspace::new();
-        let node = bench.path().join(directory);
+        let Workspace { dir, .. } = Workspace::new();
+        let node = dir.path().join(directory);
         let compressed = File::open(node.join("data/node.redb.gz")).expect("a stored database");
         let mut database = File::create(node.join("data/node.redb")).expect("a writable copy");
         io::copy(&mut GzDecoder::new(compressed), &mut database).expect("valid gzip");
@@ -119,12 +119,12 @@ fn nodes_read_stored_data_directories() {
         // The node runs until its standard input closes.
         let (stdin, keep_alive) = io::pipe().expect("a pipe");
         let config = format!("{directory}/config.json");
-        let running = bench.start_with(&["node", "--config", &config], stdin);
-        let began = Instant::now();
+        let running = dir.start_with(&["node", "--config", &config], stdin);
+        let started = Instant::now();
         let values = loop {
             let address = fs::read_to_string(node.join("address")).ok();
             let values = address.and_then(|address| read_keys(address.trim()));
-            if values.is_some() || began.elapsed() > NODE_DEADLINE {
+            if values.is_some() || started.elapsed() > NODE_DEADLINE {
                 break values;
             }
             thread::sleep(Duration::from_millis(50));
@@ -132,7 +132,7 @@ fn nodes_read_stored_data_directories() {
         drop(keep_alive);
         let run = running.finish();
         let expected = (Some(row.exit), Some(row.text));
-        assert_eq!((run.code(), values), expected, "{directory}: {}", run.everything());
+        assert_eq!((run.code(), values), expected, "{directory}: {}", run.full_output());
     }
 }
 

@@ -23,9 +23,10 @@ use serde_json::{Value, json};
 
 use super::mock::{Behaviour, Faults, Mock};
 use super::{kinds, only_run, results, words};
-use crate::support::Bench;
+use crate::support::TestDir;
 
-/// Checks a run's history in the library: as a whole, as a stream, and in shares if its keys allow that.
+/// Checks a run's history through the library: as a whole, as a stream, and in shards if it can be
+/// split by key.
 fn library_reports(history: &Path, shares: u32) -> Vec<Report> {
     let spec = Claims::beside(history).unwrap().expect("a plan").apply(Spec::new());
     let mut stream = spec.follow_file(history).unwrap();
@@ -45,8 +46,9 @@ fn library_reports(history: &Path, shares: u32) -> Vec<Report> {
         .collect()
 }
 
-/// Requires `verdict`, and the finding that decides it, from every way to check a run's history.
-fn assert_checks_agree(bench: &Bench, run: &Path, (verdict, kind): (&str, &str), shards: u32) {
+/// Asserts that every way of checking a run's history gives `verdict`, decided by a finding of
+/// `kind`.
+fn assert_checks_agree(dir: &TestDir, run: &Path, (verdict, kind): (&str, &str), shards: u32) {
     let history = run.join("history.jsonl");
     let (path, out) = (history.display(), run.join("shards"));
     let json = |output: &str| serde_json::from_str::<Value>(output).expect(output);
@@ -54,20 +56,20 @@ fn assert_checks_agree(bench: &Bench, run: &Path, (verdict, kind): (&str, &str),
         library_reports(&history, shards).iter().map(|it| json!(it)).collect();
     assert_eq!(reports.len(), 3);
     for index in 1..=shards {
-        bench.rashomon(&words(&format!(
+        dir.rashomon(&words(&format!(
             "check {path} --shard {index}/{shards} --out {}",
             out.display()
         )));
     }
-    // On a pipe there is no plan, so the history must speak for itself.
+    // A piped history has no plan, so its events alone must determine the verdict.
     let piped = File::open(&history).unwrap();
     for finished in [
-        bench.rashomon(&words(&format!("check --json {path}"))),
-        bench.rashomon(&words(&format!("merge --json {}", out.display()))),
-        bench.start_with(&words("check --json --follow -"), piped).finish(),
+        dir.rashomon(&words(&format!("check --json {path}"))),
+        dir.rashomon(&words(&format!("merge --json {}", out.display()))),
+        dir.start_with(&words("check --json --follow -"), piped).finish(),
     ] {
         let code = ["valid", "violation", "", "unknown"].iter().position(|it| *it == verdict);
-        assert_eq!(finished.code(), code.map(|it| it as i32), "{}", finished.everything());
+        assert_eq!(finished.code(), code.map(|it| it as i32), "{}", finished.full_output());
         let output = json(&finished.stdout);
         reports.push(output.get("histories").map_or(output.clone(), |all| all[0].clone()));
     }
@@ -81,7 +83,7 @@ fn assert_checks_agree(bench: &Bench, run: &Path, (verdict, kind): (&str, &str),
     }
 }
 
-/// The exit code of a live run, its verdict, and the finding that decides it.
+/// Returns the expected exit code, verdict and deciding finding of a live run.
 fn expected(behaviour: Behaviour, faults: Faults) -> (i32, &'static str, &'static str) {
     match (behaviour, faults) {
         (Behaviour::Forgets, _) => (1, "violation", "guarantee"),
@@ -95,8 +97,8 @@ fn expected(behaviour: Behaviour, faults: Faults) -> (i32, &'static str, &'stati
 }
 
 fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8Rng) {
-    let (bench, mock) = (Bench::new(), Mock::start(behaviour));
-    Mock::describe(&[&mock], &bench, faults);
+    let (dir, mock) = (TestDir::new(), Mock::start(behaviour));
+    Mock::describe(&[&mock], &dir, faults);
     let (code, verdict, kind) = expected(behaviour, faults);
     let (seed, clients) = (rng.random_range(1..1_000), rng.random_range(3..8));
     let common = format!(
@@ -111,11 +113,11 @@ fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8
             format!("campaign --store store.toml --seeds {seed}..{seed} --retries 0 --keep-valid"),
         ),
     ] {
-        let finished = bench.rashomon(&words(&format!("{command} {common} --out {out}")));
+        let finished = dir.rashomon(&words(&format!("{command} {common} --out {out}")));
         let case =
-            format!("{behaviour:?}, {faults:?}: {command} {common}\n{}", finished.everything());
+            format!("{behaviour:?}, {faults:?}: {command} {common}\n{}", finished.full_output());
         assert_eq!(finished.code(), Some(code), "{case}");
-        let run = only_run(&bench.path().join(out));
+        let run = only_run(&dir.path().join(out));
         let results = results(&run);
         assert_eq!(results["verdict"], verdict, "{case}");
         assert_eq!(kinds(&results).first().copied().unwrap_or_default(), kind, "{case}");
@@ -130,7 +132,7 @@ fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8
                 results["why"].as_str().unwrap().split_once("most common error").expect(&case);
             assert!(error.contains(status), "{case}");
         }
-        assert_checks_agree(&bench, &run, (verdict, kind), rng.random_range(1..4));
+        assert_checks_agree(&dir, &run, (verdict, kind), rng.random_range(1..4));
     }
 }
 
@@ -165,12 +167,13 @@ fn commands_agree_on_runs_that_fail_midway() {
     }
 }
 
-/// Simulated runs cover every workload and guarantee, broken invariants, and stores that never recover.
+/// Simulated runs cover every workload and guarantee, invariant violations, and stores that never
+/// recover.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn the_history_of_a_simulated_run_has_its_verdict() {
-    let folder = tempfile::tempdir().unwrap();
-    let (directory, mut seen) = (RunDir::open(folder.path()), BTreeSet::new());
+fn checking_the_history_of_a_simulated_run_gives_the_same_verdict() {
+    let temporary = tempfile::tempdir().unwrap();
+    let (directory, mut seen) = (RunDir::open(temporary.path()), BTreeSet::new());
     let rng = &mut ChaCha8Rng::seed_from_u64(4);
     for (store, mutant) in
         Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)))
@@ -196,32 +199,32 @@ fn the_history_of_a_simulated_run_has_its_verdict() {
     }
 }
 
-/// Replicas of a correct eventual store differ for a while, so the beginning of its history must prove nothing.
+/// Replicas of a correct eventual store diverge temporarily, so a prefix of its history must not
+/// give a violation.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_run_that_is_cut_short_anywhere_gives_no_false_alarm() {
-    let bench = Bench::new();
+fn a_run_interrupted_at_any_point_gives_no_false_violation() {
+    let dir = TestDir::new();
     let rng = &mut ChaCha8Rng::seed_from_u64(5);
     for workload in ["register", "set", "counter", "delete"] {
         let command =
             format!("sim --store eventual --workload {workload} --nemesis partition --seed 1");
-        let run =
-            bench.rashomon(&words(&format!("{command} --time-limit 2s --rate 60 --out runs")));
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
-        let history = bench.latest().join("history.jsonl");
+        let run = dir.rashomon(&words(&format!("{command} --time-limit 2s --rate 60 --out runs")));
+        assert_eq!(run.code(), Some(0), "{}", run.full_output());
+        let history = dir.latest_run().join("history.jsonl");
         let events = rashomon_checker::history::read_file(&history).unwrap().events;
         for _ in 0..10 {
-            // The final reads begin while the replicas still differ.
-            let mut cut = events[..rng.random_range(20..events.len())].to_vec();
-            let marker = rng.random_range(10..cut.len());
-            cut.retain(|event| &*event.f != "final-reads");
-            cut.insert(marker, chronicle::final_reads().event(0, cut[marker].time.unwrap()));
+            // Start the final reads while the replicas still differ.
+            let mut prefix = events[..rng.random_range(20..events.len())].to_vec();
+            let marker = rng.random_range(10..prefix.len());
+            prefix.retain(|event| &*event.f != "final-reads");
+            prefix.insert(marker, chronicle::final_reads().event(0, prefix[marker].time.unwrap()));
             let kind = *[FindingKind::RunFailed, FindingKind::Interrupted].choose(rng).unwrap();
-            let end = cut.last().unwrap().time.unwrap();
-            cut.push(chronicle::finding(&Finding::new(kind, "cut short")).event(0, end));
-            (0..).zip(&mut cut).for_each(|(index, event)| event.index = index);
+            let end = prefix.last().unwrap().time.unwrap();
+            prefix.push(chronicle::finding(&Finding::new(kind, "cut short")).event(0, end));
+            (0..).zip(&mut prefix).for_each(|(index, event)| event.index = index);
             let mut text = Vec::new();
-            write_history(&cut, &mut text).unwrap();
+            write_history(&prefix, &mut text).unwrap();
             fs::write(&history, text).unwrap();
             for report in library_reports(&history, 2) {
                 assert_eq!((report.verdict(), report.why()), (VerdictWord::Unknown, "cut short"));
@@ -232,27 +235,27 @@ fn a_run_that_is_cut_short_anywhere_gives_no_false_alarm() {
 
 #[test]
 fn a_missing_shard_is_a_finding() {
-    let bench = Bench::new();
-    bench.rashomon(&words(
+    let dir = TestDir::new();
+    dir.rashomon(&words(
         "sim --workload register --nemesis none --seed 1 --time-limit 2s --out runs",
     ));
-    bench.rashomon(&words("check runs/latest/history.jsonl --shard 1/2 --out shards"));
-    let merged = bench.rashomon(&words("merge --json shards"));
-    assert_eq!(merged.code(), Some(3), "{}", merged.everything());
+    dir.rashomon(&words("check runs/latest/history.jsonl --shard 1/2 --out shards"));
+    let merged = dir.rashomon(&words("merge --json shards"));
+    assert_eq!(merged.code(), Some(3), "{}", merged.full_output());
     let output: Value = serde_json::from_str(&merged.stdout).unwrap();
     assert_eq!(kinds(&output["histories"][0]), ["missing-shards"]);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_comparison_waives_only_faults_that_a_store_cannot_have() {
-    let bench = Bench::new();
+fn a_comparison_waives_only_faults_that_a_store_does_not_support() {
+    let dir = TestDir::new();
     for (out, mode) in [("live", "--live"), ("sim", "--sim")] {
         let command =
             format!("compare single {mode} --nemesis partition --time-limit 2s --out {out}");
-        let finished = bench.rashomon(&words(&command));
-        assert_eq!(finished.code(), Some(0), "{}", finished.everything());
-        let run = only_run(&bench.path().join(out));
+        let finished = dir.rashomon(&words(&command));
+        assert_eq!(finished.code(), Some(0), "{}", finished.full_output());
+        let run = only_run(&dir.path().join(out));
         let findings = &results(&run)["findings"];
         assert_eq!(
             (&findings[0]["kind"], &findings[0]["waived"]),
@@ -261,8 +264,8 @@ fn a_comparison_waives_only_faults_that_a_store_cannot_have() {
         for command in
             [format!("check {}/history.jsonl", run.display()), format!("again {}", run.display())]
         {
-            let finished = bench.rashomon(&words(&command));
-            assert_eq!(finished.code(), Some(0), "{}", finished.everything());
+            let finished = dir.rashomon(&words(&command));
+            assert_eq!(finished.code(), Some(0), "{}", finished.full_output());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A register store over HTTP that passes the smoke test, and then misbehaves on purpose.
+//! A mock HTTP register store that passes the smoke test, and then misbehaves on purpose.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -11,24 +11,25 @@ use axum::routing::any;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Behaviour {
     Correct,
-    /// Acknowledges writes, and reads nothing.
+    /// Acknowledges writes but discards them.
     Forgets,
     /// Rejects every write and compare-and-set.
     RejectsWrites,
-    /// Answers every write and compare-and-set with an error that leaves it indeterminate.
+    /// Responds to every write and compare-and-set with status 500, which makes the outcome
+    /// indeterminate.
     BreaksOnWrites,
     /// Rejects every compare-and-set.
     RejectsCas,
-    /// Answers every read with an error.
+    /// Responds to every read with status 500.
     BreaksOnReads,
 }
 
-/// What the store file's fault commands do.
+/// Behaviour of the store file's fault commands.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Faults {
     /// No fault is requested.
@@ -47,7 +48,7 @@ impl Faults {
 
 type Shared = Arc<(Behaviour, Mutex<HashMap<String, Value>>)>;
 
-/// Serves until it is dropped.
+/// A mock node, which serves requests until it is dropped.
 pub(super) struct Mock {
     address: SocketAddr,
     _runtime: Runtime,
@@ -63,13 +64,13 @@ impl Mock {
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
         let state: Shared = Arc::new((behaviour, Mutex::default()));
-        let routes = Router::new().route("/{key}", any(answer)).with_state(state);
+        let routes = Router::new().route("/{key}", any(handle_request)).with_state(state);
         runtime.spawn(async { axum::serve(listener, routes).await });
         Mock { address, _runtime: runtime }
     }
 
     /// Writes `store.toml` for these nodes.
-    pub(super) fn describe(nodes: &[&Mock], bench: &Bench, faults: Faults) {
+    pub(super) fn describe(nodes: &[&Mock], dir: &TestDir, faults: Faults) {
         let nodes: Vec<String> = nodes.iter().map(|node| node.address.to_string()).collect();
         let start = faults != Faults::FailedRestart;
         let file = format!(
@@ -80,11 +81,11 @@ impl Mock {
             faults = {{ kill = "true", start = "{start}" }}
             "#
         );
-        bench.write("store.toml", file);
+        dir.write("store.toml", file);
     }
 }
 
-async fn answer(
+async fn handle_request(
     State(state): State<Shared>,
     method: Method,
     Path(key): Path<String>,

@@ -1,11 +1,11 @@
-//! One verdict: every command that sees the same evidence agrees, a valid verdict needs evidence, nothing masks a
-//! violation, and every run ends in bounded time.
+//! Tests of the rules for verdicts: all commands agree on the same evidence, a valid verdict needs
+//! evidence, nothing masks a violation, and every run ends in bounded time.
 
 mod agreement;
-mod endings;
 mod long_runs;
 mod mock;
 mod plans;
+mod termination;
 
 use std::fs;
 use std::path::{Path, PathBuf};

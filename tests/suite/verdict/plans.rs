@@ -1,22 +1,22 @@
-//! The plan beside a history decides how it is checked, so it is never ignored.
+//! Tests that the plan next to a history determines how it is checked, and is never ignored.
 
 use std::fs;
 
 use super::mock::{Behaviour, Faults, Mock};
 use super::words;
-use crate::support::Bench;
+use crate::support::TestDir;
 
-/// A valid run of the eventual store that is not linearizable, and the text of its plan.
-fn eventual_run() -> (Bench, String) {
-    let bench = Bench::new();
+/// Runs the eventual store with a seed that is valid but not linearizable. Returns the directory
+/// and the text of the plan.
+fn eventual_run() -> (TestDir, String) {
+    let dir = TestDir::new();
     let sim =
         "sim --store eventual --workload register --nemesis partition --seed 1 --time-limit 3s";
-    assert_eq!(bench.rashomon(&words(&format!("{sim} --out runs"))).code(), Some(0));
-    let strict =
-        bench.rashomon(&words("check runs/latest/history.jsonl --guarantees linearizable"));
-    assert_eq!(strict.code(), Some(1), "{}", strict.everything());
-    let plan = fs::read_to_string(bench.latest().join("plan.toml")).unwrap();
-    (bench, plan)
+    assert_eq!(dir.rashomon(&words(&format!("{sim} --out runs"))).code(), Some(0));
+    let strict = dir.rashomon(&words("check runs/latest/history.jsonl --guarantees linearizable"));
+    assert_eq!(strict.code(), Some(1), "{}", strict.full_output());
+    let plan = fs::read_to_string(dir.latest_run().join("plan.toml")).unwrap();
+    (dir, plan)
 }
 
 const COMMANDS: [&str; 3] = [
@@ -27,89 +27,88 @@ const COMMANDS: [&str; 3] = [
 
 #[test]
 fn an_unreadable_plan_is_an_error_with_its_line() {
-    let (bench, plan) = eventual_run();
+    let (dir, plan) = eventual_run();
     for (right, wrong) in
         [("convergence", "convergance"), ("\"register\"", "\"regster\""), ("store = ", "store ")]
     {
         let line = plan.lines().position(|line| line.contains(right)).unwrap() + 1;
-        bench.write("runs/latest/plan.toml", plan.replacen(right, wrong, 1));
+        dir.write("runs/latest/plan.toml", plan.replacen(right, wrong, 1));
         for command in COMMANDS.into_iter().chain([
             "check --follow runs/latest/history.jsonl",
             "check runs/latest/history.jsonl --shard 1/1 --out shards",
         ]) {
-            let run = bench.rashomon(&words(command));
-            assert_eq!(run.code(), Some(2), "{command}: {}", run.everything());
+            let run = dir.rashomon(&words(command));
+            assert_eq!(run.code(), Some(2), "{command}: {}", run.full_output());
             let is_named =
                 run.stderr.contains("plan.toml") && run.stderr.contains(&format!("line {line},"));
-            assert!(is_named, "{command}: {}", run.everything());
+            assert!(is_named, "{command}: {}", run.full_output());
         }
     }
 }
 
 #[test]
 fn a_plan_with_keys_of_a_newer_release_still_applies() {
-    let (bench, plan) = eventual_run();
-    bench.write("runs/latest/plan.toml", format!("comment = \"nightly\"\n{plan}"));
+    let (dir, plan) = eventual_run();
+    dir.write("runs/latest/plan.toml", format!("comment = \"nightly\"\n{plan}"));
     for command in COMMANDS {
-        let run = bench.rashomon(&words(command));
-        assert_eq!(run.code(), Some(0), "{command}: {}", run.everything());
+        let run = dir.rashomon(&words(command));
+        assert_eq!(run.code(), Some(0), "{command}: {}", run.full_output());
     }
 }
 
 #[test]
 fn again_names_unknown_keys_and_rejects_impossible_numbers() {
-    let bench = Bench::new();
-    bench
-        .rashomon(&words("test --store single --nemesis none --time-limit 1s --rate 100 --seed 1"));
-    let plan = fs::read_to_string(bench.latest().join("plan.toml")).unwrap();
-    bench.write("plan.toml", format!("comment = \"nightly\"\n{plan}"));
-    let run = bench.rashomon(&words("again plan.toml"));
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stderr.contains("the unknown key `comment` is ignored"), "{}", run.everything());
+    let dir = TestDir::new();
+    dir.rashomon(&words("test --store single --nemesis none --time-limit 1s --rate 100 --seed 1"));
+    let plan = fs::read_to_string(dir.latest_run().join("plan.toml")).unwrap();
+    dir.write("plan.toml", format!("comment = \"nightly\"\n{plan}"));
+    let run = dir.rashomon(&words("again plan.toml"));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(run.stderr.contains("the unknown key `comment` is ignored"), "{}", run.full_output());
     for (right, wrong) in [
         ("rate = 100.0", "rate = 0.0"),
         ("time_limit_s = 1.0", "time_limit_s = -1.0"),
         ("concurrency = 10", "concurrency = 0"),
     ] {
         assert!(plan.contains(right), "{plan}");
-        bench.write("plan.toml", plan.replace(right, wrong));
-        let run = bench.rashomon(&words("again plan.toml"));
-        assert_eq!(run.code(), Some(2), "{wrong}: {}", run.everything());
+        dir.write("plan.toml", plan.replace(right, wrong));
+        let run = dir.rashomon(&words("again plan.toml"));
+        assert_eq!(run.code(), Some(2), "{wrong}: {}", run.full_output());
     }
 }
 
 #[test]
 fn again_uses_the_store_file_of_the_run_from_any_directory() {
-    let (bench, broken) = (Bench::new(), Mock::start(Behaviour::Forgets));
-    Mock::describe(&[&broken], &bench, Faults::None);
-    let run = bench.rashomon(&words("test --store store.toml --nemesis none --time-limit 2s"));
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    let (dir, broken) = (TestDir::new(), Mock::start(Behaviour::Forgets));
+    Mock::describe(&[&broken], &dir, Faults::None);
+    let run = dir.rashomon(&words("test --store store.toml --nemesis none --time-limit 2s"));
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
     // Both the original and the file in the other directory now describe a correct store.
-    let (other, correct) = (Bench::new(), Mock::start(Behaviour::Correct));
-    Mock::describe(&[&correct], &bench, Faults::None);
+    let (other, correct) = (TestDir::new(), Mock::start(Behaviour::Correct));
+    Mock::describe(&[&correct], &dir, Faults::None);
     Mock::describe(&[&correct], &other, Faults::None);
-    for repeated in [bench.latest(), "runs/latest".into()] {
+    for repeated in [dir.latest_run(), "runs/latest".into()] {
         let again = other.rashomon(&["again".as_ref(), repeated.as_os_str()]);
-        assert_eq!(again.code(), Some(1), "{}", again.everything());
+        assert_eq!(again.code(), Some(1), "{}", again.full_output());
         assert!(
             again.stderr.contains("has changed; the run's copy is used"),
             "{}",
-            again.everything()
+            again.full_output()
         );
     }
 }
 
 #[test]
-fn crash_points_and_admin_actions_are_refused_where_there_are_none() {
-    let bench = Bench::new();
+fn unsupported_crash_points_and_admin_actions_are_rejected() {
+    let dir = TestDir::new();
     for (command, schedule, expected) in [
         ("sim", "when n1 enters f kill n1", "the simulator has no crash points"),
         ("compare --sim raft paxos", "at 1s admin compact on n1", "the simulator has no"),
-        ("test", "list crash-points", "crash points need nodes"),
+        ("test", "list crash-points", "crash points need each node to run on a separate host"),
         ("test", "at 1s admin defrag on n1", "has no admin action `defrag`"),
     ] {
-        let run = bench.rashomon(&[&words(command)[..], &["--schedule", schedule]].concat());
-        assert_eq!(run.code(), Some(2), "{command}: {}", run.everything());
-        assert!(run.stderr.contains(expected), "{command}: {}", run.everything());
+        let run = dir.rashomon(&[&words(command)[..], &["--schedule", schedule]].concat());
+        assert_eq!(run.code(), Some(2), "{command}: {}", run.full_output());
+        assert!(run.stderr.contains(expected), "{command}: {}", run.full_output());
     }
 }

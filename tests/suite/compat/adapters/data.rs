@@ -1,4 +1,4 @@
-//! Faults, requests, workloads and guarantees.
+//! Tests of the deprecated API for faults, requests, workloads and guarantees.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -35,7 +35,7 @@ fn renamed_variants_construct_the_new_ones() {
 }
 
 #[test]
-fn removed_methods_return_what_they_did() {
+fn deprecated_methods_return_their_old_results() {
     let mixture = Mixture::draw(&"kill,pause".parse().unwrap(), 1);
     assert_eq!(mixture.packages(), mixture.kinds());
     assert!(Store::default().chooses_reads() && !Store::Single.chooses_reads());
@@ -52,7 +52,7 @@ fn removed_methods_return_what_they_did() {
 }
 
 #[test]
-fn simulated_kinds_accept_network_and_suit_the_store() {
+fn simulated_fault_kinds_accept_network_and_are_filtered_by_store() {
     let kinds = |text: &str| text.parse::<Kinds>().unwrap();
     assert_eq!(kinds("kill, network").0, BTreeSet::from([Kind::Kill, Kind::Network]));
     assert!("flood".parse::<Kinds>().is_err());
@@ -123,7 +123,7 @@ fn workloads_generate_the_operations_of_their_generators() {
 }
 
 #[test]
-fn contracts_follow_the_store() {
+fn a_contract_has_the_guarantees_of_its_store() {
     assert_eq!(Contract::of("raft", 3), Contract::strong());
     assert_eq!(Contract::of("custom", 3), Contract::strong());
     let eventual = Contract::of("eventual", 3);

@@ -1,4 +1,4 @@
-//! A live node, its HTTP client and its snapshots.
+//! Tests of the deprecated API for a live node, its HTTP client and its snapshots.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,8 @@ async fn a_node_serves_the_client_and_a_snapshot() {
     node::run(config, |address| ready.send(address).unwrap(), test).await.unwrap();
 }
 
-/// A successful run would start this test program as its nodes.
+/// Only the error path is tested, because a successful run would start this test binary as its
+/// nodes.
 #[tokio::test]
 async fn a_live_run_rejects_an_unknown_store() {
     let directory = TempDir::new().unwrap();

@@ -1,4 +1,4 @@
-//! Simulated runs, their checks and their reports.
+//! Tests of the deprecated API for simulated runs, their checks and their reports.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
@@ -39,7 +39,7 @@ fn settings(store: &str, nodes: u16) -> Settings {
 }
 
 #[test]
-fn old_settings_give_the_run_of_new_ones() {
+fn old_and_new_settings_give_the_same_run() {
     let nemesis = "network".parse().unwrap();
     let old = Settings { reads: ReadMode::Lease, nemesis, ..settings("raft", 3) };
     let new = current::Settings {
@@ -78,19 +78,20 @@ fn an_invalid_store_is_an_error() {
     assert!(run_seed(&settings("single", 3), 1, Telling::NOTHING).is_err());
 }
 
-/// Raft under a [`Counter`], which reports a breach at the end if `fails`.
-struct Counted {
+/// Raft, observed by a [`Counter`]. If `fails` is set, the run ends with an invariant violation.
+struct CountedRaft {
     fails: bool,
 }
 
-/// Counts the promises made with records on disk. It is not `Clone`.
+/// An invariant checker that counts the promises a node sends while it has records on disk. It does
+/// not implement `Clone`.
 struct Counter {
     inner: RaftWitness,
     promises: u64,
     fails: bool,
 }
 
-impl Subject for Counted {
+impl Subject for CountedRaft {
     type Core = Raft;
     type Witness = Counter;
 
@@ -151,17 +152,17 @@ impl Witness<Raft> for Counter {
 }
 
 #[test]
-fn an_old_witness_sees_the_run() {
+fn a_deprecated_invariant_checker_observes_the_run() {
     let scenario = Scenario::generate(1, &settings("raft", 3));
-    let recorded = Counted { fails: false }.simulate(&scenario, Telling::NOTHING).unwrap();
+    let recorded = CountedRaft { fails: false }.simulate(&scenario, Telling::NOTHING).unwrap();
     assert_eq!(recorded.breach, None);
     assert!(recorded.sightings.iter().any(|(what, count)| *what == "promises" && *count > 0));
 }
 
 #[test]
-fn an_old_subject_is_explored_and_shrunk() {
+fn a_deprecated_subject_can_be_explored_and_shrunk() {
     let (subject, stop, done) =
-        (Counted { fails: true }, AtomicBool::new(false), AtomicU64::new(0));
+        (CountedRaft { fails: true }, AtomicBool::new(false), AtomicU64::new(0));
     let manner = Manner { jobs: 1, keep_going: false, stop: &stop, done: &done };
     let found = explore_of(&subject, &settings("custom", 3), 1..=2, manner).unwrap();
     assert_eq!(found.violations, [1]);

@@ -1,4 +1,4 @@
-//! Operations, workloads and models of the user's own, as docs/own-workloads.md describes them.
+//! Tests of user-defined operations, workloads and models, as described in docs/own-workloads.md.
 
 use std::fmt::Write;
 use std::fs;
@@ -7,10 +7,10 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use crate::browser::is_in_sight;
-use crate::described::{lacks_hosts, python};
+use crate::browser::is_in_viewport;
 use crate::report::start_browser;
-use crate::support::Bench;
+use crate::store_files::{lacks_network_namespaces, python};
+use crate::support::TestDir;
 
 const REGISTER: &str = r#"
 import json, sys
@@ -51,19 +51,19 @@ fn random_history(rng: &mut ChaCha8Rng) -> String {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_model_program_finds_the_violations_that_the_built_in_model_finds() {
-    let (bench, Some(python)) = (Bench::new(), python()) else { return };
-    bench.write("model.py", REGISTER);
-    fs::create_dir(bench.path().join("all")).unwrap();
+    let (dir, Some(python)) = (TestDir::new(), python()) else { return };
+    dir.write("model.py", REGISTER);
+    fs::create_dir(dir.path().join("all")).unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for number in 0..60 {
-        bench.write(&format!("all/{number}.jsonl"), random_history(&mut rng));
+        dir.write(&format!("all/{number}.jsonl"), random_history(&mut rng));
     }
     let violations = |model: [&str; 2]| {
-        let run = bench.rashomon(&["check", "all", model[0], model[1]]);
+        let run = dir.rashomon(&["check", "all", model[0], model[1]]);
         assert!(
             run.stdout.contains(" histories") && !run.stdout.contains("ERROR"),
             "{}",
-            run.everything()
+            run.full_output()
         );
         let files = run
             .stdout
@@ -80,8 +80,8 @@ fn a_model_program_finds_the_violations_that_the_built_in_model_finds() {
 
 #[test]
 fn a_broken_model_program_is_an_error_with_its_standard_error() {
-    let bench = Bench::new();
-    bench.write("history.jsonl", random_history(&mut ChaCha8Rng::seed_from_u64(1)));
+    let dir = TestDir::new();
+    dir.write("history.jsonl", random_history(&mut ChaCha8Rng::seed_from_u64(1)));
     let init = r#"echo oops >&2; read line; echo '{"state":0,"reads":["read"]}'"#;
     for (program, words) in [
         ("echo oops >&2; exit 3".to_owned(), "status"),
@@ -93,9 +93,9 @@ fn a_broken_model_program_is_an_error_with_its_standard_error() {
         ),
         (format!("{init}; while read line; do echo '{{\"states\":[7]}}'; done"), "the same state"),
     ] {
-        let run = bench.rashomon(&["check", "history.jsonl", "--model-program", &program]);
-        assert_eq!(run.code(), Some(4), "{program}: {}", run.everything());
-        assert!(run.stderr.contains(words), "{program}: {}", run.everything());
+        let run = dir.rashomon(&["check", "history.jsonl", "--model-program", &program]);
+        assert_eq!(run.code(), Some(4), "{program}: {}", run.full_output());
+        assert!(run.stderr.contains(words), "{program}: {}", run.full_output());
         assert!(
             run.stderr.lines().any(|line| line.trim_matches([' ', '|']) == "oops"),
             "{}",
@@ -110,62 +110,68 @@ fn a_broken_model_program_is_an_error_with_its_standard_error() {
 }
 
 /// Returns a directory with the files of `rashomon init lock`, or `None` without Python.
-fn lock_example() -> Option<Bench> {
-    let (bench, python) = (Bench::new(), python()?);
-    assert_eq!(bench.rashomon(&["init", "lock"]).code(), Some(0));
-    let store = fs::read_to_string(bench.path().join("store.toml")).unwrap();
-    bench.write("store.toml", store.replace("python3", &python));
-    Some(bench)
+fn lock_example() -> Option<TestDir> {
+    let (dir, python) = (TestDir::new(), python()?);
+    assert_eq!(dir.rashomon(&["init", "lock"]).code(), Some(0));
+    let store = fs::read_to_string(dir.path().join("store.toml")).unwrap();
+    dir.write("store.toml", store.replace("python3", &python));
+    Some(dir)
 }
 
-/// Each pause is longer than a lease.
+/// Arguments for a schedule in which each pause is longer than a lease.
 const PAUSES: [&str; 4] =
     ["--time-limit", "4s", "--schedule", "every 1s from 0.3s until 3.5s pause n2, n3 for 0.7s"];
 
 #[test]
 fn the_lock_example_is_valid_with_fencing() {
-    let Some(bench) = lock_example() else { return };
-    let Some(run) = bench.test_installed("store.toml", &PAUSES) else { return };
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(bench.latest().to_string_lossy().contains("-lock-fenced-writes-"));
-    assert!(!bench.latest().join("nodes/n1/data").exists(), "data is kept only after a violation");
+    let Some(dir) = lock_example() else { return };
+    let Some(run) = dir.test_database("store.toml", &PAUSES) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    assert!(dir.latest_run().to_string_lossy().contains("-lock-fenced-writes-"));
+    assert!(
+        !dir.latest_run().join("nodes/n1/data").exists(),
+        "data is kept only after a violation"
+    );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn without_fencing_the_report_shows_the_violation_beside_the_logs() {
-    let Some(bench) = lock_example() else { return };
-    let service = fs::read_to_string(bench.path().join("service.py")).unwrap();
+fn without_fencing_the_report_shows_the_violation_with_the_logs() {
+    let Some(dir) = lock_example() else { return };
+    let service = fs::read_to_string(dir.path().join("service.py")).unwrap();
     let markup = "<img src=x onerror=alert(1)>";
-    bench.write(
+    dir.write(
         "service.py",
         service.replace("\"%s %s: %d %s\"", &format!("\"rollback {markup} %s %s: %d %s\"")),
     );
-    let Some(run) = bench.test_installed("store.toml:fencing=false", &PAUSES) else { return };
-    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    let Some(run) = dir.test_database("store.toml:fencing=false", &PAUSES) else { return };
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
     assert!(
-        run.stdout.contains("wrote {\"token\"") && !run.stdout.contains("ballots"),
+        run.stdout.contains("wrote {\"token\"") && !run.stdout.contains("ballot"),
         "{}",
         run.stdout
     );
-    assert!(bench.latest().join("nodes/n1/data/db").is_file());
+    assert!(dir.latest_run().join("nodes/n1/data/db").is_file());
 
-    bench.write("runs/latest/nodes/n1/data/wal.jsonl", "{}");
-    bench.write("runs/latest/crash-points.json", "[\n{}]");
-    let refused = bench.rashomon(&["check", "runs/latest/history.jsonl"]);
-    assert!(refused.stderr.contains("--model-program"), "{}", refused.everything());
-    let checked = bench.rashomon(&["check", "runs/latest", "--model-program", "python3 model.py"]);
-    assert_eq!(checked.code(), Some(1), "{}", checked.everything());
-    assert!(!checked.stdout.contains("ERROR"), "{}", checked.everything());
+    dir.write("runs/latest/nodes/n1/data/wal.jsonl", "{}");
+    dir.write("runs/latest/crash-points.json", "[\n{}]");
+    let without_model = dir.rashomon(&["check", "runs/latest/history.jsonl"]);
+    assert!(without_model.stderr.contains("--model-program"), "{}", without_model.full_output());
+    let checked = dir.rashomon(&["check", "runs/latest", "--model-program", "python3 model.py"]);
+    assert_eq!(checked.code(), Some(1), "{}", checked.full_output());
+    assert!(!checked.stdout.contains("ERROR"), "{}", checked.full_output());
 
     let Some(mut browser) = start_browser() else { return };
-    browser.open(&bench.latest().join("report.html"));
-    assert!(is_in_sight(&mut browser, ".highlights a"));
+    browser.open(&dir.latest_run().join("report.html"));
+    assert!(is_in_viewport(&mut browser, ".highlights a"));
     let highlights = browser.evaluate("document.querySelector('.highlights').textContent");
     assert!(highlights.as_str().unwrap().contains(markup), "{highlights}");
     assert_eq!(browser.evaluate("document.querySelectorAll('.log img').length"), 0);
     browser.evaluate("document.querySelector('.merged').scrollIntoView()");
-    assert!(is_in_sight(&mut browser, ".merged .client.current"), "it opens at the violation");
+    assert!(
+        is_in_viewport(&mut browser, ".merged .client.current"),
+        "the log must open at the violation"
+    );
     let times = browser
         .evaluate("[...document.querySelectorAll('.merged > div')].map((it) => +it.dataset.at)");
     assert!(times.as_array().unwrap().iter().map(Value::as_u64).is_sorted());
@@ -184,54 +190,54 @@ fn without_fencing_the_report_shows_the_violation_beside_the_logs() {
     );
     assert_eq!(browser.evaluate(shown), json!([]));
     let link = browser.evaluate("document.querySelector('#logs p a').getAttribute('href')");
-    assert!(bench.latest().join(link.as_str().unwrap()).is_file(), "{link}");
-    assert_eq!(browser.complaints(), [] as [String; 0]);
+    assert!(dir.latest_run().join(link.as_str().unwrap()).is_file(), "{link}");
+    assert_eq!(browser.problems(), [] as [String; 0]);
 }
 
 #[test]
 fn a_broken_workload_program_is_an_error_with_its_standard_error() {
-    let Some(bench) = lock_example() else { return };
-    let workload = fs::read_to_string(bench.path().join("workload.py")).unwrap();
+    let Some(dir) = lock_example() else { return };
+    let workload = fs::read_to_string(dir.path().join("workload.py")).unwrap();
     for (right, wrong, words) in [
         // The smoke test reports only failures, so this happens during the run.
         ("message[\"result\"]", "message[\"oops\"]", "KeyError: 'oops'"),
         ("{\"f\": \"acquire\"", "{\"f\": \"aquire\"", "acquire, release, write"),
     ] {
-        bench.write("workload.py", workload.replace(right, wrong));
-        let run = bench.rashomon(&["test", "--store", "store.toml", "--nemesis", "none"]);
-        if lacks_hosts(&run) {
+        dir.write("workload.py", workload.replace(right, wrong));
+        let run = dir.rashomon(&["test", "--store", "store.toml", "--nemesis", "none"]);
+        if lacks_network_namespaces(&run) {
             return;
         }
-        assert_eq!(run.code(), Some(4), "{}", run.everything());
-        assert!(run.stderr.contains(words), "{}", run.everything());
+        assert_eq!(run.code(), Some(4), "{}", run.full_output());
+        assert!(run.stderr.contains(words), "{}", run.full_output());
         assert!(!run.stdout.contains("VALID"), "{}", run.stdout);
     }
 }
 
 #[test]
 fn a_client_that_misnames_its_result_is_an_error() {
-    let Some(bench) = lock_example() else { return };
-    bench.write("client.sh", r#"while read line; do echo '{"type":"ok","result":1}'; done"#);
-    let run = bench.rashomon(&["test", "--store", "store.toml", "--client", "sh client.sh"]);
-    if !lacks_hosts(&run) {
-        assert_eq!(run.code(), Some(4), "{}", run.everything());
-        assert!(run.stderr.contains(r#""result" in place of "value""#), "{}", run.everything());
+    let Some(dir) = lock_example() else { return };
+    dir.write("client.sh", r#"while read line; do echo '{"type":"ok","result":1}'; done"#);
+    let run = dir.rashomon(&["test", "--store", "store.toml", "--client", "sh client.sh"]);
+    if !lacks_network_namespaces(&run) {
+        assert_eq!(run.code(), Some(4), "{}", run.full_output());
+        assert!(run.stderr.contains(r#""result" should be "value""#), "{}", run.full_output());
     }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_workload_that_ends_before_the_first_fault_has_tested_nothing() {
-    let Some(bench) = lock_example() else { return };
-    let workload = fs::read_to_string(bench.path().join("workload.py")).unwrap();
+    let Some(dir) = lock_example() else { return };
+    let workload = fs::read_to_string(dir.path().join("workload.py")).unwrap();
     let next = r#"next_operation(message["client"], number)"#;
-    bench.write("workload.py", workload.replace(next, &format!("{next} if number < 20 else None")));
+    dir.write("workload.py", workload.replace(next, &format!("{next} if number < 20 else None")));
     let arguments = ["--time-limit", "4s", "--schedule", "at 3s kill n1 for 100ms"];
-    let Some(run) = bench.test_installed("store.toml", &arguments) else { return };
-    assert_eq!(run.code(), Some(3), "{}", run.everything());
+    let Some(run) = dir.test_database("store.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
     assert!(
         run.stdout.contains("no operation succeeded after the first fault"),
         "{}",
-        run.everything()
+        run.full_output()
     );
 }

@@ -1,24 +1,16 @@
-//! Overlapping faults end one by one on real processes.
+//! Tests that overlapping faults are healed independently on real processes.
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 #[test]
-fn a_live_fault_with_a_duration_ends_only_itself() {
-    let bench = Bench::new();
+fn a_timed_fault_heals_without_healing_overlapping_faults() {
+    let dir = TestDir::new();
     let schedule = "at 0.2s kill n1; at 0.3s kill n2 for 0.2s; at 0.6s pause n3, n4; \
         at 0.7s throttle n3 at 50% for 0.1s; at 0.9s resume n4; at 1s drift n2 at 99%; \
         at 1.1s drift n5 at 99% for 0.1s; at 1.3s stall n2 by 1ms; at 1.4s stall n5 by 1ms for 0.1s";
-    let run = bench.rashomon(&[
-        "test",
-        "--nodes",
-        "5",
-        "--time-limit",
-        "6s",
-        "-v",
-        "--schedule",
-        schedule,
-    ]);
-    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.everything());
+    let run =
+        dir.rashomon(&["test", "--nodes", "5", "--time-limit", "6s", "-v", "--schedule", schedule]);
+    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     let mut rest = run.stderr.as_str();
     for line in [
         "  n2 restarted\n",
@@ -26,7 +18,7 @@ fn a_live_fault_with_a_duration_ends_only_itself() {
         "  n4: was paused for",
         "  n5: clock runs true again\n",
         "  n5: writes as usual\n",
-        // The rest ends with the run.
+        // The remaining faults are healed when the run ends.
         "  n1 restarted\n",
         "  n3: was paused for",
         "  n2: clock runs true again\n",

@@ -1,4 +1,5 @@
-//! A run directory keeps the store file and the checksums of its programs.
+//! Tests that a run directory stores a copy of the store file and checksums of the programs it
+//! uses.
 
 use std::fs;
 use std::path::Path;
@@ -8,10 +9,10 @@ use rashomon_harness::run::inputs::{restore, save};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_systems::find;
 
-use crate::support::Bench;
+use crate::support::TestDir;
 
 /// Creates a project with a store file, and returns the name of the store.
-fn project(directory: &Path) -> String {
+fn create_project(directory: &Path) -> String {
     fs::create_dir(directory).unwrap();
     fs::write(directory.join("store.toml"), "start = 'sh node.sh {address}'\nclient = 'true'")
         .unwrap();
@@ -20,37 +21,37 @@ fn project(directory: &Path) -> String {
     format!("{}/store.toml:client='./client {{address}}'", directory.display())
 }
 
-fn saved(store: &str, runs: &Path) -> RunDir {
+fn save_inputs(store: &str, runs: &Path) -> RunDir {
     let run = RunDir::create(runs, "run", SystemTime::now()).unwrap();
     save(&*find(store).unwrap(), &run).unwrap();
     run
 }
 
 /// Returns the directory in which the commands of a store run.
-fn directory_of(store: &str) -> std::path::PathBuf {
+fn project_directory(store: &str) -> std::path::PathBuf {
     find(store).unwrap().inputs().project.unwrap()
 }
 
 #[test]
-fn the_copy_is_used_and_changed_programs_are_named_also_in_a_repeated_run() {
-    let bench = Bench::new();
-    let home = bench.path().canonicalize().unwrap().join("a:b");
-    let store = project(&home);
-    let first = saved(&store, &home.join("runs"));
+fn a_repeated_run_uses_the_saved_store_file_and_warns_of_changed_programs() {
+    let dir = TestDir::new();
+    let home = dir.path().canonicalize().unwrap().join("a:b");
+    let store = create_project(&home);
+    let first = save_inputs(&store, &home.join("runs"));
     fs::write(home.join("store.toml"), "not a store file any more").unwrap();
     let restored = restore(&RunDir::open(home.join("runs/latest")), &store).unwrap();
     let copy = first.path().join("inputs/store.toml");
     assert_eq!(restored.store, format!("{}:client='./client {{address}}'", copy.display()));
     let changed = format!("{}/store.toml has changed; the run's copy is used", home.display());
     assert_eq!((restored.warnings, restored.working_directory), (vec![changed.clone()], None));
-    assert_eq!(directory_of(&restored.store), home);
+    assert_eq!(project_directory(&restored.store), home);
 
-    let second = saved(&restored.store, &bench.path().join("elsewhere"));
+    let second = save_inputs(&restored.store, &dir.path().join("elsewhere"));
     fs::remove_dir_all(first.path()).unwrap();
     fs::write(home.join("node.sh"), "changed").unwrap();
     fs::remove_file(home.join("client")).unwrap();
     let restored = restore(&second, &restored.store).unwrap();
-    assert_eq!(directory_of(&restored.store), home);
+    assert_eq!(project_directory(&restored.store), home);
     let warnings = ["client is missing", "node.sh has changed since the run"];
     assert_eq!(restored.warnings[0], changed);
     assert_eq!(restored.warnings[1..], warnings.map(|it| format!("{}/{it}", home.display())));
@@ -61,16 +62,16 @@ fn the_copy_is_used_and_changed_programs_are_named_also_in_a_repeated_run() {
 
 #[test]
 fn a_run_finds_its_project_after_either_was_moved() {
-    let bench = Bench::new();
-    let [old, new, alone] =
-        ["old", "new", "alone"].map(|it| bench.path().canonicalize().unwrap().join(it));
-    let store = project(&old);
-    let [one, other] = [(); 2].map(|()| saved(&store, &old.join("runs")));
-    fs::rename(one.path(), &alone).unwrap();
-    assert_eq!(directory_of(&restore(&RunDir::open(alone), &store).unwrap().store), old);
+    let dir = TestDir::new();
+    let [old, new, moved_run] =
+        ["old", "new", "alone"].map(|it| dir.path().canonicalize().unwrap().join(it));
+    let store = create_project(&old);
+    let [one, other] = [(); 2].map(|()| save_inputs(&store, &old.join("runs")));
+    fs::rename(one.path(), &moved_run).unwrap();
+    assert_eq!(project_directory(&restore(&RunDir::open(moved_run), &store).unwrap().store), old);
     fs::rename(&old, &new).unwrap();
     let restored = restore(&RunDir::open(new.join("runs").join(other.name())), &store).unwrap();
-    assert_eq!(directory_of(&restored.store), new);
+    assert_eq!(project_directory(&restored.store), new);
     assert!(
         matches!(&*restored.warnings, [only] if only.contains("it is repeated in")),
         "{restored:?}"
@@ -80,13 +81,13 @@ fn a_run_finds_its_project_after_either_was_moved() {
 #[cfg(target_os = "linux")]
 #[test]
 fn configurations_are_copied_and_binaries_are_checked() {
-    let bench = Bench::new();
-    let (program, config) = (bench.write("etcd", "3.4"), bench.write("etcd.yml", "old"));
+    let dir = TestDir::new();
+    let (program, config) = (dir.write("etcd", "3.4"), dir.write("etcd.yml", "old"));
     let store = format!("etcd:program={},config={}", program.display(), config.display());
-    let run = saved(&store, &bench.path().join("runs"));
+    let run = save_inputs(&store, &dir.path().join("runs"));
     let maelstrom = format!("maelstrom:workload=echo,bin={}", program.display());
-    let of_maelstrom = saved(&maelstrom, &bench.path().join("runs"));
-    bench.write("etcd", "3.5");
+    let maelstrom_run = save_inputs(&maelstrom, &dir.path().join("runs"));
+    dir.write("etcd", "3.5");
     fs::remove_file(config).unwrap();
     let changed = [format!("{} has changed since the run", program.display())];
 
@@ -96,15 +97,15 @@ fn configurations_are_copied_and_binaries_are_checked() {
         (fs::read_to_string(copy).unwrap().as_str(), &*restored.warnings),
         ("old", &changed[..])
     );
-    let restored = restore(&of_maelstrom, &maelstrom).unwrap();
+    let restored = restore(&maelstrom_run, &maelstrom).unwrap();
     assert_eq!((restored.store, &*restored.warnings), (maelstrom, &changed[..]));
     assert_eq!(restored.working_directory, std::env::current_dir().ok());
 }
 
 #[test]
 fn a_run_without_copies_keeps_its_store() {
-    let bench = Bench::new();
-    let run = saved("raft", bench.path());
+    let dir = TestDir::new();
+    let run = save_inputs("raft", dir.path());
     for (store, warnings) in
         [("raft", 0), ("old/store.toml:stale=true", 1), ("redis:config=/a.conf", 1)]
     {
