@@ -335,7 +335,11 @@ fn the_history_of_an_eventual_store_can_be_checked_against_its_guarantees() {
         "3",
     ]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    assert!(run.stdout.contains("not linearizable, as expected"), "{}", run.full_output());
+    assert!(
+        run.stdout.contains("is not linearizable, which the store does not claim"),
+        "{}",
+        run.full_output()
+    );
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
 
     let results = json(&dir.latest_run().join("results.json"));

@@ -216,7 +216,7 @@ fn nodes_faults_and_terms_show_details_on_selection() {
     browser.press("f");
     browser.wait_for(&format!("{selected}.includes('was cut off from n2 and n3')"));
     browser.press("Escape");
-    browser.wait_for(&format!("{selected}.includes('No operation chosen')"));
+    browser.wait_for(&format!("{selected}.includes('No operation selected')"));
     // The fault's label is in the top row, above all lanes.
     browser.evaluate(
         "(() => { const surface = document.querySelector('.surface'); \

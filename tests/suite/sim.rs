@@ -225,7 +225,11 @@ fn only_claimed_guarantees_cause_violations() {
     );
     assert!(run.stdout.contains("violated   linearizable in "), "{}", run.full_output());
     let one = sim(&dir, &[&store[..], &["--seed", "1", "--verbose"]].concat());
-    assert!(one.stdout.contains("not linearizable, as expected"), "{}", one.full_output());
+    assert!(
+        one.stdout.contains("is not linearizable, which the store does not claim"),
+        "{}",
+        one.full_output()
+    );
     assert!(one.stdout.contains("convergence            held"), "{}", one.full_output());
 
     let bug = [&store[..], &["--bug", "ties-by-arrival"]].concat();
