@@ -60,7 +60,7 @@ struct Arguments {
     /// Duration of each measurement in seconds. A warm-up of a fifth of that comes first.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Markdown file in which to replace the text between two `<!-- measured -->` lines with the
+    /// Markdown file in which to replace the text between two `<!-- stores -->` lines with the
     /// tables.
     #[arg(long)]
     docs: Option<PathBuf>,
@@ -69,8 +69,9 @@ struct Arguments {
     bench: bool,
 }
 
-/// Marker line before and after the tables in the Markdown file.
-const MARKER: &str = "<!-- measured -->";
+/// Marker line before and after the tables in `docs/performance.md`. It must differ from the
+/// markers of the other benchmarks that write to that page.
+const MARKER: &str = "<!-- stores -->";
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     // Built-in nodes are started by running this binary with the `node` subcommand.
@@ -92,7 +93,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let runtime = Runtime::new()?;
     let mut tables = String::new();
     for keys in &arguments.keys {
-        writeln!(tables, "\n### {keys} keys\n\n{TABLE_HEADER}")?;
+        writeln!(tables, "\n### {} keys\n\n{TABLE_HEADER}", format_count(f64::from(*keys)))?;
         for store in &stores {
             for clients in &arguments.clients {
                 let Arguments { reads, bytes, .. } = arguments;
@@ -236,9 +237,9 @@ impl Case<'_> {
             None => "–".to_owned(),
         };
         Ok(format!(
-            "| {} | {clients} | {:.0} | {} | {} | {} | {} | {} | {} | {} |",
+            "| {} | {clients} | {} | {} | {} | {} | {} | {} | {} | {} |",
             store.name(),
-            ok as f64 / arguments.seconds,
+            format_count(ok as f64 / arguments.seconds),
             format_duration(percentile(0.5)),
             format_duration(percentile(0.99)),
             format_duration(percentile(1.0)),
@@ -353,6 +354,15 @@ fn cpu_time() -> Option<(Duration, Duration)> {
         Some(Duration::from_millis(ticks * 10))
     };
     Some((sum(11)?, sum(13)?))
+}
+
+/// Rounds a non-negative `count` and separates its thousands with commas.
+fn format_count(count: f64) -> String {
+    let mut text = format!("{count:.0}");
+    for position in (1..text.len()).rev().skip(2).step_by(3) {
+        text.insert(position, ',');
+    }
+    text
 }
 
 /// Formats a duration in microseconds or milliseconds.
