@@ -17,7 +17,6 @@ use std::time::Duration;
 use crate::crash_point::{CallError, CrashPoint, is_word};
 use crate::fault::Fault;
 use crate::nodes::{Node, NodeSet, Pick};
-use crate::shutdown::Shutdown;
 use crate::text::{Cursor, ParseError, display_short_time, display_time};
 
 /// The part of a step that works only on real processes. Returned by
@@ -172,13 +171,10 @@ impl Directive {
         if !when.hold.is_zero() {
             write!(f, " hold {}", display_short_time(when.hold))?;
         }
-        match (when.then, fault) {
-            (Then::Continue, _) => f.write_str(" then continue"),
-            (Then::Fail(error), _) => write!(f, " then fail {error}"),
-            (Then::Fault, Fault::Shutdown(Shutdown::Unplug, nodes)) => {
-                write!(f, " then {} {nodes}", Shutdown::POWER_LOSS)
-            }
-            (Then::Fault, fault) => write!(f, " then {fault}"),
+        match when.then {
+            Then::Continue => f.write_str(" then continue"),
+            Then::Fail(error) => write!(f, " then fail {error}"),
+            Then::Fault => write!(f, " then {fault}"),
         }?;
         when.lasts.map_or(Ok(()), |lasts| write!(f, " for {}", display_short_time(lasts)))
     }
@@ -251,7 +247,7 @@ mod tests {
         for (short, long) in [
             ("when n1 enters f unplug n1", "at 0s when n1 enters f then power-loss n1"),
             ("when n1 enters f hold n1 | n2", "at 0s when n1 enters f hold 0s then hold n1 | n2"),
-            ("at 1s power-loss n1", "at 1s unplug n1"),
+            ("at 1s unplug n1", "at 1s power-loss n1"),
             ("every 1s until 2s admin a on n1", "at 1s admin a on n1; at 2s admin a on n1"),
             (
                 "every 2s from 1s until 4s when n1 enters f kill n1 for 1s",

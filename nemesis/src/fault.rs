@@ -20,6 +20,7 @@ use crate::node_fault::{NodeFault, Part};
 use crate::nodes::{Cluster, Node, NodeSet, Resolver};
 use crate::shutdown::Shutdown;
 use crate::text::{Cursor, ParseError, text_form};
+use crate::verbs;
 
 /// Two symbolic node sets that select the links between them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -308,7 +309,7 @@ impl Fault {
     }
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        let word = cursor.peek();
+        let word = verbs::current(cursor.peek());
         if let Some(link_fault) = LinkFault::named(word) {
             cursor.advance();
             let links = Partition::parse(cursor)?;
@@ -318,9 +319,6 @@ impl Fault {
             cursor.advance();
             let (node_fault, set) = node_fault.parse_arguments(cursor)?;
             return Ok(Fault::Node(node_fault, set));
-        }
-        if cursor.take(Shutdown::POWER_LOSS) {
-            return Ok(Fault::Shutdown(Shutdown::Unplug, NodeSet::parse(cursor)?));
         }
         if let Some(shutdown) = Shutdown::ALL.into_iter().find(|shutdown| shutdown.name() == word) {
             cursor.advance();

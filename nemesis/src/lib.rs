@@ -51,6 +51,7 @@ mod steps;
 mod supervisor;
 mod swarm;
 mod text;
+pub mod verbs;
 
 pub use action::{Action, Resolved};
 #[cfg(target_os = "linux")]

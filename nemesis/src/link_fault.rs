@@ -109,7 +109,7 @@ impl LinkFault {
             LinkFault::Lose(_) => "lose",
             LinkFault::Limit(_) => "limit",
             LinkFault::Reset => "reset",
-            LinkFault::Strand => "strand",
+            LinkFault::Strand => "half-open",
         }
     }
 

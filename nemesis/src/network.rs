@@ -37,7 +37,7 @@ pub trait Network: Send {
     fn heal(&mut self) -> impl Future<Output = Result<Vec<Bite>, InjectError>> + Send;
 
     /// Returns the path of the node's own network namespace, if it has one. `kill`, `pause` and
-    /// `throttle` then affect every process in it, not just the one that was spawned.
+    /// `slow-cpu` then affect every process in it, not just the one that was spawned.
     fn namespace(&self, _node: Node) -> Option<PathBuf> {
         None
     }

@@ -79,8 +79,8 @@ impl KeptFaults {
     }
 
     /// Returns `true` if `node` keeps a fault of the same kind as `fault`, ignoring parameters.
-    /// `drift` and `strobe` count as one kind because they replace each other, and `fill` and
-    /// `balk` because both stop the node.
+    /// `clock-drift` and `clock-strobe` count as one kind because they replace each other, and
+    /// `full-disk` and `fsync-failure` because both stop the node.
     pub fn contains(&self, node: Node, fault: NodeFault) -> bool {
         let kind = |fault| match fault {
             NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).name(),
@@ -161,14 +161,14 @@ impl NodeFault {
     pub fn name(self) -> &'static str {
         match self {
             NodeFault::Pause => "pause",
-            NodeFault::Throttle(_) => "throttle",
+            NodeFault::Throttle(_) => "slow-cpu",
             NodeFault::Squeeze => "squeeze",
-            NodeFault::Leap(_) => "leap",
-            NodeFault::Drift(_) => "drift",
-            NodeFault::Strobe(_) => "strobe",
+            NodeFault::Leap(_) => "clock-jump",
+            NodeFault::Drift(_) => "clock-drift",
+            NodeFault::Strobe(_) => "clock-strobe",
             NodeFault::Stall(_) => "stall",
-            NodeFault::Fill => "fill",
-            NodeFault::Balk => "balk",
+            NodeFault::Fill => "full-disk",
+            NodeFault::Balk => "fsync-failure",
         }
     }
 

@@ -15,15 +15,12 @@ impl Shutdown {
     /// All kinds of shutdown.
     pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::Unplug];
 
-    /// Another name for `unplug` in schedules.
-    pub(crate) const POWER_LOSS: &'static str = "power-loss";
-
     /// Returns the fault's verb in a schedule.
     pub fn name(self) -> &'static str {
         match self {
             Shutdown::Kill => "kill",
             Shutdown::Stop => "stop",
-            Shutdown::Unplug => "unplug",
+            Shutdown::Unplug => "power-loss",
         }
     }
 

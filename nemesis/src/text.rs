@@ -105,7 +105,7 @@ fn tokens(text: &str) -> Vec<Token<'_>> {
 }
 
 /// Returns the length in bytes of the first token of `text`, which must not start with white space.
-fn token_length(text: &str) -> usize {
+pub(crate) fn token_length(text: &str) -> usize {
     if let Some(symbol) = PUNCTUATION.iter().find(|symbol| text.starts_with(**symbol)) {
         return symbol.len();
     }

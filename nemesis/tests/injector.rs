@@ -332,7 +332,7 @@ async fn a_throttled_node_gets_less_cpu_time_until_healed() {
     let mut injector = Injector::new(links, nodes);
     until("starts", || Node::first(2).all(|node| starts(directory.path(), node) == 1)).await;
     let pids = [1, 2].map(|node| injector.pid(Node(node)).expect("the process is running"));
-    assert_eq!(apply(&mut injector, "throttle n2 at 10%").await.ailing, [Node(2)]);
+    assert_eq!(apply(&mut injector, "slow-cpu n2 at 10%").await.ailing, [Node(2)]);
     let before = pids.map(cpu_time);
     // Wait for one second of CPU time on the unthrottled node, which is independent of machine
     // load.
@@ -388,13 +388,18 @@ async fn fault_commands_are_sent_to_nodes_and_resent_after_a_restart() {
         let log = std::fs::read_to_string(directory.path().join(format!("n{node}.log")));
         log.unwrap_or_default().lines().map(str::to_owned).collect::<Vec<_>>()
     };
-    for fault in ["leap n1 by 3s", "leap n1 by 2s", "drift n1 at 150%", "stall n1 by 20ms"] {
+    for fault in
+        ["clock-jump n1 by 3s", "clock-jump n1 by 2s", "clock-drift n1 at 150%", "stall n1 by 20ms"]
+    {
         assert_eq!(apply(&mut injector, fault).await.ailing, [Node(1)], "{fault}");
     }
     let all = ["started", "leap 3000000000", "leap 2000000000", "rate 150", "stall 20000000"];
     until("all commands", || commands(1) == all).await;
     apply(&mut injector, "kill n1").await;
-    assert!(apply(&mut injector, "drift n1 at 50%").await.ailing.is_empty(), "the node is down");
+    assert!(
+        apply(&mut injector, "clock-drift n1 at 50%").await.ailing.is_empty(),
+        "the node is down"
+    );
     apply(&mut injector, "restart").await;
     let again = ["started", "leap 5000000000", "rate 150", "stall 20000000"];
     until("the reapplied faults", || commands(1).get(5..).is_some_and(|rest| rest == again)).await;
@@ -420,7 +425,7 @@ async fn a_node_stopped_by_a_full_disk_is_restarted_when_healed() {
     let script = "echo started; while read line; do [ \"$line\" = fill ] && exit 1; done";
     let mut injector = Injector::new(links, [start(&directory, Node(1), script)]);
     until("start", || starts(directory.path(), Node(1)) == 1).await;
-    apply(&mut injector, "fill n1").await;
+    apply(&mut injector, "full-disk n1").await;
     wait_for_crash(&mut injector).await;
     assert_eq!(apply(&mut injector, "clear").await.restarted, [Node(1)]);
     until("second start", || starts(directory.path(), Node(1)) == 2).await;
@@ -437,7 +442,7 @@ async fn a_node_that_exits_after_its_disk_is_healed_is_restarted_too() {
         format!("echo started; until [ -e {} ]; do sleep 0.02; done; exit 1", may_end.display());
     let mut injector = Injector::new(links, [start(&directory, Node(1), &script)]);
     until("start", || starts(directory.path(), Node(1)) == 1).await;
-    apply(&mut injector, "fill n1").await;
+    apply(&mut injector, "full-disk n1").await;
     assert!(apply(&mut injector, "clear").await.restarted.is_empty(), "the node is still running");
     std::fs::write(&may_end, "").expect("a file");
     wait_for_crash(&mut injector).await;
@@ -455,7 +460,7 @@ async fn power_loss_sends_the_command_and_stops_the_node() {
     let mut injector = Injector::new(links, processes);
     until("start", || Node::first(2).all(|node| starts(directory.path(), node) == 1)).await;
     apply(&mut injector, "pause n1").await;
-    let outcome = apply(&mut injector, "unplug n1, n2").await;
+    let outcome = apply(&mut injector, "power-loss n1, n2").await;
     assert_eq!(outcome.ended, [Node(1), Node(2)]);
     let log = std::fs::read_to_string(directory.path().join("n1.log")).expect("a log");
     assert!(log.lines().any(|line| line.starts_with("unplug ")), "{log}");
@@ -515,33 +520,33 @@ async fn every_action_and_its_healing_has_a_description() {
         ("lose n1 | n2 at 9%", "9% of messages lost between n1 and n2", "heal", healed),
         ("limit n1 | n2 to 1kB/s", "no more than 1kB/s between n1 and n2", "heal", healed),
         ("reset n1 | n2", "the next message breaks off between n1 and n2", "heal", healed),
-        ("strand n1 | n2", "open connections lead nowhere between n1 and n2", "heal", healed),
+        ("half-open n1 | n2", "open connections lead nowhere between n1 and n2", "heal", healed),
         ("kill n2", "n2 killed", "restart", "n2 restarted"),
         ("stop n2", "n2 stopped", "restart", "n2 restarted"),
-        ("unplug n2", "n2 lost power", "restart", "n2 restarted"),
+        ("power-loss n2", "n2 lost power", "restart", "n2 restarted"),
         ("pause n2", "n2 paused", "resume", "n2: was paused for _._ s"),
         (
-            "throttle n2 at 50%",
+            "slow-cpu n2 at 50%",
             "n2 limited to 50% of a processor's time",
             "resume",
             "n2: time and memory as before",
         ),
-        ("drift n2 at 50%", "clock of n2 runs at 50% speed", "steady", clock),
+        ("clock-drift n2 at 50%", "clock of n2 runs at 50% speed", "steady", clock),
         (
-            "strobe n2 every 1s",
+            "clock-strobe n2 every 1s",
             "clock of n2 runs too fast and too slow in turns of 1s",
             "steady",
             clock,
         ),
         (
-            "leap n2 by 3s",
+            "clock-jump n2 by 3s",
             "clock of n2 jumps ahead by 3s",
             "steady",
             "n2: clock runs true again, 3s ahead",
         ),
         ("stall n2 by 1s", "disk of n2 takes 1s longer to sync", "clear", "n2: writes as usual"),
-        ("fill n2", "disk of n2 is full", "clear", "n2: writes as usual"),
-        ("balk n2", "disk of n2 fails to sync", "clear", "n2: writes as usual"),
+        ("full-disk n2", "disk of n2 is full", "clear", "n2: writes as usual"),
+        ("fsync-failure n2", "disk of n2 fails to sync", "clear", "n2: writes as usual"),
         // The node is running, so its files are not touched.
         ("flip n2", "no node that is down had files for that", "heal", "no link was broken"),
         ("kill n2", "n2 killed", "kill n2", "none of these nodes was running"),

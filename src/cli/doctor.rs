@@ -122,12 +122,13 @@ fn text(diagnosis: &Diagnosis, store: Option<&Chosen>) -> String {
         "interrupted before all faults were tried"
     };
     let mut text = format!("{system}{kernel} on {architecture}, as {user}; {tried}\n");
-    let widest = findings.iter().map(|finding| finding.faults.chars().count()).max().unwrap_or(0);
     let mut area = None;
     for finding in findings {
         if area.replace(finding.area) != Some(finding.area) {
             let _ = write!(text, "\n{}\n", finding.area.title());
         }
+        let same_area = findings.iter().filter(|other| other.area == finding.area);
+        let widest = same_area.map(|other| other.faults.chars().count()).max().unwrap_or(0);
         let can = if finding.can { "yes" } else { "no " };
         let _ = writeln!(text, "  {can}  {:widest$}  {}", finding.faults, finding.said);
     }

@@ -293,7 +293,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn plan_with_unsupported_faults_can_be_repeated() {
-        let steps = "at 1s stall leader by 120ms; at 2s throttle leader at 10%";
+        let steps = "at 1s stall leader by 120ms; at 2s slow-cpu leader at 10%";
         let plan = planned(&format!("rashomon test --store etcd --schedule '{steps}'"));
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))

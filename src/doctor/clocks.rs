@@ -8,7 +8,7 @@ use super::nodes::start_idle_process;
 use super::{Area, Finding, ProbeResult, fail};
 
 pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
-    vec![Finding::of(Area::Clocks, "leap, drift", clock(journal).await)]
+    vec![Finding::of(Area::Clocks, "clock-jump, clock-drift", clock(journal).await)]
 }
 
 async fn clock(journal: &CleanupJournal) -> ProbeResult {

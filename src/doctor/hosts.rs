@@ -134,7 +134,7 @@ type Observer = fn(&mut Endpoints) -> ProbeResult;
 const PROBES: [(&str, &str, &str, Observer); 7] = [
     ("cut", "cut n1 -> n2", "nftables for bridges (NF_TABLES_BRIDGE)", cut),
     ("lose", "lose n1 -> n2 at 50%", "random numbers in nftables (NFT_NUMGEN)", lose),
-    ("strand", "strand n1 -> n2", "INET_DIAG_DESTROY", strand),
+    ("half-open", "half-open n1 -> n2", "INET_DIAG_DESTROY", half_open),
     ("slow", "slow n1 -> n2 by 40ms", "NETFILTER_XT_TARGET_NFQUEUE", slow),
     ("hold", "hold n1 -> n2", "NETFILTER_XT_TARGET_NFQUEUE", hold),
     ("limit", "limit n1 -> n2 to 200kB/s", "NET_SCH_HTB and NET_CLS_U32", limit),
@@ -221,7 +221,7 @@ fn lose(endpoints: &mut Endpoints) -> ProbeResult {
     }
 }
 
-fn strand(endpoints: &mut Endpoints) -> ProbeResult {
+fn half_open(endpoints: &mut Endpoints) -> ProbeResult {
     let gone = endpoints.accepted.read(&mut [0]).is_err();
     endpoints.stream.write_all(b"?")?;
     endpoints.stream.set_read_timeout(Some(SILENCE_TIMEOUT))?;

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use rashomon_nemesis::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::plan::Manner;
@@ -33,13 +34,21 @@ impl Cell {
 }
 
 /// A [`Cell`] together with the command that runs it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// The store, workload and faults to test.
     #[serde(flatten)]
     pub cell: Cell,
     /// The command that runs this cell with seed 0. It records all other settings.
     pub command: String,
+}
+
+/// Ignores the spelling of fault verbs, so that campaigns of earlier releases resume and merge.
+impl PartialEq for Part {
+    fn eq(&self, other: &Part) -> bool {
+        self.cell == other.cell
+            && verbs::to_current(&self.command) == verbs::to_current(&other.command)
+    }
 }
 
 /// All runs of a campaign: every cell with every seed.
@@ -139,7 +148,7 @@ impl Plan {
     pub fn agrees_with(&self, other: &Plan) -> Result<(), [String; 2]> {
         for part in &self.parts {
             let same = other.parts.iter().find(|it| it.cell == part.cell);
-            if let Some(same) = same.filter(|it| it.command != part.command) {
+            if let Some(same) = same.filter(|it| *it != part) {
                 return Err([part.command.clone(), same.command.clone()]);
             }
         }
@@ -315,6 +324,18 @@ pub(super) mod tests {
             }
             assert_eq!((sum as u64, all.len()), (plan.runs(), sum));
         }
+    }
+
+    #[test]
+    fn plans_agree_whatever_the_spelling_of_their_verbs() {
+        let with = |fault: &str| {
+            let mut plan = plan(&["raft"], 1);
+            plan.parts[0].command += &format!(" --schedule 'seed 0; at 1s {fault}'");
+            plan
+        };
+        assert_eq!(with("fill n1"), with("full-disk n1"));
+        assert_eq!(with("fill n1").agrees_with(&with("full-disk n1")), Ok(()));
+        assert!(with("fill n1").agrees_with(&with("fsync-failure n1")).is_err());
     }
 
     #[test]

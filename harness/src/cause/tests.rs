@@ -179,7 +179,11 @@ fn reports_every_kind_of_fault_while_it_is_active() {
     }
     // Every kind of shutdown is covered above. File faults are one-off events, not node states.
     for shutdown in Shutdown::ALL {
-        assert!(faults.iter().any(|it| it.starts_with(shutdown.name())));
+        assert!(
+            faults
+                .iter()
+                .any(|it| it.starts_with(rashomon_nemesis::verbs::original(shutdown.name())))
+        );
     }
     assert!(FileFault::ALL.iter().all(|it| format!("{} n2", it.name()).parse::<Action>().is_ok()));
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule, Step};
+use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule, Step, verbs};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -160,6 +160,7 @@ impl Common {
         let mut hash = Sha256::new();
         for seed in self.seeds() {
             let (operations, schedule) = self.drawn(seed);
+            let schedule = verbs::to_original(&schedule.to_string());
             hash.update(format!("{schedule}\n{operations}\n"));
         }
         hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
@@ -234,6 +235,15 @@ pub(super) mod tests {
             trusts_clocks: false,
         };
         Candidate { profile, nodes: 5, expect: None }
+    }
+
+    #[test]
+    fn the_digest_hashes_the_original_verbs() {
+        let schedule = Some("at 1s clock-jump n1 by 3s".parse().expect("a schedule"));
+        let common = Common { schedule, runs: 1, ..common() };
+        let text = format!("seed 7\nat 2s leap n1 by 3s\n\n{}\n", common.drawn(7).0);
+        let hash: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(common.digest(), hash[..12]);
     }
 
     #[test]

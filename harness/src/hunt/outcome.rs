@@ -165,7 +165,9 @@ fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
 
 /// Returns an action in the canonical form used in histories.
 fn canonical(action: &str) -> String {
-    action.parse::<rashomon_nemesis::Fault>().map_or(action.to_owned(), |fault| fault.to_string())
+    let fault = action.parse::<rashomon_nemesis::Fault>();
+    fault
+        .map_or(action.to_owned(), |fault| rashomon_nemesis::verbs::to_original(&fault.to_string()))
 }
 
 /// Returns the results with only the findings that are not about guarantees, such as crashes.

@@ -151,7 +151,7 @@ fn faults(target: &Target) -> Vec<(String, u32)> {
         (target.can(FaultKind::Restart), format!("stop {leader}"), 2),
         (target.can(FaultKind::Pause), format!("pause {leader}"), if is_cluster { 6 } else { 1 }),
         (is_cluster && target.can(FaultKind::Pause), "pause random 1".into(), 3),
-        (target.can(FaultKind::Clock), format!("drift {leader} at 25%"), 1),
+        (target.can(FaultKind::Clock), format!("clock-drift {leader} at 25%"), 1),
         (target.can_lose_power(), format!("{POWER_LOSS} {leader}"), 2),
     ];
     let built_in =

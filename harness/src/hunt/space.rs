@@ -6,6 +6,7 @@ use rashomon_nemesis::FaultKind;
 use serde::{Deserialize, Serialize};
 
 use super::patterns;
+use super::trial::POWER_LOSS;
 use crate::plan::profile;
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::WorkloadName;
@@ -49,6 +50,12 @@ pub(super) fn weights(workload: WorkloadName) -> (u32, u32) {
     }
     let listed = WORKLOADS.iter().find(|(name, ..)| *name == workload.name);
     listed.map_or((1, 1), |(_, timed, aimed)| (*timed, *aimed))
+}
+
+/// Returns the name under which `verb` is stored in [`Choices::faults`]: its original spelling,
+/// except for `power-loss`, which hunts have always stored as such.
+pub(super) fn choice_name(verb: &str) -> String {
+    if verb == POWER_LOSS { verb } else { rashomon_nemesis::verbs::original(verb) }.to_owned()
 }
 
 /// Returns a sequence in which each workload appears as many times as its weight, evenly spread and
@@ -217,7 +224,7 @@ impl Space {
             workloads: self.workloads.iter().map(ToString::to_string).collect(),
             sizes: targets().map(|target| target.nodes.to_string()).collect(),
             patterns: targets().flat_map(patterns::names).map(str::to_owned).collect(),
-            faults: targets().flat_map(patterns::verbs).collect(),
+            faults: targets().flat_map(patterns::verbs).map(|verb| choice_name(&verb)).collect(),
             admin_actions: targets().flat_map(Target::all_admin_actions).collect(),
         }
     }

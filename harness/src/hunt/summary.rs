@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::outcome::Weakness;
-use super::space::Choices;
+use super::space::{Choices, choice_name};
 use super::state::{Group, Hunt};
 use super::trial::Setup;
 use crate::campaign::{self, Counts, Doubt, Ending, Shard, Signature};
@@ -187,7 +187,7 @@ impl Hunt {
             for step in entry.note.outcome.steps(&trial.timeline) {
                 match step.admin_action() {
                     Some(action) => tested.admin_actions.insert(action.to_owned()),
-                    None => tested.faults.insert(step.verb().to_owned()),
+                    None => tested.faults.insert(choice_name(step.verb())),
                 };
             }
             crashes_tried += trial.timeline.points().count();

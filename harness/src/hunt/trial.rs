@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, FaultPlan, Moment, Schedule};
-use serde::{Deserialize, Serialize};
+use rashomon_nemesis::{CrashPoint, FaultPlan, Moment, Schedule, verbs};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::points::Kind;
 use crate::plan::{Nemesis, Plan, Request};
@@ -53,6 +53,7 @@ pub(super) struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) aim: Option<Aim>,
     /// The fault without its times: `kill n2`.
+    #[serde(deserialize_with = "read_action")]
     pub(super) action: String,
     /// Duration of the fault, written after `for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,6 +64,12 @@ pub(super) struct Step {
     /// Whether the step waits for a crash point during the cluster's first start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_first_start: bool,
+}
+
+/// Reads an action and updates its verb, so that the steps of an earlier release's hunt compare
+/// equal to new ones.
+fn read_action<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    String::deserialize(deserializer).map(|action| verbs::to_current(&action))
 }
 
 /// The crash point that a step waits for.
@@ -369,5 +376,16 @@ impl Trial {
             ..Request::default()
         };
         request.plan(system)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_steps_are_read_with_current_verbs() {
+        let step: Step = serde_json::from_str(r#"{"at":1,"action":"drift n1 at 25%"}"#).unwrap();
+        assert_eq!(step, Step::new(1, "clock-drift n1 at 25%", None));
     }
 }

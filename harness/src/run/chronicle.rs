@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::{Action, Node, Resolved};
+use rashomon_nemesis::{Action, Node, Resolved, Shutdown, verbs};
 use serde::{Deserialize, Serialize};
 
 use super::crash_points::{ADMIN, CRASH_POINT, DISK_ERROR};
@@ -19,6 +19,9 @@ use super::names::replace_words;
 use super::recorder::Entry;
 
 /// A fault, from injection to healing.
+///
+/// `kind`, `asked` and `done` have the original spelling of fault verbs, as in the history. Convert
+/// them with [`verbs::to_current`] for display.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultSpan {
     /// The fault's ID within the run, starting at 1.
@@ -83,7 +86,12 @@ impl FaultSpan {
     /// Returns what the fault did. Use this instead of parsing [`done`](Self::done);
     /// [`sentence`](Self::sentence) and [`observed`](Self::observed) are only for display.
     pub fn injected(&self) -> Injected {
-        if let Some(action) = self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done)) {
+        // Actions are recorded with their original verbs, so `fill n1` is an action, whereas
+        // `full-disk n1` is a random fault. No random fault is called `power-loss`.
+        let verb = self.done.split_whitespace().next().unwrap_or_default();
+        if (verbs::original(verb) == verb || verb == Shutdown::Unplug.name())
+            && let Some(action) = self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done))
+        {
             return Injected::Action(action);
         }
         // A random fault is recorded as its kind followed by the node.
@@ -147,11 +155,11 @@ pub struct MemoryUse {
 pub fn struck(id: u64, resolved: &Resolved) -> Entry {
     let value = map([
         ("fault", number(id)),
-        ("asked", Value::text(resolved.asked.to_string())),
-        ("done", Value::text(resolved.action.to_string())),
+        ("asked", Value::text(verbs::to_original(&resolved.asked.to_string()))),
+        ("done", Value::text(verbs::to_original(&resolved.action.to_string()))),
         ("sentence", Value::text(resolved.sentence())),
     ]);
-    named_entry("nemesis", resolved.asked.name(), value)
+    named_entry("nemesis", verbs::original(resolved.asked.name()), value)
 }
 
 /// Returns the entry for a random node fault that is not part of the schedule.
@@ -177,7 +185,7 @@ pub(super) fn directed(
 ) -> Entry {
     let value = map([
         ("fault", number(id)),
-        ("asked", Value::text(asked)),
+        ("asked", Value::text(verbs::to_original(asked))),
         ("done", Value::text(node.map_or(kind.to_owned(), |node| format!("{kind} {node}")))),
         ("sentence", Value::text(sentence)),
     ]);
@@ -374,6 +382,27 @@ mod tests {
             let expected = Injected::Unscheduled { impact, nodes: vec!["n2".into()] };
             assert_eq!(injected(mishap(1, kind, "n2", "")), expected, "{kind}");
         }
+    }
+
+    #[test]
+    fn faults_are_recorded_with_their_original_verbs() {
+        for (current, original) in [
+            ("half-open n1 | n2", "strand n1 | n2"),
+            ("power-loss n1", "unplug n1"),
+            ("slow-cpu n1 at 10%", "throttle n1 at 10%"),
+            ("clock-jump n1 by 3s", "leap n1 by 3s"),
+            ("clock-drift n1 at 50%", "drift n1 at 50%"),
+            ("clock-strobe n1 every 1s", "strobe n1 every 1s"),
+            ("full-disk n1", "fill n1"),
+            ("fsync-failure n1", "balk n1"),
+        ] {
+            let span = &faults(&[event(0, struck(1, &resolved(current, current)))])[0];
+            assert_eq!([&*span.asked, &*span.done], [original, original]);
+            assert_eq!(Some(&*span.kind), original.split(' ').next());
+            assert_eq!(span.injected(), Injected::Action(current.parse().unwrap()));
+        }
+        let entry = directed(1, CRASH_POINT, "at 0s when n1 enters f then full-disk n1", None, "");
+        assert_eq!(faults(&[event(0, entry)])[0].asked, "at 0s when n1 enters f then fill n1");
     }
 
     #[test]

@@ -327,7 +327,7 @@ impl<W: Network> Injector<W> {
         Ok(crashed)
     }
 
-    /// Returns the exits since the last call that no `kill`, `stop` or `unplug` caused. Does not
+    /// Returns the exits since the last call that no `kill`, `stop` or `power-loss` caused. Does not
     /// block.
     ///
     /// Call this before every action, because a restart discards the status of the previous

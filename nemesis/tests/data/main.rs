@@ -313,7 +313,7 @@ fn errors_give_the_position_and_the_expected_input() {
     let error = |text: &str| text.parse::<Schedule>().expect_err(text).to_string();
     let set = "a node set: `leader`, `random 2`, `minority`, `majority`, `everyone`, `rest`, \
                `nobody` or nodes such as `n1, n2`";
-    let faults = "cut, hold, slow, lose, limit, reset, strand, heal, kill, stop, unplug, restart, pause, throttle, squeeze, leap, drift, strobe, stall, fill, balk, resume, steady, clear, flip, truncate, save, rollback, add, remove, retire and transfer";
+    let faults = "cut, hold, slow, lose, limit, reset, half-open, heal, kill, stop, power-loss, restart, pause, slow-cpu, squeeze, clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, resume, steady, clear, flip, truncate, save, rollback, add, remove, retire and transfer";
     for (text, expected) in [
         ("at 3s heal\nat 4s brew tea", format!("line 2: unknown fault \"brew\"; valid names are {faults}")),
         ("at 4s puase n1", format!("unknown fault \"puase\"; did you mean pause? Valid names are {faults}")),
@@ -435,8 +435,8 @@ fn resolved_faults_are_described_in_words() {
         ("cut n1 | n1", "cut no link"),
         ("kill leader", "n3 (leader) killed"),
         ("restart", "nobody restarted"),
-        ("unplug leader", "n3 (leader) lost power"),
-        ("balk n1, n2", "disks of n1, n2 fail to sync"),
+        ("power-loss leader", "n3 (leader) lost power"),
+        ("fsync-failure n1, n2", "disks of n1, n2 fail to sync"),
         ("flip n1", "a bit of nobody flipped"),
         ("heal", "all links open again"),
         ("add", "n6 to be added"),

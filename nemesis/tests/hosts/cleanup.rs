@@ -41,7 +41,7 @@ async fn faulty_cluster(directory: &Path) -> Injector<Hosts> {
         "lose n2 -> n1 at 50%",
         "limit n2 -> n1 to 1kB/s",
         "reset n1 | n2",
-        "strand n1 | n2",
+        "half-open n1 | n2",
         "pause n2",
     ] {
         let action: Action = line.parse().expect("a valid action");

@@ -273,7 +273,7 @@ fn etcd_tolerates_pauses_delays_kills_and_one_way_cuts() {
         // timestamps show that one clock is an hour ahead, even after a restart.
         for is_first_pass in [true, false] {
             if is_first_pass {
-                assert_eq!(cluster.apply(&format!("leap {a} by 60m")).await.ailing, [a]);
+                assert_eq!(cluster.apply(&format!("clock-jump {a} by 60m")).await.ailing, [a]);
             } else {
                 cluster.apply(&format!("kill {a}")).await;
                 cluster.apply(&format!("restart {a}")).await;

@@ -291,7 +291,7 @@ fn a_half_open_connection_is_closed_only_at_the_receiver() {
     sandboxed(name, &["ip", "nft", "ss"], || async {
         let mut hosts = two_hosts().await;
         let (mut near, mut far) = connection(&hosts, N1, N2);
-        inject(&mut hosts, "strand n1 -> n2").await;
+        inject(&mut hosts, "half-open n1 -> n2").await;
         far.read(&mut [0]).expect_err("the receiver's end is still open");
         near.write_all(b"lost").expect("the sender has not noticed");
         near.set_read_timeout(Some(SILENCE_TIMEOUT)).expect("a timeout");

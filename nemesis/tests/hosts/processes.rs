@@ -52,7 +52,7 @@ fn a_daemon_is_paused_and_killed_with_its_node() {
             let none = KeptFaults::default();
             for (action, kept, expected) in [
                 ("pause n1, n2", &none, ["stopped", "stopped"]),
-                ("throttle n1 at 99%", &none, ["stopped", "stopped"]),
+                ("slow-cpu n1 at 99%", &none, ["stopped", "stopped"]),
                 ("resume", &pause, ["stopped", "running"]),
                 ("resume", &throttle, ["running", "running"]),
                 ("kill n2", &none, ["running", "gone"]),

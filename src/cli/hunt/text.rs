@@ -8,6 +8,7 @@ use rashomon_harness::campaign::{Ending, Signature};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::hunt::{Covered, Finding, PointCounts, Reproduction, Summary, WeaknessSeen};
 use rashomon_harness::plan::as_given;
+use rashomon_nemesis::verbs;
 use rashomon_report::campaign::short;
 
 use crate::cli::shards::describe_missing;
@@ -113,9 +114,6 @@ fn weakness(seen: &WeaknessSeen) -> String {
 }
 
 fn coverage(covered: &Covered) -> String {
-    let list = |names: &BTreeSet<String>, separator: &str| {
-        Vec::from_iter(names.iter().map(|it| as_given(it))).join(separator)
-    };
     let mut text = "\nCoverage\n".to_owned();
     for ((title, tested), (_, untested)) in
         covered.tested.lists().into_iter().zip(covered.untested.lists())
@@ -123,9 +121,12 @@ fn coverage(covered: &Covered) -> String {
         // Settings contain commas.
         let separator =
             if tested.iter().chain(untested).any(|it| it.contains(',')) { "; " } else { ", " };
-        let tested = (!tested.is_empty()).then(|| list(tested, separator));
-        let untested =
-            (!untested.is_empty()).then(|| format!("not tested: {}", list(untested, separator)));
+        let display = if title == "faults" { verbs::current } else { as_given };
+        let list = |names: &BTreeSet<String>| {
+            Vec::from_iter(names.iter().map(|name| display(name))).join(separator)
+        };
+        let tested = (!tested.is_empty()).then(|| list(tested));
+        let untested = (!untested.is_empty()).then(|| format!("not tested: {}", list(untested)));
         text += &field(title, tested.into_iter().chain(untested));
     }
     for (title, points) in [("disk calls", covered.disk_calls), ("functions", covered.functions)] {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::verdict::FindingKind;
 use rashomon_harness::campaign::Shard;
+use rashomon_nemesis::verbs;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
@@ -17,12 +18,20 @@ use crate::exit::Exit;
 const STEM: &str = "seeds";
 
 /// The full seed range and the settings that all shards share.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Seeds {
     /// The command that runs seed 0, which includes every setting.
     command: String,
     first: u64,
     last: u64,
+}
+
+/// Ignores the spelling of fault verbs, so that shards of an earlier release can be merged.
+impl PartialEq for Seeds {
+    fn eq(&self, other: &Seeds) -> bool {
+        let key = |seeds: &Seeds| (verbs::to_current(&seeds.command), seeds.first, seeds.last);
+        key(self) == key(other)
+    }
 }
 
 impl fmt::Display for Seeds {

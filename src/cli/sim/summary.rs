@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cli::{look, print, print_results};
 use rashomon_harness::figures::many;
 use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_nemesis::verbs;
 use rashomon_report::terminal::{self, Detail, Ink, Look, printable};
 use rashomon_simulator::Scenario;
 use rashomon_simulator::explore::{Coverage, Exploration};
@@ -128,8 +129,13 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
     }
     let Coverage { operations, ok, fail, info, overlapping, .. } = coverage;
     writeln!(out, "operations {operations}: {ok} ok, {fail} failed, {info} indeterminate")?;
-    let faults: Vec<String> = coverage
-        .faults
+    // A scheduled `leap` and a random `clock-jump` are counted together.
+    let mut by_verb = BTreeMap::new();
+    for (kind, (injected, effective)) in &coverage.faults {
+        let counts = by_verb.entry(verbs::current(kind)).or_insert((0, 0));
+        *counts = (counts.0 + injected, counts.1 + effective);
+    }
+    let faults: Vec<String> = by_verb
         .iter()
         .map(|(kind, (injected, effective))| format!("{injected} {kind}, {effective} took effect"))
         .collect();

@@ -55,7 +55,7 @@ fn a_fault_with_a_duration_restarts_only_the_nodes_that_it_stopped() {
 #[test]
 fn overlapping_faults_end_one_by_one_in_the_history() {
     let plan = plan(
-        "at 0.1s pause n1, n2; at 0.2s pause n3 for 1s; at 0.3s throttle n3 at 10% for 0.1s\n\
+        "at 0.1s pause n1, n2; at 0.2s pause n3 for 1s; at 0.3s slow-cpu n3 at 10% for 0.1s\n\
          at 0.5s resume n1; at 0.7s resume n2",
     );
     let run = drive(&plan, &profile(), &mut Healthy);
