@@ -4,7 +4,7 @@
 //! names beside the current ones. Nothing here should change with the product: it describes a past release.
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_nemesis::{FaultPlan, Schedule};
+use rashomon_nemesis::{FaultPlan, Schedule, parse_duration};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -82,7 +82,7 @@ fn add_old_plan_fields(plan: &mut Object) {
             plan.insert("reads".into(), mode.into());
         }
         let range = setting.strip_prefix("election=").and_then(|range| range.split_once(".."));
-        let ms = |text: &str| text.strip_suffix("ms")?.parse::<u64>().ok();
+        let ms = |text: &str| u64::try_from(parse_duration(text).ok()?.as_millis()).ok();
         if let Some((min, max)) = range {
             plan.insert("election".into(), json!({ "min_ms": ms(min), "max_ms": ms(max) }));
         }

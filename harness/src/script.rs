@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Moment, ParseError};
+use rashomon_nemesis::{DurationError, Moment, parse_duration};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -54,8 +54,8 @@ pub struct ScriptError {
 enum LineError {
     #[error("invalid operation {0:?}; write it as `at 1.5s client 0 read x0`")]
     Form(String),
-    #[error("invalid time {0:?}; write it as `1.5s` or `350ms`")]
-    Time(String, ParseError),
+    #[error("{0:?}: {1}")]
+    Time(String, DurationError),
     #[error("{0:?} is not a pool size; write it as `pool 250`, with 1 to {CLIENTS_MAX} clients")]
     Pool(String),
     #[error(transparent)]
@@ -215,11 +215,10 @@ fn parse_line(text: &str) -> Result<Planned, LineError> {
     let ["at", time, "client", client, operation @ ..] = words.as_slice() else {
         return Err(form());
     };
-    let moment: Moment =
-        time.parse().map_err(|error| LineError::Time((*time).to_owned(), error))?;
+    let at = parse_duration(time).map_err(|error| LineError::Time((*time).to_owned(), error))?;
     let client = client.parse().ok().filter(|client| *client < CLIENTS_MAX).ok_or_else(form)?;
     let operation = operation.join(" ").parse().map_err(LineError::Operation)?;
-    Ok(Planned { at: moment.0, client, operation })
+    Ok(Planned { at, client, operation })
 }
 
 /// Maximum number of clients in a script.
@@ -269,12 +268,20 @@ mod tests {
             ("at 1s client 0 read x0\nat 2s client read x0", "operation 2: "),
             ("pool 0", "`pool 250`"),
             ("pool 10001", "`pool 250`"),
-            ("at 1 client 0 read x0", "`1.5s`"),
+            ("at soon client 0 read x0", "write 30s, 500ms"),
             ("at 1s client 0 drop x0", "`write KEY INT`"),
             ("at 1s client 99999 read x0", "`at 1.5s client 0 read x0`"),
         ] {
             let error = text.parse::<Script>().unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
+        }
+    }
+
+    #[test]
+    fn times_accept_every_form_of_duration() {
+        for time in ["90", "90.", "90s", "1.5m", "1.5min", ".025h", "90000ms", "9e7us"] {
+            let script: Script = format!("at {time} client 0 read x0").parse().expect(time);
+            assert_eq!(script.operations()[0].at, Duration::from_secs(90), "{time}");
         }
     }
 }

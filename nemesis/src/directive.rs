@@ -118,8 +118,8 @@ impl Directive {
                 .error("`leader changes`, or nodes and a crash point, as in `n1 calls fsync on *`")
         })?;
         let point = CrashPoint::parse(cursor)?;
-        // `hold` is also a link fault. A duration starts with a digit, and a node set never does.
-        let has_time = cursor.peek_at(1).starts_with(|it: char| it.is_ascii_digit());
+        // `hold` is also a link fault. A duration starts like a number, and a node set never does.
+        let has_time = cursor.peek_at(1).starts_with(|c: char| matches!(c, '0'..='9' | '.' | '+'));
         let hold = if has_time && cursor.take("hold") { cursor.time()? } else { Duration::ZERO };
         cursor.take("then");
         let (then, fault) = match cursor.peek() {

@@ -21,6 +21,7 @@ mod directive;
 mod disk;
 #[cfg(target_os = "linux")]
 mod durable;
+mod duration;
 mod external_clock;
 mod fault;
 mod file_fault;
@@ -62,6 +63,7 @@ pub use deprecated::*;
 pub use directive::{Directive, Then, When};
 #[cfg(target_os = "linux")]
 pub use disk::{DiskError, FsyncFault, Fsyncs, Volume};
+pub use duration::{DurationError, parse_duration};
 pub use fault::{Fault, Partition, Split, UnknownNode};
 pub use file_fault::FileFault;
 pub use generate::{FaultKind, FaultKinds};

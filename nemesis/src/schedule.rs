@@ -36,10 +36,11 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::directive::{Directive, Then, When};
+use crate::duration::parse_duration;
 use crate::fault::{Fault, UnknownNode};
 use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
-use crate::text::{Cursor, Moment, ParseError, display_short_time, display_time, text_form};
+use crate::text::{Cursor, ParseError, display_short_time, display_time, text_form};
 
 /// Maximum number of steps that `every` may expand a schedule to.
 const STEPS_MAX: usize = 1_000_000;
@@ -595,11 +596,15 @@ fn parse_every(
     max_lines: usize,
 ) -> Result<Vec<Line>, ParseError> {
     const PERIOD: &str = "a period such as `5s` or `5s±2s`, with jitter no larger than the period";
-    let time = |text: &str| text.parse().ok().map(|Moment(time)| time);
-    let (period, jitter) = cursor.word(PERIOD, |word| match word.split_once('±') {
-        None => Some((time(word)?, Duration::ZERO)),
-        Some((period, jitter)) => Some((time(period)?, time(jitter)?)),
-    })?;
+    let (period, jitter) = match cursor.peek().split_once('±') {
+        None => (cursor.time().map_err(|_| cursor.error(PERIOD))?, Duration::ZERO),
+        Some((period, jitter)) => cursor.word(PERIOD, |_| {
+            // `500±100ms` is ambiguous: the period could be in seconds or in milliseconds.
+            let has_unit = |text: &str| text.ends_with(char::is_alphabetic);
+            let times = parse_duration(period).ok().zip(parse_duration(jitter).ok());
+            times.filter(|_| has_unit(period) == has_unit(jitter))
+        })?,
+    };
     let error = cursor.error(PERIOD);
     if period.is_zero() || jitter > period {
         return Err(error);

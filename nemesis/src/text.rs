@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::duration::{FORMS, parse_duration, unit_nanoseconds};
 use crate::node_fault::Percent;
 
 /// An error from parsing a schedule, fault, node set or list of fault kinds.
@@ -188,21 +189,14 @@ impl<'a> Cursor<'a> {
         self.word(expected, |text| digits_only(text).then(|| text.parse().ok()).flatten())
     }
 
-    /// Parses a duration such as `3.2s`, `350ms`, `150us`, `2m` or `1h`. The unit may be a separate
-    /// token.
+    /// Parses a duration with [`parse_duration`]. The unit may be a separate token.
     pub(crate) fn time(&mut self) -> Result<Duration, ParseError> {
-        const EXPECTED: &str = "a time such as `3.2s`, `350ms`, `2m` or `1h`";
-        let text = self.peek();
-        let unit_at = text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len());
-        let (number, unit) = text.split_at(unit_at);
-        if unit.is_empty() && !number.is_empty() {
-            let unit = self.peek_at(1);
-            let time = duration(number, unit).ok_or_else(|| self.error(EXPECTED))?;
-            self.advance();
-            self.advance();
-            return Ok(time);
-        }
-        self.word(EXPECTED, |_| duration(number, unit))
+        let tokens = if unit_nanoseconds(self.peek_at(1)).is_some() { 2 } else { 1 };
+        let text = Vec::from_iter((0..tokens).map(|distance| self.peek_at(distance))).join(" ");
+        let time =
+            parse_duration(&text).map_err(|_| self.error(&format!("a duration ({FORMS})")))?;
+        (0..tokens).for_each(|_| self.advance());
+        Ok(time)
     }
 
     /// Parses `by` and a duration.
@@ -284,34 +278,6 @@ pub(crate) fn counted(number: u64, noun: &str) -> String {
     format!("{number} {noun}{plural}")
 }
 
-/// Converts a decimal number and a unit to an exact duration. Returns `None` if either is invalid,
-/// or if the value is not a whole number of nanoseconds.
-fn duration(number: &str, unit: &str) -> Option<Duration> {
-    const SECOND: u128 = 1_000_000_000;
-    let unit: u128 = match unit {
-        "us" => SECOND / 1_000_000,
-        "ms" => SECOND / 1000,
-        "s" => SECOND,
-        "m" | "min" => 60 * SECOND,
-        "h" => 3600 * SECOND,
-        _ => return None,
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    if !digits(whole) || !digits(fraction) {
-        return None;
-    }
-    let fraction = fraction.trim_end_matches('0');
-    let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let scaled = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit)?;
-    if scaled % scale != 0 {
-        return None;
-    }
-    let nanoseconds = scaled / scale;
-    let seconds = u64::try_from(nanoseconds / SECOND).ok()?;
-    Some(Duration::new(seconds, u32::try_from(nanoseconds % SECOND).ok()?))
-}
-
 /// Formats a duration in seconds at full precision, in a form that [`Cursor::time`] parses.
 pub(crate) fn display_time(time: Duration) -> String {
     let text = format!("{}.{:09}", time.as_secs(), time.subsec_nanos());
@@ -356,8 +322,7 @@ pub(crate) fn from_quotes(token: &str) -> Option<String> {
     Some(text)
 }
 
-/// A duration as written in schedules and scenarios: `3.2s`, `350ms`, `150us`, `2m` or `1h`. It is
-/// printed in seconds.
+/// A duration that is read in any form that [`parse_duration`] accepts, and printed in seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Moment(pub Duration);
 
@@ -410,23 +375,6 @@ pub(crate) use text_form;
 mod tests {
     use super::*;
     use proptest::prelude::*;
-
-    #[test]
-    fn times_are_exact() {
-        let read = |text: &str| Cursor::new(text).time().map_err(|error| error.to_string());
-        assert_eq!(read("3.2s"), Ok(Duration::from_millis(3200)));
-        assert_eq!(read("3.2 s"), Ok(Duration::from_millis(3200)));
-        assert_eq!(read("350ms"), Ok(Duration::from_millis(350)));
-        assert_eq!(read("150us"), Ok(Duration::from_micros(150)));
-        assert_eq!(read("1.5m"), Ok(Duration::from_secs(90)));
-        assert_eq!(read("2h"), Ok(Duration::from_secs(7200)));
-        assert_eq!(read("0.000000001s"), Ok(Duration::from_nanos(1)));
-        for bad in ["", "s", "3", "3.s", ".5s", "-1s", "1e3s", "3d", "0.0000000001s", "3,2s"] {
-            assert!(read(bad).is_err(), "{bad:?} was read as a time");
-        }
-        let huge = "9".repeat(200) + "s";
-        assert!(read(&huge).is_err());
-    }
 
     #[test]
     fn columns_count_characters() {

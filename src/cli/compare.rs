@@ -16,7 +16,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 use rashomon_harness::version::Versioned;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule, parse_duration};
 use rashomon_report::comparison::text;
 use rashomon_report::html::comparison::{render, verdict};
 
@@ -27,7 +27,7 @@ use super::live::{RecoveryTimeout, run_and_save};
 use super::signals::Signals;
 use super::system::{self, Chosen};
 use super::test::{rate, seed};
-use super::{complain, duration, look, print_results, print_text, printable, tell_text};
+use super::{complain, look, print_results, print_text, printable, tell_text};
 use crate::compare::simulate_all;
 use crate::exit::Exit;
 
@@ -65,7 +65,7 @@ pub(super) struct CompareArguments {
     #[arg(long, default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
     rate: f64,
     /// Duration of the workload
-    #[arg(long, default_value = "15s", value_parser = duration::parse, help_heading = "Workload")]
+    #[arg(long, default_value = "15s", value_parser = parse_duration, help_heading = "Workload")]
     time_limit: Duration,
     /// Comma-separated kinds of fault, or all or none; see `rashomon list faults`
     #[arg(long, default_value = "partition", help_heading = "Faults")]

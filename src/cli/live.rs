@@ -12,12 +12,13 @@ use rashomon_harness::run::live::Tally;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
+use rashomon_nemesis::parse_duration;
 use rashomon_report::save;
 use rashomon_report::terminal::{self, Look};
 
 use super::progress::Progress;
 use super::signals::Signals;
-use super::{complain, duration, heal, look, print, print_results, tell_text};
+use super::{complain, heal, look, print, print_results, tell_text};
 use crate::exit::Exit;
 
 /// Options for the output of a live run, and for when it ends.
@@ -45,7 +46,7 @@ pub(super) struct RecoveryTimeout {
 }
 
 fn recovery_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = duration::parse(text)?;
+    let timeout = parse_duration(text).map_err(|error| error.to_string())?;
     let is_long_enough = timeout >= Duration::from_secs(1);
     is_long_enough.then_some(timeout).ok_or_else(|| "it must be at least a second".to_owned())
 }

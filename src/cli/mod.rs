@@ -25,7 +25,6 @@ mod cluster;
 mod compare;
 mod convert;
 mod doctor;
-mod duration;
 mod explain;
 mod heal;
 mod help;
@@ -336,5 +335,35 @@ fn complain_about(file: &str, error: &dyn std::error::Error, hint: Option<&str>)
     }
     if let Some(hint) = hint {
         tell!("\nhint: {}", escaped(hint));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn flags_accept_every_form_of_duration() {
+        let flags = [
+            "test --time-limit",
+            "test --recovery-timeout",
+            "sim --time-limit",
+            "compare raft eventual --time-limit",
+            "campaign --time-limit",
+            "hunt --store raft --time-budget",
+            "check history.jsonl --time-limit",
+            "maelstrom test -w echo --bin node --time-limit",
+            "maelstrom test -w echo --bin node --recovery",
+        ];
+        for flag in flags {
+            let parse = |time: &str| {
+                let words = flag.split(' ').chain([time]).map(str::to_owned);
+                let parsed = super::parse(words);
+                parsed.map(|_| ()).map_err(|error| error.to_string())
+            };
+            for time in ["90", "90.", "90s", "90 s", "1.5m", "1.5min", ".025h", "90000ms", "9e7us"]
+            {
+                assert_eq!(parse(time), Ok(()), "{flag} {time}");
+            }
+            assert!(parse("3d").is_err_and(|error| error.contains("write 30s, 500ms")), "{flag}");
+        }
     }
 }

@@ -8,9 +8,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use rashomon_harness::figures::many;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::parse_duration;
 use rashomon_report::home::{Entry, State, table};
 
-use super::{complain, duration, print_json, print_text};
+use super::{complain, print_json, print_text};
 use crate::exit::Exit;
 use crate::home::index::Index;
 
@@ -86,7 +87,7 @@ pub(super) struct PruneArguments {
     #[arg(long, default_value = "runs", value_name = "DIR")]
     out: PathBuf,
     /// Delete only runs older than this, such as 48h
-    #[arg(long, value_parser = duration::parse, value_name = "TIME", default_value = "168h")]
+    #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "168h")]
     older_than: Duration,
     /// Also delete runs with a violation, an UNKNOWN verdict, or no verdict
     #[arg(long)]

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_nemesis::parse_duration;
 use rashomon_stores::node::{PartBody, Told};
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use serde::Serialize;
 
-use super::{complain, duration, print_json, print_text};
+use super::{complain, print_json, print_text};
 use crate::exit::Exit;
 use rashomon_systems::builtin::snapshot::{SnapshotError, addresses, converged, left_out, take};
 
@@ -21,7 +22,7 @@ pub(super) struct SnapshotArguments {
     #[arg(required = true, value_name = "RUN|URL")]
     cluster: Vec<String>,
     /// Time to wait for a complete snapshot
-    #[arg(long, alias = "patience", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    #[arg(long, alias = "patience", value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     timeout: Duration,
     /// Print the snapshot as JSON on standard output
     #[arg(long, help_heading = "Output")]

@@ -7,11 +7,12 @@ use clap::{ArgAction, Args};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::{self, Nemesis, Request};
 use rashomon_harness::system::Unsuitable;
+use rashomon_nemesis::parse_duration;
 use rashomon_stores::raft::{Election, ReadMode};
 
+use super::complain;
 use super::live::{Output, execute_plan};
 use super::system::{self, Chosen, Steps};
-use super::{complain, duration};
 use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history
@@ -38,10 +39,10 @@ pub(super) struct TestArguments {
     #[arg(long, value_name = "OPS", default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
     rate: f64,
     /// Duration of the workload, such as 30s or 2h
-    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = duration::parse, help_heading = "Workload")]
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration, help_heading = "Workload")]
     time_limit: Duration,
     /// Client timeout for one operation. Default: 1s, unless the store sets its own
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Workload")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")]
     operation_timeout: Option<Duration>,
     /// Let clients pick a node for each operation, instead of staying with one home node
     #[arg(long, help_heading = "Workload")]

@@ -7,11 +7,12 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_nemesis::parse_duration;
 use rashomon_stores::catalogue::{Mutant, Store, UnknownName};
 use serde::Serialize;
 
 use super::signals::Signals;
-use super::{complain, duration, print_json, print_text};
+use super::{complain, print_json, print_text};
 use crate::exit::Exit;
 use crate::zoo::{Effort, Fate, Report, hunt_until, table};
 
@@ -28,13 +29,13 @@ pub(super) struct ZooArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
     /// Maximum wall-clock time to search for each bug
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     time_limit: Duration,
     /// Number of seeds to run for each control
     #[arg(long, default_value_t = 200, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     control_seeds: u64,
     /// Duration of each run's workload, in virtual time
-    #[arg(long, alias = "run", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    #[arg(long, alias = "run", value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     run_duration: Duration,
     /// Print the results as JSON on standard output
     #[arg(long)]

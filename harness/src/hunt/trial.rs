@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, FaultPlan, Moment, Schedule, verbs};
+use rashomon_nemesis::{CrashPoint, FaultPlan, Moment, Schedule, parse_duration, verbs};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::points::Kind;
@@ -93,7 +93,7 @@ impl Aim {
 
 /// Parses a schedule time into milliseconds.
 fn ms(word: &str) -> Option<u64> {
-    word.parse().ok().map(|Moment(time)| time.as_millis() as u64)
+    parse_duration(word).ok().map(|time| time.as_millis() as u64)
 }
 
 impl Step {

@@ -17,13 +17,14 @@ use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Record, Shard, Sum
 use rashomon_harness::comparison::plan::Manner;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
 
 use super::live::RecoveryTimeout;
 use super::sim::seeds;
 use super::system;
 use super::test::rate;
-use super::{complain, duration, heal, print, print_json, print_text, printable, tell_text};
+use super::{complain, heal, print, print_json, print_text, printable, tell_text};
 use crate::exit::Exit;
 use crate::output::Output;
 use cells::{Job, jobs};
@@ -75,7 +76,7 @@ pub(super) struct CampaignArguments {
     #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,
     /// Stop starting new runs after this time, such as 2h. Default: no limit
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Limits")]
     time_budget: Option<Duration>,
     /// Stop at the first violation
     #[arg(long, help_heading = "Limits")]
@@ -111,7 +112,7 @@ pub(super) struct Size {
     #[arg(long, value_name = "OPS", value_parser = rate, help_heading = "Runs")]
     pub(super) rate: Option<f64>,
     /// Duration of each run's workload, such as 30s. Default: 20s
-    #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Runs")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Runs")]
     pub(super) time_limit: Option<Duration>,
     /// Fault schedule for every run, such as 'at 2s kill leader for 1s', or a file that contains
     /// one

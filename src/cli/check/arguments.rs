@@ -11,8 +11,7 @@ use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
 use rashomon_checker::verdict::guarantees::Guarantees;
 use rashomon_checker::verdict::isolation::forbidding;
 use rashomon_checker::verdict::{ModelChoice, Spec};
-
-use crate::cli::duration;
+use rashomon_nemesis::parse_duration;
 
 /// Maximum time spent minimising a counterexample.
 const EXPLANATION_MAX: Duration = Duration::from_secs(10);
@@ -81,7 +80,7 @@ pub(in crate::cli) struct SpecArguments {
     #[arg(long)]
     certify: bool,
     /// Time limit for checking each history, not counting the time to read it. See docs/limits.md
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration, help_heading = "Limits")]
     time_limit: Duration,
     /// Memory limit for checking each history, in MiB
     #[arg(long, default_value_t = 2048, value_name = "MIB", help_heading = "Limits")]
@@ -123,7 +122,7 @@ fn clocks(text: &str) -> Result<Clocks, String> {
         "perfect" => Ok(Clocks::PERFECT),
         "hybrid" => Ok(Clocks::Hybrid),
         "unknown" => Ok(Clocks::Unknown),
-        skew => duration::parse(skew)
+        skew => parse_duration(skew)
             .map(Clocks::Within)
             .map_err(|error| format!("expected perfect, hybrid, unknown, or a time: {error}")),
     }

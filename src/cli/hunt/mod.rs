@@ -16,6 +16,7 @@ use rashomon_harness::campaign::{self, Loaded, Log, LogError, Record, Shard, run
 use rashomon_harness::hunt::{self, Hunt, Space};
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
+use rashomon_nemesis::parse_duration;
 
 use super::campaign::cells::{Job, Work};
 use super::campaign::executor::{Executor, Limits};
@@ -23,7 +24,7 @@ use super::campaign::{Failure, directory, report_failure, write_junit};
 use super::live::RecoveryTimeout;
 use super::system::{self, Chosen};
 use super::test::StoreOptions;
-use super::{complain, duration, print_json, print_text, printable, tell_text};
+use super::{complain, print_json, print_text, printable, tell_text};
 use crate::exit::Exit;
 pub(super) use hunter::Hunter;
 
@@ -40,7 +41,7 @@ pub(super) struct HuntArguments {
     #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
     nodes: Option<u16>,
     /// Stop starting new runs after this time
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration::parse, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, help_heading = "Limits")]
     time_budget: Duration,
     /// Seed for the hunt's random choices
     #[arg(long, default_value_t = 1, help_heading = "Limits")]

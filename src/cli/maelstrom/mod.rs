@@ -15,15 +15,15 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use rashomon_harness::plan::{Nemesis, Plan, Request, random_seed};
 use rashomon_harness::script::Script;
-use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, parse_duration};
 use rashomon_systems::maelstrom::{
     Latency, NODES_MAX, Protocol, RECOVERY_S, Setup, Spread, Topology, find, share,
 };
 
+use super::complain;
 use super::live::{Output, execute_plan};
 use super::system::Chosen;
 use super::test;
-use super::{complain, duration};
 use crate::exit::Exit;
 use log::LogArguments;
 use workload::WorkloadArguments;
@@ -79,7 +79,7 @@ struct TestArguments {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     test_count: u32,
     /// Duration of the workload, in seconds or with a unit, such as 2m
-    #[arg(long, value_name = "TIME", default_value = "60", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", default_value = "60", value_parser = parse_duration)]
     time_limit: Duration,
     /// Total operations per second, across all clients. With 0, the nodes run without client
     /// operations
@@ -92,7 +92,7 @@ struct TestArguments {
     #[arg(long, value_name = "KINDS", default_value = "none")]
     nemesis: FaultKinds,
     /// Mean duration of a partition, and mean time between partitions, in seconds. Default: 10
-    #[arg(long, value_name = "SECONDS", value_parser = duration::parse)]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_duration)]
     nemesis_interval: Option<Duration>,
     /// Mean latency of messages between nodes, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0)]
@@ -109,7 +109,7 @@ struct TestArguments {
     #[command(flatten)]
     options: WorkloadArguments,
     /// Seconds to wait between the end of the workload and the final reads
-    #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_S)]
+    #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_S, value_parser = whole_seconds)]
     recovery: u16,
     #[command(flatten)]
     log: LogArguments,
@@ -122,6 +122,12 @@ struct TestArguments {
 
 fn possible_values<T>(known: &[(&'static str, T)]) -> PossibleValuesParser {
     PossibleValuesParser::new(known.iter().map(|(name, _)| *name))
+}
+
+fn whole_seconds(text: &str) -> Result<u16, String> {
+    let time = parse_duration(text).map_err(|error| error.to_string())?;
+    let seconds = u16::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0);
+    seconds.ok_or_else(|| format!("it must be a whole number of seconds, at most {}", u16::MAX))
 }
 
 fn rate(text: &str) -> Result<f64, String> {

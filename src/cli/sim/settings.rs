@@ -7,12 +7,11 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_harness::plan::check_schedule;
 use rashomon_harness::workload::{UnknownWorkload, WorkloadName};
-use rashomon_nemesis::Schedule;
+use rashomon_nemesis::{Schedule, parse_duration};
 use rashomon_stores::catalogue::{Store, UnknownName};
 use rashomon_stores::raft::ReadMode;
 
 use crate::cli::campaign::Size;
-use crate::cli::duration;
 use crate::cli::system;
 use crate::cli::test::rate;
 use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
@@ -43,7 +42,7 @@ pub(in crate::cli) struct SettingsArguments {
     #[arg(long, value_name = "OPS", value_parser = rate, help_heading = "Workload")]
     rate: Option<f64>,
     /// Duration of the workload, in virtual time
-    #[arg(long, value_name = "TIME", default_value = TIME_LIMIT, value_parser = duration::parse, help_heading = "Workload")]
+    #[arg(long, value_name = "TIME", default_value = TIME_LIMIT, value_parser = parse_duration, help_heading = "Workload")]
     time_limit: Duration,
     /// Comma-separated fault kinds that a seed may inject, or `all`, `none` or `swarm`. With
     /// `swarm`, each seed gets the same schedule as in `rashomon test --nemesis swarm`. See
@@ -139,7 +138,7 @@ impl SettingsArguments {
             workload: workload.parse()?,
             concurrency: size.concurrency,
             rate: size.rate,
-            time_limit: size.time_limit.map_or_else(|| duration::parse(TIME_LIMIT), Ok)?,
+            time_limit: size.time_limit.map_or_else(|| parse_duration(TIME_LIMIT), Ok)?,
             nemesis: faults.unwrap_or("all").parse()?,
             schedule: size.schedule.as_ref().map(|steps| steps.of(store)).transpose()?,
             reads: None,

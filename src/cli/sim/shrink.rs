@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_nemesis::parse_duration;
 use serde::Serialize;
 
 use super::progress::Progress;
@@ -16,7 +17,7 @@ use super::summary::SCHEMA;
 use super::{cpus, read_scenario, seeds};
 use crate::cli::signals::Signals;
 use crate::cli::test::seed;
-use crate::cli::{complain, duration, hunt, print_results, print_text};
+use crate::cli::{complain, hunt, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::{Output, SHRUNK};
 use rashomon_harness::results::Results;
@@ -37,7 +38,7 @@ pub(in crate::cli) struct ShrinkArguments {
     #[arg(value_name = "RUN", conflicts_with_all = ["SettingsArguments", "seeds", "seed", "scenario", "tries", "out"])]
     run: Option<PathBuf>,
     /// With RUN, stop starting new runs after this time. Default: 5m
-    #[arg(long, value_name = "TIME", requires = "run", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", requires = "run", value_parser = parse_duration)]
     time_budget: Option<Duration>,
     #[command(flatten)]
     settings: SettingsArguments,

@@ -1,0 +1,130 @@
+//! The parser for durations in flags, schedules, scripts and scenarios.
+
+use std::time::Duration;
+
+/// The accepted forms, for error messages.
+pub(crate) const FORMS: &str = "write 30s, 500ms, 2m or 1h; a plain number is seconds";
+
+/// Nanoseconds per second.
+const SECOND: u64 = 1_000_000_000;
+
+/// An error from [`parse_duration`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DurationError {
+    /// The text is not a non-negative number with an optional unit.
+    #[error("invalid duration ({FORMS})")]
+    Invalid,
+    /// The value does not fit in a [`Duration`].
+    #[error("the duration is too long")]
+    TooLong,
+}
+
+/// Parses a non-negative number and an optional unit: `us`, `ms`, `s`, `m`, `min` or `h`. The
+/// default unit is seconds. The result is rounded to the nearest nanosecond.
+///
+/// ```
+/// # use rashomon_nemesis::parse_duration;
+/// # use std::time::Duration;
+/// assert_eq!(parse_duration("1.5m"), Ok(Duration::from_secs(90)));
+/// assert_eq!(parse_duration(".5"), Ok(Duration::from_millis(500)));
+/// ```
+///
+/// # Errors
+/// Fails if the number or the unit is invalid, or if the value does not fit in a [`Duration`].
+pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
+    let text = text.trim();
+    let (number, unit) = text.split_at(text.trim_end_matches(char::is_alphabetic).len());
+    let unit = if unit.is_empty() { Some(SECOND) } else { unit_nanoseconds(unit) };
+    let number = number.trim_end();
+    let value = number.parse::<f64>().ok().filter(|it| it.is_finite() && it.is_sign_positive());
+    let (value, unit) = value.zip(unit).ok_or(DurationError::Invalid)?;
+    let approximate = || Duration::try_from_secs_f64(value * (unit as f64 / SECOND as f64)).ok();
+    exact(number, unit).or_else(approximate).ok_or(DurationError::TooLong)
+}
+
+/// Returns the length of `unit` in nanoseconds, or `None` if it is not a unit.
+pub(crate) fn unit_nanoseconds(unit: &str) -> Option<u64> {
+    match unit {
+        "us" => Some(SECOND / 1_000_000),
+        "ms" => Some(SECOND / 1000),
+        "s" => Some(SECOND),
+        "m" | "min" => Some(60 * SECOND),
+        "h" => Some(3600 * SECOND),
+        _ => None,
+    }
+}
+
+/// Multiplies a decimal number by `unit` nanoseconds in integer arithmetic, so that every printed
+/// duration is read back exactly. Returns `None` if the number has an exponent or too many digits.
+fn exact(number: &str, unit: u64) -> Option<Duration> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let fraction = fraction.trim_end_matches('0');
+    let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let scaled = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit.into())?;
+    let nanoseconds = scaled.checked_add(scale / 2)? / scale;
+    let seconds = u64::try_from(nanoseconds / u128::from(SECOND)).ok()?;
+    Some(Duration::new(seconds, (nanoseconds % u128::from(SECOND)) as u32))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Directive, Moment, Schedule};
+
+    /// Every accepted form, with its value in nanoseconds.
+    const VALID: [(&str, u64); 17] = [
+        ("30", 30 * SECOND),
+        ("0", 0),
+        ("3.2", 3_200_000_000),
+        ("3.2s", 3_200_000_000),
+        ("3.2 s", 3_200_000_000),
+        (".5s", 500_000_000),
+        (".0s", 0),
+        ("3.s", 3 * SECOND),
+        ("150us", 150_000),
+        ("350ms", 350_000_000),
+        ("1.5m", 90 * SECOND),
+        ("2min", 120 * SECOND),
+        ("2h", 7200 * SECOND),
+        ("0.000000001s", 1),
+        ("1.0000000006s", SECOND + 1),
+        ("1e3ms", SECOND),
+        ("+2s", 2 * SECOND),
+    ];
+
+    #[test]
+    fn every_entry_point_accepts_every_form() {
+        for (text, nanoseconds) in VALID {
+            let time = Duration::from_nanos(nanoseconds);
+            assert_eq!(parse_duration(text), Ok(time), "{text}");
+            assert_eq!(text.parse(), Ok(Moment(time)), "{text}");
+            let schedule = |text: String| text.parse::<Schedule>().expect(&text);
+            assert_eq!(schedule(format!("at {text} heal")).steps()[0].at, time);
+            assert_eq!(schedule(format!("at 0s pause n1 for {text}")).steps()[1].at, time);
+            let held = schedule(format!("when n1 enters f hold {text} then continue"));
+            assert!(matches!(held.directive(0), Some(Directive::When(when)) if when.hold == time));
+            if time.as_millis() > 0 {
+                let repeated = schedule(format!("every {text} until {text} heal"));
+                assert_eq!(repeated.steps()[0].at.as_millis(), time.as_millis(), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn every_entry_point_rejects_invalid_forms() {
+        let too_long = "99999999999999999999h";
+        assert_eq!(parse_duration(too_long), Err(DurationError::TooLong));
+        for text in ["", "s", ".", "-1s", "-0", "3d", "1 day", "1..2s", "3,2s", "NaN", "inf s"] {
+            assert_eq!(parse_duration(text), Err(DurationError::Invalid), "{text}");
+            assert!(text.parse::<Moment>().is_err(), "{text}");
+            assert!(format!("at {text} heal").parse::<Schedule>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_period_with_jitter_needs_a_unit_on_both_sides_or_neither() {
+        let is_valid = |period| format!("every {period} until 9s heal").parse::<Schedule>().is_ok();
+        assert_eq!(["5s±2s", "5±2", "500±100ms"].map(is_valid), [true, true, false]);
+    }
+}
