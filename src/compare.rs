@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::{fs, thread};
 
-use rashomon_harness::comparison::plan::Common;
-use rashomon_harness::comparison::standing::{Candidate, Round, Standing};
+use rashomon_harness::comparison::plan::SharedPlan;
+use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::pool;
 use rashomon_simulator::system::Stores;
@@ -22,50 +22,50 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 /// # Errors
 /// Returns the first error, in order of candidates and seeds.
 pub fn simulate(
-    common: &Common,
+    shared: &SharedPlan,
     candidates: &[Candidate],
     place: Option<&Path>,
-) -> Result<Vec<Standing>, Failure> {
-    let (standings, unsaved) = simulate_all(common, candidates, place)?;
+) -> Result<Vec<StoreSummary>, Failure> {
+    let (standings, unsaved) = simulate_all(shared, candidates, place)?;
     unsaved.into_iter().next().map_or(Ok(standings), Err)
 }
 
 /// Like [`simulate`], but returns errors from saving together with the results, so that they cannot
 /// mask a violation.
 pub(crate) fn simulate_all(
-    common: &Common,
+    shared: &SharedPlan,
     candidates: &[Candidate],
     place: Option<&Path>,
-) -> Result<(Vec<Standing>, Vec<Failure>), Failure> {
+) -> Result<(Vec<StoreSummary>, Vec<Failure>), Failure> {
     let (mut standings, mut unsaved) = (Vec::new(), Vec::new());
     let threads = thread::available_parallelism().map_or(1, usize::from);
     for candidate in candidates {
         let run = |seed: u64| {
-            let plan = common.plan_of(candidate, seed);
+            let plan = shared.plan_of(candidate, seed);
             let name = &candidate.profile.name;
             let mut run = run_plan(&Stores, &plan).map_err(|error| format!("{name}: {error}"))?;
-            if let Some(kind) = Round::waiver(&plan, &candidate.profile) {
+            if let Some(kind) = MeasuredRun::waiver(&plan, &candidate.profile) {
                 run.judged.results.waive(kind);
             }
-            let place = place.filter(|_| seed == common.seed);
+            let place = place.filter(|_| seed == shared.seed);
             let saved = place.map(|place| save(&mut run, &place.join(RunDir::file_name(name))));
-            Ok((Round::new(run.judged), saved.and_then(Result::err)))
+            Ok((MeasuredRun::new(run.judged), saved.and_then(Result::err)))
         };
-        let mut standing = Standing::new(candidate, common.workload);
-        let add = |result: Result<(Round, Option<Failure>), Failure>| match result {
+        let mut summary = StoreSummary::new(candidate, shared.workload);
+        let add = |result: Result<(MeasuredRun, Option<Failure>), Failure>| match result {
             Ok((round, error)) => {
-                standing.add(round);
+                summary.add(round);
                 unsaved.extend(error);
                 ControlFlow::Continue(())
             }
             Err(error) => ControlFlow::Break(error),
         };
         if let ControlFlow::Break(error) =
-            pool::ordered(threads, common.seeds(), || false, run, add)
+            pool::ordered(threads, shared.seeds(), || false, run, add)
         {
             return Err(error);
         }
-        standings.push(standing.finished(common));
+        standings.push(summary.finished(shared));
     }
     Ok((standings, unsaved))
 }

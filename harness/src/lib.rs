@@ -9,7 +9,7 @@
 //! | [`operation`], [`script`] | client operations as data |
 //! | [`workload`] | operation generators |
 //! | [`system`] | the traits that a system under test implements |
-//! | [`pursuit`] | client retry logic, and classification of outcomes |
+//! | [`retry`] | client retry logic, and classification of outcomes |
 //! | [`plan`] | the configuration of a run |
 //! | [`run`] | a run as a state machine without I/O, and its driver for real processes |
 //! | [`guarantees`] | the guarantees that systems claim and are checked against |
@@ -33,8 +33,8 @@ pub mod hunt;
 pub mod judge;
 pub mod operation;
 pub mod plan;
-pub mod pursuit;
 pub mod results;
+pub mod retry;
 pub mod run;
 pub mod script;
 pub mod shell;
@@ -45,3 +45,6 @@ pub mod version;
 pub mod workload;
 
 pub use rashomon_checker::verdict::{guarantees, isolation, subject};
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::root::*;

@@ -21,6 +21,9 @@ use std::sync::Arc;
 use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::operation::*;
+
 /// One operation that a client is to perform.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
@@ -160,7 +163,7 @@ pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
 
 /// Returns whether an operation observes the store's state. Unlike [`is_read`], this includes
 /// operations that also modify it, such as `dequeue`.
-pub fn tells(f: &str, value: impl FnOnce() -> Value) -> bool {
+pub fn observes_state(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
         "dequeue" | "drain" => true,
         TRANSACTION => steps(&value()).any(|step| step.is_read()),

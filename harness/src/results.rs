@@ -14,8 +14,11 @@ use crate::format1;
 use crate::guarantees::{self, Kept, LINEARIZABLE, Row};
 use crate::plan::Plan;
 use crate::run::Recovery;
-use crate::run::chronicle::{FaultSpan, LeaderChange, MemoryUse};
+use crate::run::fault_log::{FaultSpan, LeaderChange, MemoryUse};
 use crate::run::run_dir::RunDir;
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::results::*;
 
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -171,13 +174,13 @@ impl Results {
     }
 
     /// Returns the first claimed guarantee that was violated.
-    pub fn broken(&self) -> Option<&Row> {
+    pub fn first_violated(&self) -> Option<&Row> {
         guarantees::broken(&self.guarantees)
     }
 
     /// Returns the operations of the counterexample, or nothing if no guarantee was violated.
     pub fn proof(&self) -> Vec<&OperationLine> {
-        match (&self.finding, self.broken()) {
+        match (&self.finding, self.first_violated()) {
             (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => finding.shown(),
             (_, Some(row)) => row.operations.iter().collect(),
             (_, None) => Vec::new(),
@@ -265,7 +268,7 @@ pub struct MessageLine {
     /// The receiver.
     pub to: String,
     /// Whether the message was delivered.
-    pub fate: MessageFate,
+    pub fate: DeliveryStatus,
     /// The message's contents.
     pub text: String,
 }
@@ -273,7 +276,7 @@ pub struct MessageLine {
 /// The delivery status of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum MessageFate {
+pub enum DeliveryStatus {
     /// The message was delivered.
     Arrived,
     /// The network dropped the message.

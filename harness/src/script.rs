@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{DurationError, Moment, parse_duration};
+use rashomon_nemesis::{DurationError, TextDuration, parse_duration};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -113,7 +113,7 @@ impl Script {
     /// - Every other client only reads, and so keeps observing nodes that cannot accept writes.
     /// - Most operations are reads, so logs barely grow and a node that missed a leader's term can
     ///   still be elected.
-    pub fn draw(
+    pub fn generate(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
         time_limit: Duration,
@@ -124,10 +124,10 @@ impl Script {
         Self::generate_bursts(workload, (clients, rate), bursts, more_reads, time_limit, rng)
     }
 
-    /// Like [`draw`](Self::draw), but without bursts and with the workload's own mix of operations.
+    /// Like [`generate`](Self::generate), but without bursts and with the workload's own mix of operations.
     /// The variations help to find bugs over many runs, but distort the measurements of a single
     /// run.
-    pub(crate) fn draw_steady(
+    pub(crate) fn generate_steady(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
         time_limit: Duration,
@@ -172,7 +172,7 @@ impl Script {
 
 impl fmt::Display for Planned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "at {} client {} {}", Moment(self.at), self.client, self.operation)
+        write!(f, "at {} client {} {}", TextDuration(self.at), self.client, self.operation)
     }
 }
 

@@ -21,7 +21,7 @@ use crate::guarantees::Guarantees;
 use crate::judge::Judged;
 use crate::operation::{Answer, Operation};
 use crate::plan::Plan;
-use crate::run::PATIENCE;
+use crate::run::PROGRESS_TIMEOUT;
 use crate::run::inputs::Inputs;
 use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
@@ -465,7 +465,7 @@ pub trait Cluster: Send + Sync {
     /// Returns how long the healed cluster may go without progress before its recovery counts as
     /// failed.
     fn patience(&self) -> Duration {
-        PATIENCE
+        PROGRESS_TIMEOUT
     }
 
     /// Returns how the run ends. [`Cluster::patience`] counts from the end of the wait.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::{Fault, Partition, Split};
 use crate::file_fault::FileFault;
-use crate::grudge::{Block, Grudge, Ways};
+use crate::grudge::{Block, Direction, Grudge};
 use crate::link_fault::LinkFault;
 use crate::node_fault::{NodeFault, Part};
 use crate::nodes::{Node, NodeSet, Pick};
@@ -194,8 +194,8 @@ impl Resolved {
             .map(|block| {
                 let (from, to) = (self.names(&block.from), self.names(&block.to));
                 match block.ways {
-                    Ways::Both => format!("between {from} and {to}"),
-                    Ways::One => format!("from {from} to {to}"),
+                    Direction::Both => format!("between {from} and {to}"),
+                    Direction::One => format!("from {from} to {to}"),
                 }
             })
             .collect();

@@ -290,7 +290,7 @@ mod tests {
         }
         for text in ["when n4 enters f continue", "at 1s admin a on n4"] {
             assert_eq!(schedule(text).check(3).unwrap_err().node, Node(4));
-            assert_eq!(schedule(text).sound(3), Schedule::default());
+            assert_eq!(schedule(text).without_unknown_nodes(3), Schedule::default());
         }
     }
 
@@ -301,7 +301,7 @@ mod tests {
         let delay =
             |step: &Step| (!step.at.is_zero()).then(|| Step { at: step.at * 5, ..step.clone() });
         let expected = "list crash-points; at 5s until 6s when n1 enters f continue";
-        assert_eq!(parsed.filter_map(delay).sound(3), schedule(expected));
+        assert_eq!(parsed.filter_map(delay).without_unknown_nodes(3), schedule(expected));
     }
 
     #[test]

@@ -70,7 +70,7 @@ fn exact(number: &str, unit: u64) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Directive, Moment, Schedule};
+    use crate::{Directive, Schedule, TextDuration};
 
     /// Every accepted form, with its value in nanoseconds.
     const VALID: [(&str, u64); 17] = [
@@ -98,7 +98,7 @@ mod tests {
         for (text, nanoseconds) in VALID {
             let time = Duration::from_nanos(nanoseconds);
             assert_eq!(parse_duration(text), Ok(time), "{text}");
-            assert_eq!(text.parse(), Ok(Moment(time)), "{text}");
+            assert_eq!(text.parse(), Ok(TextDuration(time)), "{text}");
             let schedule = |text: String| text.parse::<Schedule>().expect(&text);
             assert_eq!(schedule(format!("at {text} heal")).steps()[0].at, time);
             assert_eq!(schedule(format!("at 0s pause n1 for {text}")).steps()[1].at, time);
@@ -117,7 +117,7 @@ mod tests {
         assert_eq!(parse_duration(too_long), Err(DurationError::TooLong));
         for text in ["", "s", ".", "-1s", "-0", "3d", "1 day", "1..2s", "3,2s", "NaN", "inf s"] {
             assert_eq!(parse_duration(text), Err(DurationError::Invalid), "{text}");
-            assert!(text.parse::<Moment>().is_err(), "{text}");
+            assert!(text.parse::<TextDuration>().is_err(), "{text}");
             assert!(format!("at {text} heal").parse::<Schedule>().is_err(), "{text}");
         }
     }

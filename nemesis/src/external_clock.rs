@@ -12,7 +12,7 @@ pub(crate) async fn inject(
     process: &mut NodeProcess,
     node_fault: NodeFault,
 ) -> Result<bool, InjectError> {
-    use crate::clock::ForeignClock;
+    use crate::clock::ProcessClock;
 
     if !matches!(node_fault, NodeFault::Leap(_) | NodeFault::Drift(_)) {
         return Err(InjectError::Deaf(node_fault));
@@ -22,7 +22,7 @@ pub(crate) async fn inject(
     }
     let Some(pid) = process.pid() else { return Ok(false) };
     wait_for_exec(pid).await;
-    let mut clock = ForeignClock::of(pid)?;
+    let mut clock = ProcessClock::of(pid)?;
     clock.set_paused(process.is_paused());
     match node_fault {
         NodeFault::Leap(by) => clock.jump(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX))?,
@@ -78,11 +78,11 @@ mod tests {
             }
             false
         };
-        process.tell("first").await.unwrap();
+        process.send_line("first").await.unwrap();
         assert!(echoes("first", 3_000).await);
         process.pause().await.unwrap();
         assert!(inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
-        process.tell("second").await.unwrap();
+        process.send_line("second").await.unwrap();
         assert!(!echoes("second", 20).await, "the clock fault resumed the process");
         process.resume().unwrap();
         assert!(echoes("second", 3_000).await);

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::action::{Action, Resolved, concrete};
 use crate::file_fault::FileFault;
-use crate::grudge::{Grudge, Ways};
+use crate::grudge::{Direction, Grudge};
 use crate::link_fault::LinkFault;
 use crate::node_fault::{NodeFault, Part};
 use crate::nodes::{Cluster, Node, NodeSet, Resolver};
@@ -30,7 +30,7 @@ pub struct Split {
     /// The receivers.
     pub to: NodeSet,
     /// Whether the reverse links are affected too.
-    pub ways: Ways,
+    pub ways: Direction,
 }
 
 /// The links that a fault targets.
@@ -85,15 +85,15 @@ pub struct UnknownNode {
 impl Partition {
     /// Returns the partition `from | to`, which affects both directions.
     pub fn both(from: impl Into<NodeSet>, to: impl Into<NodeSet>) -> Self {
-        Self::split(from.into(), to.into(), Ways::Both)
+        Self::split(from.into(), to.into(), Direction::Both)
     }
 
     /// Returns the partition `from -> to`, which affects one direction.
     pub fn one_way(from: impl Into<NodeSet>, to: impl Into<NodeSet>) -> Self {
-        Self::split(from.into(), to.into(), Ways::One)
+        Self::split(from.into(), to.into(), Direction::One)
     }
 
-    fn split(from: NodeSet, to: NodeSet, ways: Ways) -> Self {
+    fn split(from: NodeSet, to: NodeSet, ways: Direction) -> Self {
         Partition::Splits(vec![Split { from, to, ways }])
     }
 
@@ -146,8 +146,8 @@ impl Split {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let from = NodeSet::parse(cursor)?;
         let ways = cursor.word("`|`, `->` or `,`", |word| match word {
-            "|" => Some(Ways::Both),
-            "->" => Some(Ways::One),
+            "|" => Some(Direction::Both),
+            "->" => Some(Direction::One),
             _ => None,
         })?;
         Ok(Split { from, to: NodeSet::parse(cursor)?, ways })
@@ -184,19 +184,19 @@ impl Fault {
             Fault::Retire(_) => "retire",
             Fault::Transfer(_) => "transfer",
             Fault::Node(node_fault, _) => node_fault.name(),
-            Fault::Cure(part) => part.cure(),
+            Fault::Cure(part) => part.heal_verb(),
             Fault::File(file_fault, _) => file_fault.name(),
         }
     }
 
     /// Returns `true` if this injects a fault or reconfigures the cluster, and `false` if it heals
     /// a fault.
-    pub fn is_strike(&self) -> bool {
+    pub fn is_injection(&self) -> bool {
         !matches!(self, Fault::Heal | Fault::Restart(_) | Fault::Cure(_))
     }
 
     /// Returns the step that heals this fault, if there is one.
-    pub fn mend(&self) -> Option<Fault> {
+    pub fn healing_step(&self) -> Option<Fault> {
         match self {
             Fault::Link(..) => Some(Fault::Heal),
             Fault::Shutdown(..) => Some(Fault::Restart(None)),
@@ -206,7 +206,7 @@ impl Fault {
     }
 
     /// Returns `true` if this is a membership change or a leadership transfer.
-    pub fn is_order(&self) -> bool {
+    pub fn is_reconfiguration(&self) -> bool {
         matches!(self, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_) | Fault::Transfer(_))
     }
 
@@ -330,7 +330,7 @@ impl Fault {
             cursor.advance();
             return Ok(Fault::File(file_fault, NodeSet::parse(cursor)?));
         }
-        if let Some(part) = Part::ALL.into_iter().find(|part| part.cure() == word) {
+        if let Some(part) = Part::ALL.into_iter().find(|part| part.heal_verb() == word) {
             cursor.advance();
             return Ok(Fault::Cure(part));
         }
@@ -358,7 +358,7 @@ impl Fault {
 fn names() -> Vec<&'static str> {
     let links = LinkFault::names().into_iter().chain(["heal"]);
     let shutdowns = Shutdown::ALL.map(Shutdown::name).into_iter().chain(["restart"]);
-    let nodes = NodeFault::names().into_iter().chain(Part::ALL.map(Part::cure));
+    let nodes = NodeFault::names().into_iter().chain(Part::ALL.map(Part::heal_verb));
     let members = ["add", "remove", "retire", "transfer"];
     links
         .chain(shutdowns)
@@ -378,18 +378,18 @@ fn parse_new_nodes(cursor: &mut Cursor<'_>) -> Result<BTreeSet<Node>, ParseError
 }
 
 /// Returns the nodes to add: `named`, or else the next unused node. Skips nodes that exist or were
-/// removed, and stops at [`Cluster::CEILING`] members.
+/// removed, and stops at [`Cluster::MAX_MEMBERS`] members.
 fn nodes_to_add(named: Option<&BTreeSet<Node>>, cluster: &Cluster) -> BTreeSet<Node> {
-    let capacity = Cluster::CEILING.saturating_sub(cluster.nodes.len());
+    let capacity = Cluster::MAX_MEMBERS.saturating_sub(cluster.nodes.len());
     let next = BTreeSet::from([cluster.next()]);
     let known = |node: &Node| cluster.nodes.contains(node) || cluster.gone.contains(node);
     let new = named.unwrap_or(&next).iter().copied().filter(|node| !known(node));
     new.take(capacity).collect()
 }
 
-/// Returns as many of `nodes` as can be removed while keeping [`Cluster::FLOOR`] members.
+/// Returns as many of `nodes` as can be removed while keeping [`Cluster::MIN_MEMBERS`] members.
 fn nodes_to_remove([nodes]: [BTreeSet<Node>; 1], cluster: &Cluster) -> BTreeSet<Node> {
-    let removable = cluster.nodes.len().saturating_sub(Cluster::FLOOR);
+    let removable = cluster.nodes.len().saturating_sub(Cluster::MIN_MEMBERS);
     nodes.into_iter().take(removable).collect()
 }
 

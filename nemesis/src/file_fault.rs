@@ -89,7 +89,7 @@ impl FileFault {
     }
 
     /// Returns `true` if the fault corrupts files, after which a node may fail to start.
-    pub fn spoils(self) -> bool {
+    pub fn corrupts(self) -> bool {
         matches!(self, FileFault::Flip | FileFault::Truncate)
     }
 

@@ -99,7 +99,9 @@ impl FaultKind {
     /// Returns the kind of `fault`, or `None` for file faults and for steps that only heal.
     pub fn of(fault: &Fault) -> Option<Self> {
         match fault {
-            Fault::Link(link_fault, _) if link_fault.closes() => Some(FaultKind::Partition),
+            Fault::Link(link_fault, _) if link_fault.blocks_all_messages() => {
+                Some(FaultKind::Partition)
+            }
             Fault::Link(..) => Some(FaultKind::Link),
             Fault::Shutdown(Shutdown::Kill, _) => Some(FaultKind::Kill),
             Fault::Shutdown(Shutdown::Stop, _) => Some(FaultKind::Restart),
@@ -110,13 +112,13 @@ impl FaultKind {
                 Part::Clock => FaultKind::Clock,
                 Part::Disk => FaultKind::Disk,
             }),
-            fault if fault.is_order() => Some(FaultKind::Membership),
+            fault if fault.is_reconfiguration() => Some(FaultKind::Membership),
             _ => None,
         }
     }
 
     /// Returns the step that heals all faults of this kind.
-    pub fn mend(self) -> Fault {
+    pub fn healing_step(self) -> Fault {
         match self {
             FaultKind::Partition | FaultKind::Link => Fault::Heal,
             FaultKind::Kill | FaultKind::Restart => Fault::Restart(None),
@@ -128,7 +130,7 @@ impl FaultKind {
     }
 
     /// Returns the fault of this kind that targets the leader.
-    pub fn leader_strike(self) -> Fault {
+    pub fn leader_fault(self) -> Fault {
         match self {
             FaultKind::Partition => Fault::cut(Partition::both(Pick::Leader, Pick::Rest)),
             FaultKind::Kill => Fault::kill(Pick::Leader),
@@ -142,7 +144,7 @@ impl FaultKind {
         }
     }
 
-    /// Returns all faults of this kind other than [`FaultKind::leader_strike`], for a cluster of
+    /// Returns all faults of this kind other than [`FaultKind::leader_fault`], for a cluster of
     /// `nodes` nodes.
     fn other_sequences(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<FaultSequence> {
         let mut sequences: Vec<FaultSequence> =
@@ -409,7 +411,7 @@ impl FaultPicker {
             }
             None => {
                 self.leader_surplus += 1;
-                single_step(self.kind.leader_strike())
+                single_step(self.kind.leader_fault())
             }
         }
     }

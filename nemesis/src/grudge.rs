@@ -11,19 +11,19 @@ use crate::nodes::{Node, NodeSet};
 
 /// The directions in which a split affects links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Ways {
+pub enum Direction {
     /// Both directions, written `|`.
     Both,
     /// Left to right only, written `->`.
     One,
 }
 
-impl Ways {
+impl Direction {
     /// Returns the operator used in schedules: `|` or `->`.
     pub fn sign(self) -> &'static str {
         match self {
-            Ways::Both => "|",
-            Ways::One => "->",
+            Direction::Both => "|",
+            Direction::One => "->",
         }
     }
 }
@@ -40,18 +40,18 @@ pub struct Block {
     /// The receivers.
     pub to: BTreeSet<Node>,
     /// Whether the reverse links are included.
-    pub ways: Ways,
+    pub ways: Direction,
 }
 
 impl Grudge {
-    /// Returns all links from `from` to `to`, plus the reverse links for [`Ways::Both`]. Links from
+    /// Returns all links from `from` to `to`, plus the reverse links for [`Direction::Both`]. Links from
     /// a node to itself are excluded.
-    pub fn between(from: &BTreeSet<Node>, to: &BTreeSet<Node>, ways: Ways) -> Self {
+    pub fn between(from: &BTreeSet<Node>, to: &BTreeSet<Node>, ways: Direction) -> Self {
         let mut grudge = Grudge::default();
         for &a in from {
             for &b in to {
                 grudge.insert(a, b);
-                if ways == Ways::Both {
+                if ways == Direction::Both {
                     grudge.insert(b, a);
                 }
             }
@@ -61,14 +61,14 @@ impl Grudge {
 
     /// Returns the links that isolate `node` from all other `nodes`, in both directions.
     pub fn isolate(node: Node, nodes: &BTreeSet<Node>) -> Self {
-        Grudge::between(&BTreeSet::from([node]), nodes, Ways::Both)
+        Grudge::between(&BTreeSet::from([node]), nodes, Direction::Both)
     }
 
     /// Returns the links between the first and second half of `order`, in both directions. For an
     /// odd number of nodes, the first half is the minority.
     pub fn halves(order: &[Node]) -> Self {
         let (first, second) = order.split_at(order.len() / 2);
-        Grudge::between(&set(first), &set(second), Ways::Both)
+        Grudge::between(&set(first), &set(second), Direction::Both)
     }
 
     /// Returns the links that separate the two halves of `order`, except for the middle node, which
@@ -76,7 +76,7 @@ impl Grudge {
     pub fn bridge(order: &[Node]) -> Self {
         let middle = order.len() / 2;
         let after = order.get(middle + 1..).unwrap_or_default();
-        Grudge::between(&set(&order[..middle]), &set(after), Ways::Both)
+        Grudge::between(&set(&order[..middle]), &set(after), Direction::Both)
     }
 
     /// Arranges the nodes in a ring and returns the links between all but near neighbours, so that
@@ -115,7 +115,7 @@ impl Grudge {
     }
 
     /// Returns `true` if the set contains the link from `from` to `to`.
-    pub fn silences(&self, from: Node, to: Node) -> bool {
+    pub fn contains(&self, from: Node, to: Node) -> bool {
         self.0.contains(&(from, to))
     }
 
@@ -146,8 +146,8 @@ impl Grudge {
         let mut blocks: Vec<Block> = Vec::new();
         for (from, to) in one_way {
             match blocks.iter_mut().find(|block| block.from == to && block.to == from) {
-                Some(reverse) => reverse.ways = Ways::Both,
-                None => blocks.push(Block { from, to, ways: Ways::One }),
+                Some(reverse) => reverse.ways = Direction::Both,
+                None => blocks.push(Block { from, to, ways: Direction::One }),
             }
         }
         blocks

@@ -56,23 +56,23 @@ pub mod verbs;
 
 pub use action::{Action, Resolved};
 #[cfg(target_os = "linux")]
-pub use clock::{ClockError, ForeignClock};
+pub use clock::{ClockError, ProcessClock};
 pub use crash_point::{CallError, CrashPoint, Hit, SeenPoint};
 #[doc(hidden)]
 pub use deprecated::*;
 pub use directive::{Directive, Then, When};
 #[cfg(target_os = "linux")]
-pub use disk::{DiskError, FsyncFault, Fsyncs, Volume};
+pub use disk::{DiskError, FsyncFault, FsyncInjector, Volume};
 pub use duration::{DurationError, parse_duration};
 pub use fault::{Fault, Partition, Split, UnknownNode};
 pub use file_fault::FileFault;
 pub use generate::{FaultKind, FaultKinds};
-pub use grudge::{Block, Grudge, Ways};
+pub use grudge::{Block, Direction, Grudge};
 pub use injector::{InjectError, Injector, Outcome};
 pub use journal::{
-    CleanupJournal, HealError, Holding, Identity, JournalEntry, JournalError, MARK, heal,
+    CleanupJournal, HealError, Identity, JournalEntry, JournalError, MARK, Resource, heal,
 };
-pub use link::{Bite, Counters, LinkError, Links};
+pub use link::{Counters, LinkError, LinkImpact, Links};
 pub use link_fault::{LinkFault, Rate};
 pub use memory::{memory_of, own_memory};
 #[allow(deprecated, reason = "the deprecated type must stay exported")]
@@ -87,4 +87,4 @@ pub use shutdown::Shutdown;
 #[cfg(target_os = "linux")]
 pub use supervisor::{PowerLoss, Supervisor};
 pub use swarm::Mixture;
-pub use text::{Moment, ParseError};
+pub use text::{ParseError, TextDuration};

@@ -114,7 +114,7 @@ impl LinkFault {
     }
 
     /// Returns `true` if the fault blocks all messages.
-    pub fn closes(self) -> bool {
+    pub fn blocks_all_messages(self) -> bool {
         matches!(self, LinkFault::Cut | LinkFault::Hold)
     }
 

@@ -53,7 +53,7 @@ impl Breeder {
         mutable.retain(|step| step.at <= self.end);
         mutable.truncate(STEPS_MAX.saturating_sub(steps.len()));
         steps.extend(mutable);
-        Schedule::new(schedule.seed(), steps).sound(self.nodes)
+        Schedule::new(schedule.seed(), steps).without_unknown_nodes(self.nodes)
     }
 
     /// Returns the steps of `schedule` before `self.from`, followed by the steps of `other` from
@@ -66,10 +66,11 @@ impl Breeder {
             let at = self.from.saturating_add(step.at - moment);
             Step { at, ..step.clone() }
         });
-        let fits = |step: &Step| step.at <= self.end && (self.orders || !step.fault.is_order());
+        let fits =
+            |step: &Step| step.at <= self.end && (self.orders || !step.fault.is_reconfiguration());
         let capacity = STEPS_MAX.saturating_sub(steps.len());
         steps.extend(shifted.filter(fits).take(capacity));
-        Schedule::new(schedule.seed(), steps).sound(self.nodes)
+        Schedule::new(schedule.seed(), steps).without_unknown_nodes(self.nodes)
     }
 
     /// Returns `schedule` without the steps after `self.end`.
@@ -117,7 +118,7 @@ impl Breeder {
                 *count = count.saturating_add(rng.random_range(1..20));
             }
             _ => {
-                let same_kind = FaultKind::of(&step.fault).filter(|_| step.fault.is_strike());
+                let same_kind = FaultKind::of(&step.fault).filter(|_| step.fault.is_injection());
                 let same_kind = same_kind.filter(|same_kind| self.kinds.contains(same_kind));
                 step.fault = match same_kind.filter(|_| rng.random_bool(0.7)) {
                     Some(kind) => random_fault(kind, rng),
@@ -157,7 +158,7 @@ impl Breeder {
             return if self.orders { random_reconfiguration(rng) } else { Fault::Heal };
         };
         match rng.random_range(0..8) {
-            0 => kind.mend(),
+            0 => kind.healing_step(),
             1 | 2 if self.orders => random_reconfiguration(rng),
             _ => random_fault(*kind, rng),
         }
@@ -168,7 +169,7 @@ impl Breeder {
 fn healing_step(fault: &Fault) -> Option<Fault> {
     match fault {
         Fault::Shutdown(..) => Some(Fault::Restart(None)),
-        _ => FaultKind::of(fault).filter(|_| fault.is_strike()).map(FaultKind::mend),
+        _ => FaultKind::of(fault).filter(|_| fault.is_injection()).map(FaultKind::healing_step),
     }
 }
 

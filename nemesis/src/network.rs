@@ -8,7 +8,7 @@ use crate::grudge::Grudge;
 #[cfg(target_os = "linux")]
 use crate::hosts::Hosts;
 use crate::injector::InjectError;
-use crate::link::{Bite, Links};
+use crate::link::{LinkImpact, Links};
 use crate::link_fault::LinkFault;
 use crate::node_fault::NodeFault;
 use crate::nodes::Node;
@@ -34,7 +34,7 @@ pub trait Network: Send {
     ///
     /// # Errors
     /// Fails if a link cannot be healed or its counters cannot be read.
-    fn heal(&mut self) -> impl Future<Output = Result<Vec<Bite>, InjectError>> + Send;
+    fn heal(&mut self) -> impl Future<Output = Result<Vec<LinkImpact>, InjectError>> + Send;
 
     /// Returns the path of the node's own network namespace, if it has one. `kill`, `pause` and
     /// `slow-cpu` then affect every process in it, not just the one that was spawned.
@@ -92,15 +92,15 @@ impl Network for Links {
     const HEARD: bool = true;
 
     async fn strike(&mut self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), InjectError> {
-        Ok(Links::strike(self, link_fault, grudge)?)
+        Ok(Links::inject(self, link_fault, grudge)?)
     }
 
-    async fn heal(&mut self) -> Result<Vec<Bite>, InjectError> {
+    async fn heal(&mut self) -> Result<Vec<LinkImpact>, InjectError> {
         Ok(Links::heal(self))
     }
 
     async fn shut(self) {
-        Links::shut(self).await;
+        Links::close(self).await;
     }
 }
 
@@ -109,10 +109,10 @@ impl Network for Hosts {
     const HEARD: bool = false;
 
     async fn strike(&mut self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), InjectError> {
-        Ok(Hosts::strike(self, link_fault, grudge).await?)
+        Ok(Hosts::inject(self, link_fault, grudge).await?)
     }
 
-    async fn heal(&mut self) -> Result<Vec<Bite>, InjectError> {
+    async fn heal(&mut self) -> Result<Vec<LinkImpact>, InjectError> {
         Ok(Hosts::heal(self).await?)
     }
 

@@ -114,7 +114,7 @@ impl Part {
     pub const ALL: [Part; 3] = [Part::Process, Part::Clock, Part::Disk];
 
     /// Returns the verb that heals this part's faults: `resume`, `steady` or `clear`.
-    pub fn cure(self) -> &'static str {
+    pub fn heal_verb(self) -> &'static str {
         match self {
             Part::Process => "resume",
             Part::Clock => "steady",
@@ -183,7 +183,7 @@ impl NodeFault {
 
     /// Returns `true` if the fault has no effect until the node needs the resource, and then makes
     /// the node exit.
-    pub fn starves(self) -> bool {
+    pub fn exhausts_resource(self) -> bool {
         matches!(self, NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk)
     }
 

@@ -56,9 +56,9 @@ pub struct Cluster {
 
 impl Cluster {
     /// Faults never shrink the cluster below this number of members.
-    pub const FLOOR: usize = 3;
+    pub const MIN_MEMBERS: usize = 3;
     /// Faults never grow the cluster beyond this number of members.
-    pub const CEILING: usize = 7;
+    pub const MAX_MEMBERS: usize = 7;
 
     /// Creates a cluster of `size` running nodes with no known leader.
     pub fn new(size: u16) -> Self {

@@ -18,7 +18,7 @@ use crate::schedule::{Schedule, Scope, Step, rng_of_step};
 use crate::shutdown::Shutdown;
 use crate::steps::{Batch, InOrder, in_order};
 use crate::swarm::{Mixture, SwarmBatches};
-use crate::text::Moment;
+use crate::text::TextDuration;
 
 /// The faults of a run and their timing.
 ///
@@ -63,9 +63,9 @@ impl FaultPlan {
             FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes } => {
                 Source::Rounds(Box::new(Rounds::new(kinds, *seed, *time, *nodes)))
             }
-            FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => {
-                Source::Swarm(Box::new(Mixture::draw(kinds, *seed).batches(*seed, *time, *nodes)))
-            }
+            FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => Source::Swarm(Box::new(
+                Mixture::generate(kinds, *seed).batches(*seed, *time, *nodes),
+            )),
             FaultPlan::Given(schedule) => Source::Given(schedule.steps().to_vec().into_iter()),
         };
         Steps(in_order(source).enumerate())
@@ -109,7 +109,9 @@ impl FaultPlan {
     /// Returns the mixture from which faults are generated, if the plan uses swarm testing.
     pub fn mixture(&self) -> Option<Mixture> {
         match self {
-            FaultPlan::Drawn { kinds, swarm: true, seed, .. } => Some(Mixture::draw(kinds, *seed)),
+            FaultPlan::Drawn { kinds, swarm: true, seed, .. } => {
+                Some(Mixture::generate(kinds, *seed))
+            }
             _ => None,
         }
     }
@@ -219,9 +221,9 @@ impl Iterator for Source {
 }
 
 fn write_time<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    Moment(*time).serialize(serializer)
+    TextDuration(*time).serialize(serializer)
 }
 
 fn read_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-    Moment::deserialize(deserializer).map(|Moment(time)| time)
+    TextDuration::deserialize(deserializer).map(|TextDuration(time)| time)
 }

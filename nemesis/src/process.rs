@@ -19,7 +19,7 @@ use tokio::process::ChildStdin;
 use tokio::task::JoinSet;
 
 use crate::child::{Child, Environment};
-use crate::journal::{CleanupJournal, Holding, Identity, JournalEntry, JournalError};
+use crate::journal::{CleanupJournal, Identity, JournalEntry, JournalError, Resource};
 use crate::namespace::Namespace;
 use crate::node_fault::Percent;
 use crate::nodes::Node;
@@ -113,7 +113,7 @@ impl NodeProcess {
     /// # Errors
     /// Fails if the log cannot be opened or the binary cannot be run.
     pub fn start(node: Node, launch: Launch) -> Result<Self, ProcessError> {
-        Self::start_under(node, launch, &CleanupJournal::none())
+        Self::start_with_journal(node, launch, &CleanupJournal::none())
     }
 
     /// Starts a node and records it in `journal`, so that [`heal`](crate::heal) can stop it if the
@@ -121,7 +121,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails like [`NodeProcess::start`], or if the journal cannot be written.
-    pub fn start_under(
+    pub fn start_with_journal(
         node: Node,
         launch: Launch,
         journal: &CleanupJournal,
@@ -262,7 +262,7 @@ impl NodeProcess {
     }
 
     /// Limits the process to `share` of the CPU time by alternating SIGSTOP and SIGCONT, until
-    /// [`NodeProcess::free`] is called. Returns `false` if it has exited. Must be called within a
+    /// [`NodeProcess::lift_limits`] is called. Returns `false` if it has exited. Must be called within a
     /// tokio runtime.
     ///
     /// # Errors
@@ -288,11 +288,11 @@ impl NodeProcess {
     }
 
     /// Prevents the process from allocating more memory (`RLIMIT_DATA` on Linux) until
-    /// [`NodeProcess::free`] is called. Returns `false` if it has exited.
+    /// [`NodeProcess::lift_limits`] is called. Returns `false` if it has exited.
     ///
     /// # Errors
     /// Fails if the limit cannot be set.
-    pub fn squeeze(&mut self) -> Result<bool, ProcessError> {
+    pub fn limit_memory(&mut self) -> Result<bool, ProcessError> {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
         let before = limit_memory(pid, None).map_err(|source| self.failed(source))?;
         self.original_memory_limit.get_or_insert(before);
@@ -303,7 +303,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the memory limit cannot be lifted or the signal cannot be sent.
-    pub async fn free(&mut self) -> Result<bool, ProcessError> {
+    pub async fn lift_limits(&mut self) -> Result<bool, ProcessError> {
         self.lift_memory_limit()?;
         self.unthrottle().await
     }
@@ -352,7 +352,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the process is running but the write fails.
-    pub async fn tell(&mut self, line: &str) -> Result<bool, ProcessError> {
+    pub async fn send_line(&mut self, line: &str) -> Result<bool, ProcessError> {
         if self.exited()?.is_some() {
             return Ok(false);
         }
@@ -416,7 +416,7 @@ impl NodeProcess {
     /// # Errors
     /// Fails if the process cannot be resumed.
     pub async fn start_stop(&mut self) -> Result<(), ProcessError> {
-        self.free().await?;
+        self.lift_limits().await?;
         self.stdin_pipe = None;
         Ok(())
     }
@@ -500,6 +500,6 @@ fn spawn(
         source,
     })?;
     let identity = Identity::of(child.id().unwrap_or_default());
-    let entry = journal.take(Holding::Process { of: node.to_string(), identity })?;
+    let entry = journal.record(Resource::Process { of: node.to_string(), identity })?;
     Ok((child, input, entry))
 }

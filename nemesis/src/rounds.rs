@@ -119,7 +119,7 @@ impl Iterator for Rounds {
             Step::at(begins + round_to_10ms((ends - begins).mul_f64(fraction)), fault)
         };
         let mut steps: Vec<Step> = faults.map(step).collect();
-        steps.push(Step::at(ends, picker.kind().mend()));
+        steps.push(Step::at(ends, picker.kind().healing_step()));
         Some(Batch { begins, steps })
     }
 }

@@ -202,7 +202,8 @@ impl Line {
         let names_nodes = matches!(step.fault, Fault::Cure(_))
             && !matches!(cursor.peek(), "\n" | ";" | "" | "for");
         let nodes = names_nodes.then(|| NodeSet::parse(cursor)).transpose()?;
-        if cursor.peek() == "for" && (step.fault.mend().is_none() || step.trigger.is_some()) {
+        if cursor.peek() == "for" && (step.fault.healing_step().is_none() || step.trigger.is_some())
+        {
             return Err(cursor.error(
                 "the end of the line or `;`: `for` is for faults that can be healed and have no trigger",
             ));
@@ -213,7 +214,7 @@ impl Line {
 
     /// Returns the step that heals the fault, if the line has `for`.
     fn end(&self) -> Option<Step> {
-        Some(Step::at(self.step.at.checked_add(self.lasts?)?, self.step.fault.mend()?))
+        Some(Step::at(self.step.at.checked_add(self.lasts?)?, self.step.fault.healing_step()?))
     }
 
     /// Appends the line to `lines`, and returns the number of steps that it expands to. Links can
@@ -473,7 +474,7 @@ impl Schedule {
 
     /// Removes the steps that name an unknown node: one that is neither among `n1` to `n<size>` nor
     /// added by an earlier step.
-    pub fn sound(self, size: u16) -> Self {
+    pub fn without_unknown_nodes(self, size: u16) -> Self {
         let mut nodes: BTreeSet<Node> = Node::first(size).collect();
         let mut lines = self.edited_lines(|step| Some(step.clone()));
         lines.retain_mut(|line| {

@@ -46,7 +46,7 @@ const RECOVERY_TIME: Duration = Duration::from_millis(1500);
 impl Mixture {
     /// Generates a random mixture from `seed`. Each of `kinds` is included with probability 1/2,
     /// and at least one always is. Weights are 1, 2, 4 or 8.
-    pub fn draw(kinds: &FaultKinds, seed: u64) -> Self {
+    pub fn generate(kinds: &FaultKinds, seed: u64) -> Self {
         let mut rng = stream(seed, MIXTURE_STREAM);
         let weight = |rng: &mut ChaCha8Rng| 1 << rng.random_range(0..=WEIGHT_MAX.ilog2());
         let mut weights: BTreeMap<FaultKind, u8> = BTreeMap::new();
@@ -145,7 +145,7 @@ impl Iterator for SwarmBatches {
             Step::at(begins + round_to_10ms((ends - begins).mul_f64(fraction)), fault)
         };
         let mut steps: Vec<Step> = faults.map(step).collect();
-        steps.push(Step::at(ends, picker.kind().mend()));
+        steps.push(Step::at(ends, picker.kind().healing_step()));
         // One time in four, measure the gap from the start of this fault, so that faults can
         // overlap.
         let calm = jittered(self.calm, rng);
@@ -214,7 +214,7 @@ mod tests {
         let all = FaultKinds(FaultKind::ALL.into());
         let mut choices = BTreeSet::new();
         for seed in 0..500 {
-            let mixture = Mixture::draw(&all, seed);
+            let mixture = Mixture::generate(&all, seed);
             assert!(!mixture.weights.is_empty());
             assert_eq!(mixture.to_string().parse(), Ok(mixture.clone()), "{mixture}");
             choices.insert(mixture.kinds().to_string());
@@ -235,7 +235,7 @@ mod tests {
             assert!(kinds_used.into_iter().all(|kind| is_expected(&kind)), "{mixture}\n{schedule}");
         }
         assert!(choices.len() > 100, "{}", choices.len());
-        assert!(Mixture::draw(&FaultKinds::default(), 1).weights.is_empty());
+        assert!(Mixture::generate(&FaultKinds::default(), 1).weights.is_empty());
     }
 
     #[test]
@@ -244,7 +244,7 @@ mod tests {
             "partition 8, kill 1; for 0.15s, calm 0.15s".parse().expect("a valid mixture");
         let schedule = mixture.schedule(5, Duration::from_secs(600), 5);
         let count = |kind| {
-            let injections = schedule.steps().iter().filter(|step| step.fault.is_strike());
+            let injections = schedule.steps().iter().filter(|step| step.fault.is_injection());
             injections.filter(|step| FaultKind::of(&step.fault) == Some(kind)).count()
         };
         let (cuts, kills) = (count(FaultKind::Partition), count(FaultKind::Kill));

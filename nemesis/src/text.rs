@@ -324,21 +324,21 @@ pub(crate) fn from_quotes(token: &str) -> Option<String> {
 
 /// A duration that is read in any form that [`parse_duration`] accepts, and printed in seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Moment(pub Duration);
+pub struct TextDuration(pub Duration);
 
-impl Moment {
+impl TextDuration {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        cursor.time().map(Moment)
+        cursor.time().map(TextDuration)
     }
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for TextDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&display_time(self.0))
     }
 }
 
-text_form!(Moment);
+text_form!(TextDuration);
 
 /// Implements `FromStr` using the type's `parse(&mut Cursor)` function, and serde using the same
 /// text form.

@@ -13,7 +13,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::hosts::{Hosts, HostsError};
 use rashomon_nemesis::{
-    CleanupJournal, FsyncFault, Fsyncs, Launch, MARK, Node, NodeProcess, Volume, heal,
+    CleanupJournal, FsyncFault, FsyncInjector, Launch, MARK, Node, NodeProcess, Volume, heal,
 };
 
 /// Environment variable that makes this test binary act as a harness to be killed. Its value is the
@@ -33,7 +33,7 @@ fn is_root() -> bool {
 /// One of each kind of resource that a harness can own.
 struct Resources {
     nodes: Vec<NodeProcess>,
-    fsyncs: Option<Fsyncs>,
+    fsyncs: Option<FsyncInjector>,
     volume: Option<Volume>,
     hosts: Option<Hosts>,
 }
@@ -49,7 +49,8 @@ async fn acquire_resources(directory: &Path) -> Resources {
     };
     let start = |number: u16, script: &str, argument: &Path| {
         let node = Node(number);
-        NodeProcess::start_under(node, launch(node, script, argument), &journal).expect("a shell")
+        NodeProcess::start_with_journal(node, launch(node, script, argument), &journal)
+            .expect("a shell")
     };
     let mut nodes = vec![start(1, DAEMON, directory), start(2, DAEMON, directory)];
     for node in &nodes {
@@ -66,9 +67,9 @@ async fn acquire_resources(directory: &Path) -> Resources {
     until(|| at.join("file").exists());
     let pid = nodes[0].pid().expect("the process is running");
     let late = FsyncFault::Late(Duration::from_secs(1));
-    let fsyncs = Some(Fsyncs::seize(pid, late, &journal).expect("attach strace"));
+    let fsyncs = Some(FsyncInjector::attach(pid, late, &journal).expect("attach strace"));
     volume.freeze().expect("the operation succeeds as root");
-    let hosts = match Hosts::open_under(Node::first(2), &journal).await {
+    let hosts = match Hosts::open_with_journal(Node::first(2), &journal).await {
         Err(HostsError::Missing { program, .. }) => {
             rashomon_prerequisite::missing(format!("{program} is not installed"));
             None

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rashomon_nemesis::{ClockError, ForeignClock, Percent};
+use rashomon_nemesis::{ClockError, Percent, ProcessClock};
 
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3_600 * SECOND;
@@ -66,8 +66,8 @@ impl ClockReporter {
         }
     }
 
-    fn clock(&self) -> ForeignClock {
-        ForeignClock::of(self.child.id()).expect("access the child process")
+    fn clock(&self) -> ProcessClock {
+        ProcessClock::of(self.child.id()).expect("access the child process")
     }
 }
 
@@ -291,8 +291,8 @@ fn out_of_range_times_and_exited_processes_are_rejected() {
     drop(reporter);
     let error = clock.jump(HOUR).expect_err("the process has exited");
     assert!(matches!(error, ClockError::Gone { .. }), "{error}");
-    assert!(matches!(ForeignClock::of(pid), Err(ClockError::Gone { .. })));
-    assert!(matches!(ForeignClock::of(u32::MAX), Err(ClockError::Gone { .. })));
+    assert!(matches!(ProcessClock::of(pid), Err(ClockError::Gone { .. })));
+    assert!(matches!(ProcessClock::of(u32::MAX), Err(ClockError::Gone { .. })));
 }
 
 /// Starts a server and returns its process and port, or `None` if it is not installed.
@@ -366,7 +366,7 @@ fn redis_sees_a_clock_jump() {
         seconds * SECOND
     };
     assert_eq!(query("SET key value EX 1800"), "+OK\r\n");
-    let mut clock = ForeignClock::of(server.0.id()).expect("access the child process");
+    let mut clock = ProcessClock::of(server.0.id()).expect("access the child process");
     clock.jump(HOUR).expect("change the clock");
     assert_ahead(seconds(&query("TIME")), HOUR);
     assert_eq!(query("GET key"), "$-1\r\n", "the key's 30-minute TTL has expired");
@@ -397,7 +397,7 @@ fn etcd_sees_a_clock_jump() {
         assert!(began.elapsed() < Duration::from_secs(60), "{}", log_text());
         thread::sleep(Duration::from_millis(20));
     }
-    let mut clock = ForeignClock::of(server.0.id()).expect("access the child process");
+    let mut clock = ProcessClock::of(server.0.id()).expect("access the child process");
     clock.jump(24 * HOUR).expect("change the clock");
     // On SIGTERM, etcd logs its shutdown with a timestamp.
     let kill = Command::new("kill").args(["-TERM", &server.0.id().to_string()]).status();

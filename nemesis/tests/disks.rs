@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, Fsyncs, Volume};
+use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Volume};
 use tempfile::TempDir;
 
 /// A generous timeout that only a failing test reaches.
@@ -270,7 +270,7 @@ fn fsync_faults_apply_only_while_injected() {
     };
     assert_eq!(set().0, "+OK");
     let delay = Duration::from_millis(400);
-    let fault = match Fsyncs::seize(pid, FsyncFault::Late(delay), &CleanupJournal::none()) {
+    let fault = match FsyncInjector::attach(pid, FsyncFault::Late(delay), &CleanupJournal::none()) {
         Err(DiskError::Missing { program, package }) => {
             rashomon_prerequisite::missing(format!(
                 "{program} is not installed (package {package})"
@@ -279,7 +279,7 @@ fn fsync_faults_apply_only_while_injected() {
         }
         fault => fault.expect("attach strace"),
     };
-    let error = Fsyncs::seize(pid, FsyncFault::Lying, &CleanupJournal::none())
+    let error = FsyncInjector::attach(pid, FsyncFault::Lying, &CleanupJournal::none())
         .expect_err("the process is already traced");
     assert!(matches!(error, DiskError::Untraced { .. }), "{error}");
     let (response, took) = set();
@@ -288,15 +288,15 @@ fn fsync_faults_apply_only_while_injected() {
     // Syncs are fast again. Try several times, because any one may be slow by chance.
     assert!((0..20).map(|_| set().1).any(|took| took < delay));
 
-    let fault =
-        Fsyncs::seize(pid, FsyncFault::Lying, &CleanupJournal::none()).expect("attach strace");
+    let fault = FsyncInjector::attach(pid, FsyncFault::Lying, &CleanupJournal::none())
+        .expect("attach strace");
     assert_eq!(set().0, "+OK");
     drop(fault);
     assert_eq!(set().0, "+OK", "Redis survives the detach");
 
     // A store must not ignore a failed fsync. Redis exits.
-    let _fault =
-        Fsyncs::seize(pid, FsyncFault::Failing, &CleanupJournal::none()).expect("attach strace");
+    let _fault = FsyncInjector::attach(pid, FsyncFault::Failing, &CleanupJournal::none())
+        .expect("attach strace");
     redis.stream.get_mut().write_all(b"SET key value\r\n").expect("send the request");
     let began = Instant::now();
     while redis.child.try_wait().expect("control the child process").is_none() {
@@ -311,7 +311,7 @@ fn power_loss_exposes_a_no_op_fsync() {
     let Some(mut redis) = Redis::start(disk.volume.path(), "always") else { return };
     assert_eq!(redis.query("SET before kept"), "+OK");
     let pid = redis.child.id();
-    let fault = match Fsyncs::seize(pid, FsyncFault::Lying, &CleanupJournal::none()) {
+    let fault = match FsyncInjector::attach(pid, FsyncFault::Lying, &CleanupJournal::none()) {
         Err(DiskError::Missing { program, .. }) => {
             return rashomon_prerequisite::missing(format!("{program} is not installed"));
         }

@@ -202,7 +202,7 @@ async fn a_crash_is_distinguished_from_a_kill() {
     let crashed = injector.crashed().expect("query the process status");
     assert_eq!(crashed.len(), 1);
     assert_eq!((crashed[0].0, crashed[0].1.code()), (Node(1), Some(3)));
-    let (healed, errors) = injector.mend().await;
+    let (healed, errors) = injector.heal_all().await;
     assert!(errors.is_empty());
     assert_eq!(healed.restarted, [Node(2)], "healing does not restart a crashed node");
 }
@@ -223,12 +223,12 @@ async fn healing_undoes_all_faults_and_reports_affected_links() {
     let (_, address) = injector.links().peers(Node(1)).next().expect("n1 -> n2");
     let mut lost = TcpStream::connect(address).await.expect("accepted");
     lost.write_all(b"lost").await.expect("write to a cut link");
-    until("loss", || injector.links().bites().iter().any(|impact| impact.bytes == 4)).await;
+    until("loss", || injector.links().impacts().iter().any(|impact| impact.bytes == 4)).await;
 
-    let (healed, errors) = injector.mend().await;
+    let (healed, errors) = injector.heal_all().await;
     assert!(errors.is_empty());
     assert_eq!(healed.healed.len(), 3);
-    assert_eq!(healed.bitten(), 1);
+    assert_eq!(healed.affected_links(), 1);
     assert_eq!(healed.restarted, [Node(1), Node(2), Node(3)]);
     let expected = "network healed; 1 of 3 links had lost or delayed messages; \
                 n1, n2, n3 restarted";
@@ -236,7 +236,7 @@ async fn healing_undoes_all_faults_and_reports_affected_links() {
     assert_eq!(injector.cluster(None).down, BTreeSet::new());
     TcpStream::connect(address).await.expect("open");
     tokio::time::timeout(DEADLINE, listener.accept()).await.expect("in time").expect("healed");
-    assert_eq!(injector.mend().await.0, Outcome::default(), "healing again has no effect");
+    assert_eq!(injector.heal_all().await.0, Outcome::default(), "healing again has no effect");
     assert!(injector.stop(GRACE).await.is_empty());
 }
 
@@ -403,7 +403,7 @@ async fn fault_commands_are_sent_to_nodes_and_resent_after_a_restart() {
     apply(&mut injector, "restart").await;
     let again = ["started", "leap 5000000000", "rate 150", "stall 20000000"];
     until("the reapplied faults", || commands(1).get(5..).is_some_and(|rest| rest == again)).await;
-    let (outcome, errors) = injector.mend().await;
+    let (outcome, errors) = injector.heal_all().await;
     assert!(errors.is_empty() && outcome.cured.len() == 2, "{outcome} {errors:?}");
     let healing = ["rate 100", "stall 0", "room"];
     until("the healing commands", || commands(1).get(9..).is_some_and(|rest| rest == healing))
@@ -491,10 +491,10 @@ async fn file_faults_affect_only_stopped_nodes() {
     }
     assert_eq!(read("n1"), "something");
     assert!("something".starts_with(&read("n2")) && read("n2") != "something");
-    assert!(injector.is_spoilt(Node(2)) && !injector.is_spoilt(Node(1)));
+    assert!(injector.is_corrupted(Node(2)) && !injector.is_corrupted(Node(1)));
     apply(&mut injector, "rollback n2").await;
     assert_eq!(read("n2"), "something");
-    assert!(!injector.is_spoilt(Node(2)));
+    assert!(!injector.is_corrupted(Node(2)));
     assert!(injector.stop(GRACE).await.is_empty());
 }
 

@@ -180,7 +180,7 @@ async fn a_cut_blocks_only_its_own_direction() {
         echo(&mut stream, b"before").await.expect("an open link");
         streams.insert((from, to), stream);
     }
-    net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Cut, &link(N1, N2)).expect("a link");
 
     expect_end(streams.get_mut(&(N1, N2)).expect("a stream")).await;
     let mut stopped = net.connect(N1, N2).await;
@@ -198,7 +198,7 @@ async fn a_cut_blocks_only_its_own_direction() {
     assert_eq!(impacts.len(), 1);
     let impact = impacts[0];
     assert_eq!((impact.from, impact.to, impact.severed), (N1, N2, 1));
-    assert_eq!((impact.connections, impact.bytes, impact.bit()), (1, 6, true));
+    assert_eq!((impact.connections, impact.bytes, impact.took_effect()), (1, 6, true));
     expect_end(&mut stopped).await;
     echo(&mut net.connect(N1, N2).await, b"after").await.expect("healed");
     assert_eq!(net.nodes[&N2].received_bytes(), [b"before".to_vec(), b"after".to_vec()]);
@@ -224,7 +224,7 @@ async fn not_a_byte_passes_once_cut_returns() {
         until("every writer", || net.counters(N1, N2).connections == 8 * round).await;
         let before = net.counters(N1, N2).bytes;
         until("traffic", || net.counters(N1, N2).bytes > before + 50_000).await;
-        net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
+        net.links.inject(LinkFault::Cut, &link(N1, N2)).expect("a link");
         let at_cut = net.counters(N1, N2);
         with_timeout("all writers to finish", writers.join_all()).await;
         let later = net.counters(N1, N2);
@@ -241,14 +241,15 @@ async fn cutting_an_idle_link_affects_no_traffic() {
     let mut idle = net.connect(N1, N2).await;
     echo(&mut idle, b"hello").await.expect("an open link");
     let both = Grudge::from_iter([(N1, N2), (N2, N1)]);
-    net.links.strike(LinkFault::Cut, &both).expect("links");
+    net.links.inject(LinkFault::Cut, &both).expect("links");
     expect_end(&mut idle).await;
     until("the count", || net.counters(N1, N2).severed == 1).await;
-    assert_eq!(net.links.bites(), net.links.heal());
-    net.links.strike(LinkFault::Cut, &both).expect("links");
+    assert_eq!(net.links.impacts(), net.links.heal());
+    net.links.inject(LinkFault::Cut, &both).expect("links");
     let impacts = net.links.heal();
     assert!(
-        impacts.len() == 2 && impacts.iter().all(|impact| !impact.bit() && impact.severed == 0)
+        impacts.len() == 2
+            && impacts.iter().all(|impact| !impact.took_effect() && impact.severed == 0)
     );
     assert_eq!(net.links.heal(), []);
 }
@@ -259,7 +260,7 @@ async fn even_the_shortest_cut_resets_connections() {
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
     // The runtime is single-threaded, so the link is healed before the relay can run.
-    net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Cut, &link(N1, N2)).expect("a link");
     net.links.heal();
     expect_end(&mut stream).await;
     echo(&mut net.connect(N1, N2).await, b"after").await.expect("healed");
@@ -272,7 +273,7 @@ async fn a_slow_link_delivers_later_and_the_others_do_not() {
     let mut quick = net.connect(N2, N1).await;
     echo(&mut slow, b"before").await.expect("an echo");
     let by = Duration::from_millis(300);
-    net.links.strike(LinkFault::Slow(by), &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Slow(by), &link(N1, N2)).expect("a link");
     let began = std::time::Instant::now();
     echo(&mut slow, b"late").await.expect("a delayed echo");
     let took = began.elapsed();
@@ -290,7 +291,7 @@ async fn a_slow_link_delivers_later_and_the_others_do_not() {
 async fn a_lossy_link_retransmits_or_resets() {
     let mut net = Net::start(2).await;
     let mut quick = net.connect(N2, N1).await;
-    net.links.strike(LinkFault::Lose(percent(40)), &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Lose(percent(40)), &link(N1, N2)).expect("a link");
     let (mut late, mut broken) = (0, 0);
     with_timeout("a loss", async {
         while late == 0 {
@@ -306,13 +307,13 @@ async fn a_lossy_link_retransmits_or_resets() {
     echo(&mut quick, b"quick").await.expect("the other direction loses nothing");
     assert_eq!(net.counters(N2, N1).stopped_bytes, 0);
     // At 100% loss, the connection is reset after a few retransmissions.
-    net.links.strike(LinkFault::Lose(percent(100)), &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Lose(percent(100)), &link(N1, N2)).expect("a link");
     let mut lossy = net.connect(N1, N2).await;
     lossy.write_all(b"never").await.expect("the socket buffer has space");
     expect_end(&mut lossy).await;
     assert!(net.nodes[&N2].received_bytes().iter().all(|it| !it.ends_with(b"never")), "{broken}");
     let [impact] = net.links.heal().try_into().expect("one link lost messages");
-    assert!(impact.bit());
+    assert!(impact.took_effect());
     echo(&mut net.connect(N1, N2).await, b"after").await.expect("healed");
 }
 
@@ -323,7 +324,7 @@ async fn a_limited_link_delivers_at_its_rate() {
     let mut quick = net.connect(N2, N1).await;
     // At one byte per second, the test tolerates scheduling delays of up to two seconds.
     let rate = Rate::new(1).expect("a rate");
-    net.links.strike(LinkFault::Limit(rate), &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Limit(rate), &link(N1, N2)).expect("a link");
     let began = std::time::Instant::now();
     limited.write_all(b"abc").await.expect("the socket buffer has space");
     let arrived = || net.nodes[&N2].received_bytes().first().map_or(0, Vec::len);
@@ -344,7 +345,7 @@ async fn a_reset_truncates_only_the_next_message() {
     let mut second = net.connect(N1, N2).await;
     echo(&mut first, b"before ").await.expect("an echo");
     echo(&mut second, b"before ").await.expect("an echo");
-    net.links.strike(LinkFault::Reset, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Reset, &link(N1, N2)).expect("a link");
     first.write_all(b"abcdef").await.expect("sent");
     until("the first half", || net.counters(N1, N2).severed == 1).await;
     let mut rest = Vec::new();
@@ -356,10 +357,10 @@ async fn a_reset_truncates_only_the_next_message() {
     echo(&mut second, b"after").await.expect("only one message is reset");
     let [impact] = net.links.heal().try_into().expect("one link");
     assert_eq!((impact.bytes, impact.severed), (6, 1));
-    assert!(impact.bit());
+    assert!(impact.took_effect());
     // Healing cancels a reset that no message has triggered.
-    net.links.strike(LinkFault::Reset, &link(N1, N2)).expect("a link");
-    assert!(!net.links.heal()[0].bit());
+    net.links.inject(LinkFault::Reset, &link(N1, N2)).expect("a link");
+    assert!(!net.links.heal()[0].took_effect());
     echo(&mut second, b"all of it").await.expect("healed");
 }
 
@@ -368,7 +369,7 @@ async fn a_half_open_connection_drops_data_silently() {
     let mut net = Net::start(2).await;
     let mut old = net.connect(N1, N2).await;
     echo(&mut old, b"before").await.expect("an echo");
-    net.links.strike(LinkFault::Strand, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Strand, &link(N1, N2)).expect("a link");
     old.write_all(b"into the void").await.expect("the sender notices nothing");
     expect_silence(&mut old).await;
     until("the loss", || net.counters(N1, N2).stopped_bytes == 13).await;
@@ -384,7 +385,7 @@ async fn a_hold_delivers_when_healed() {
     let mut net = Net::start(2).await;
     let mut old = net.connect(N1, N2).await;
     echo(&mut old, b"before").await.expect("an open link");
-    net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
     old.write_all(b" held").await.expect("the socket buffer has space");
     let mut new = net.connect(N1, N2).await;
     new.write_all(b"from the start").await.expect("the socket buffer has space");
@@ -392,10 +393,10 @@ async fn a_hold_delivers_when_healed() {
     expect_silence(&mut new).await;
     echo(&mut net.connect(N2, N1).await, b"back").await.expect("the other direction");
     assert_eq!(net.nodes[&N2].received_bytes(), [b"before".to_vec()]);
-    until("the hold", || net.links.bites()[0].bytes == 5).await;
-    until("the hold", || net.links.bites()[0].connections == 1).await;
-    let impact = net.links.bites()[0];
-    assert!(impact.bit());
+    until("the hold", || net.links.impacts()[0].bytes == 5).await;
+    until("the hold", || net.links.impacts()[0].connections == 1).await;
+    let impact = net.links.impacts()[0];
+    assert!(impact.took_effect());
 
     assert_eq!(net.links.heal(), [impact]);
     let mut response = [0; 5];
@@ -414,7 +415,7 @@ async fn a_hold_also_delays_the_end_of_the_stream() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
-    net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
     stream.shutdown().await.expect("the sender's end");
     // The node would close its side as soon as it saw the end of the stream.
     expect_silence(&mut stream).await;
@@ -427,7 +428,7 @@ async fn a_held_link_applies_backpressure() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
-    net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
     // Far more data than the kernel buffers for an unread connection.
     let flood = vec![1; 64 << 20];
     let written = tokio::time::timeout(Duration::from_millis(300), stream.write_all(&flood)).await;
@@ -440,16 +441,16 @@ async fn a_cut_drops_held_data() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
-    net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
     stream.write_all(b"held").await.expect("the socket buffer has space");
     until("the hold", || net.counters(N1, N2).stopped_bytes == 4).await;
     // Data on a connection opened during the hold is still unread when the cut is injected.
     let mut unread = net.connect(N1, N2).await;
     unread.write_all(b"unread").await.expect("the socket buffer has space");
     until("the connection", || net.counters(N1, N2).stopped_connections == 1).await;
-    net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Cut, &link(N1, N2)).expect("a link");
     // Holding a cut link has no effect.
-    net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
     expect_end(&mut stream).await;
     expect_end(&mut unread).await;
     let impact = net.links.heal()[0];
@@ -477,11 +478,11 @@ async fn unknown_links_are_rejected_and_nothing_is_cut() {
     let mut net = Net::start(2).await;
     let error = net
         .links
-        .strike(LinkFault::Cut, &Grudge::from_iter([(N1, N2), (N1, N3)]))
+        .inject(LinkFault::Cut, &Grudge::from_iter([(N1, N2), (N1, N3)]))
         .expect_err("no n3");
     assert!(matches!(error, LinkError::Unknown { from: N1, to: N3 }));
     assert_eq!(error.to_string(), "unknown link n1 -> n3");
-    assert_eq!(net.links.bites(), []);
+    assert_eq!(net.links.impacts(), []);
 }
 
 #[tokio::test]
@@ -512,8 +513,8 @@ async fn many_connections_pass() {
 async fn shutdown_and_drop_close_all_ports_and_connections() {
     for dropped in [false, true] {
         let mut net = Net::start(3).await;
-        net.links.strike(LinkFault::Cut, &link(N2, N3)).expect("a link");
-        net.links.strike(LinkFault::Hold, &link(N3, N1)).expect("a link");
+        net.links.inject(LinkFault::Cut, &link(N2, N3)).expect("a link");
+        net.links.inject(LinkFault::Hold, &link(N3, N1)).expect("a link");
         let mut streams = Vec::new();
         let mut addresses = Vec::new();
         for (from, to) in [(N1, N2), (N2, N3), (N3, N1)] {
@@ -529,7 +530,7 @@ async fn shutdown_and_drop_close_all_ports_and_connections() {
         if dropped {
             drop(net);
         } else {
-            net.links.shut().await;
+            net.links.close().await;
         }
         for stream in &mut streams {
             expect_end(stream).await;
@@ -560,13 +561,13 @@ async fn random_faults_lose_data_only_on_cuts() {
         for _ in 0..40 {
             match rng.random_range(0..8) {
                 0 | 1 => {
-                    net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
+                    net.links.inject(LinkFault::Cut, &link(N1, N2)).expect("a link");
                     cuts += u32::from(!cut);
                     (cut, closed) = (true, true);
                     at_close = net.counters(N1, N2);
                 }
                 2 | 3 => {
-                    net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
+                    net.links.inject(LinkFault::Hold, &link(N1, N2)).expect("a link");
                     closed = true;
                     at_close = net.counters(N1, N2);
                 }
@@ -649,5 +650,5 @@ async fn removing_a_node_closes_only_its_links() {
     })
     .await;
     echo(&mut kept, b"after").await.expect("other connections stay open");
-    assert!(net.links.strike(LinkFault::Cut, &link(N1, N2)).is_err(), "the link was removed");
+    assert!(net.links.inject(LinkFault::Cut, &link(N1, N2)).is_err(), "the link was removed");
 }

@@ -5,7 +5,7 @@ use std::path::{self, Path, PathBuf};
 use std::{env, fs};
 
 use clap::Args;
-use rashomon_harness::comparison::standing::Round;
+use rashomon_harness::comparison::summary::MeasuredRun;
 use rashomon_harness::plan::PlanFile;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::inputs;
@@ -14,8 +14,8 @@ use rashomon_simulator::replay::Stored;
 use rashomon_systems::UnknownSystem;
 
 use super::live::{Output, execute_plan};
-use super::system::Chosen;
-use super::{complain, one_line, printable, sim};
+use super::system::SelectedStore;
+use super::{one_line, print_error, printable, sim};
 use crate::exit::Exit;
 
 /// Name of the file from which a simulated run is replayed.
@@ -37,7 +37,7 @@ pub(super) struct AgainArguments {
 pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let run = &arguments.run;
     if let Some(error) = comparison_error(run) {
-        complain(&*error, None);
+        print_error(&*error, None);
         return Exit::Usage;
     }
     let (directory, file) = match run.is_dir() {
@@ -51,7 +51,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         return match Stored::of_run(&directory) {
             Ok(stored) => sim::again(&scenario, json, sim::Again { stored, is_compared, out }),
             Err(error) => {
-                complain(
+                print_error(
                     &error,
                     Some("to run only the scenario file, use `rashomon sim --scenario`"),
                 );
@@ -65,7 +65,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         Ok(read) => read,
         Err(error) => {
             let hint = "name the directory of a run, such as runs/latest";
-            complain(&*error, (!error.is::<UnknownSystem>()).then_some(hint));
+            print_error(&*error, (!error.is::<UnknownSystem>()).then_some(hint));
             return Exit::Usage;
         }
     };
@@ -73,9 +73,9 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     // Entering the sandbox re-executes the command, so anything printed earlier would appear
     // twice.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
-        warnings.iter().for_each(|warning| tell!("warning: {}", printable(warning)));
+        warnings.iter().for_each(|warning| print_stderr!("warning: {}", printable(warning)));
         if was_simulated(&directory) {
-            tell!(
+            print_stderr!(
                 "warning: this run was simulated, but its plan now runs on real processes, so the verdict may differ; \
                  to repeat the simulation, name a directory that has its {SCENARIO}"
             );
@@ -83,7 +83,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         announce_commands(&store);
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
         let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
-        let waiver = profile.and_then(|profile| Round::waiver(plan, &profile));
+        let waiver = profile.and_then(|profile| MeasuredRun::waiver(plan, &profile));
         execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver))
     })
 }
@@ -96,15 +96,15 @@ fn was_simulated(run: &RunDir) -> bool {
 
 /// Prints the commands or binaries that the run is about to execute, because the run directory may
 /// come from someone else.
-pub(super) fn announce_commands(store: &Chosen) {
+pub(super) fn announce_commands(store: &SelectedStore) {
     let inputs = store.0.inputs();
     let mut commands = inputs.commands;
     if commands.is_empty() {
         commands.extend(inputs.programs.iter().map(|program| program.display().to_string()));
     }
     if !commands.is_empty() {
-        tell!("note: this run executes, with your permissions:");
-        commands.iter().for_each(|command| tell!("  {}", one_line(command)));
+        print_stderr!("note: this run executes, with your permissions:");
+        commands.iter().for_each(|command| print_stderr!("  {}", one_line(command)));
     }
 }
 
@@ -125,7 +125,7 @@ pub(super) fn read_plan(
     file: &Path,
     run: Option<&RunDir>,
     out: &mut PathBuf,
-) -> Result<(Chosen, PlanFile, Vec<String>), Box<dyn Error>> {
+) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
     let mut stored = PlanFile::read(file)?;
     let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
     let mut warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
@@ -141,7 +141,7 @@ pub(super) fn read_plan(
                 .map_err(|error| format!("cannot change to {}: {error}", directory.display()))?;
         }
     }
-    let store: Chosen = stored.plan.store.parse()?;
+    let store: SelectedStore = stored.plan.store.parse()?;
     stored.plan.validate(&*store.0).map_err(|error| format!("{}: {error}", file.display()))?;
     Ok((store, stored, warnings))
 }

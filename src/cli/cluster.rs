@@ -12,8 +12,8 @@ use rashomon_systems::UnknownSystem;
 use rashomon_systems::builtin::address_file;
 
 use super::signals::next_signal;
-use super::system::{self, Chosen};
-use super::{complain, print_text};
+use super::system::{self, SelectedStore};
+use super::{print_error, print_text};
 use crate::exit::Exit;
 
 /// Start a cluster of a built-in store for manual use
@@ -35,7 +35,7 @@ struct UpArguments {
     #[arg(long, default_value = "raft")]
     store: Store,
     /// Number of nodes. Default: depends on the store
-    #[arg(long, value_name = "N", value_parser = system::count)]
+    #[arg(long, value_name = "N", value_parser = system::parse_node_count)]
     nodes: Option<u16>,
     /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME")]
@@ -47,7 +47,7 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     let (store, plan) = match plan(arguments) {
         Ok(planned) => planned,
         Err(error) => {
-            complain(&*Box::<dyn std::error::Error>::from(error), None);
+            print_error(&*Box::<dyn std::error::Error>::from(error), None);
             return Exit::Usage;
         }
     };
@@ -56,24 +56,24 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     match result {
         Ok(()) => Exit::Valid,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             Exit::Infrastructure
         }
     }
 }
 
-fn plan(arguments: &UpArguments) -> Result<(Chosen, Plan), String> {
-    let store: Chosen =
+fn plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String> {
+    let store: SelectedStore =
         arguments.store.to_string().parse().map_err(|error: UnknownSystem| error.to_string())?;
     store.check_bug(arguments.bug.as_deref())?;
-    let (nodes, profile) = store.on(arguments.nodes)?;
+    let (nodes, profile) = store.nodes_and_profile(arguments.nodes)?;
     let plan = Plan::new(profile, nodes, 0, Duration::ZERO);
     let faults = FaultPlan::Given(Default::default());
     Ok((store, Plan { bug: arguments.bug.clone(), faults, ..plan }))
 }
 
 /// Runs the cluster until a signal arrives, then deletes its data.
-async fn up(store: &Chosen, plan: &Plan) -> Result<(), Box<dyn std::error::Error>> {
+async fn up(store: &SelectedStore, plan: &Plan) -> Result<(), Box<dyn std::error::Error>> {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     let parent =
         std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));

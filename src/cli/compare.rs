@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::plan::{Common, Manner};
-use rashomon_harness::comparison::standing::{Candidate, Round, Standing};
+use rashomon_harness::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
 use rashomon_harness::format1::with_old_names;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::{Plan, check_directives, check_schedule, random_seed};
@@ -25,9 +25,9 @@ use rashomon_report::terminal::Detail;
 use super::heal;
 use super::live::{RecoveryTimeout, run_and_save};
 use super::signals::Signals;
-use super::system::{self, Chosen};
+use super::system::{self, SelectedStore};
 use super::test::{rate, seed};
-use super::{complain, look, print_results, print_text, printable, tell_text};
+use super::{look, print_error, print_results, print_text, printable, write_stderr};
 use crate::compare::simulate_all;
 use crate::exit::Exit;
 
@@ -36,7 +36,7 @@ use crate::exit::Exit;
 pub(super) struct CompareArguments {
     /// Stores with their settings, such as raft, raft:reads=local or eventual:r=2,w=2
     #[arg(required = true, value_name = "STORE")]
-    stores: Vec<Chosen>,
+    stores: Vec<SelectedStore>,
     /// Run real processes on this machine (the default)
     #[arg(long, conflicts_with = "sim")]
     live: bool,
@@ -48,9 +48,9 @@ pub(super) struct CompareArguments {
     runs: u64,
     /// Check these guarantees in place of the store's own, as in eventual=linearizable
     #[arg(long, value_name = "STORE=GUARANTEES", value_parser = expectation)]
-    expect: Vec<(Chosen, Guarantees)>,
+    expect: Vec<(SelectedStore, Guarantees)>,
     /// Number of nodes; ignored for single-node stores
-    #[arg(long, default_value_t = 5, value_parser = system::count, help_heading = "Stores")]
+    #[arg(long, default_value_t = 5, value_parser = system::parse_node_count, help_heading = "Stores")]
     nodes: u16,
     /// Operations that the clients perform; see `rashomon list workloads`
     #[arg(long, value_parser = system::workload(), default_value = "register", help_heading = "Workload")]
@@ -87,7 +87,7 @@ pub(super) struct CompareArguments {
 }
 
 /// Parses `STORE=GUARANTEES`. Splits at the last `=`, because store settings contain that sign too.
-fn expectation(text: &str) -> Result<(Chosen, Guarantees), String> {
+fn expectation(text: &str) -> Result<(SelectedStore, Guarantees), String> {
     let (store, guarantees) = text
         .rsplit_once('=')
         .ok_or("write it as raft=linearizable, or eventual=convergence,no-lost-writes")?;
@@ -96,22 +96,22 @@ fn expectation(text: &str) -> Result<(Chosen, Guarantees), String> {
 }
 
 pub(super) fn run(arguments: &CompareArguments) -> Exit {
-    let (common, candidates) = match resolve(arguments) {
+    let (shared, candidates) = match resolve(arguments) {
         Ok(resolved) => resolved,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             return Exit::Usage;
         }
     };
     let needs = arguments.stores.iter().find(|store| !arguments.sim && store.0.needs_hosts());
-    let needs_disks = common.schedule.clone().is_some_and(|it| FaultPlan::Given(it).needs_disks());
+    let needs_disks = shared.schedule.clone().is_some_and(|it| FaultPlan::Given(it).needs_disks());
     if let Some(exit) = needs.and_then(|store| store.enter_sandbox(needs_disks)) {
         return exit;
     }
-    match compare(arguments, common, &candidates) {
+    match compare(arguments, shared, &candidates) {
         Ok(exit) => exit,
         Err(error) => {
-            complain(
+            print_error(
                 &*error,
                 Some("the results recorded so far are in the comparison's directory"),
             );
@@ -122,7 +122,7 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
 
 type Failure = Box<dyn std::error::Error>;
 
-fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Failure> {
+fn resolve(arguments: &CompareArguments) -> Result<(SharedPlan, Vec<Candidate>), Failure> {
     let nodes = arguments.nodes;
     if arguments.sim && arguments.recovery.timeout.is_some() {
         return Err(
@@ -130,13 +130,13 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
         );
     }
     let mut candidates: Vec<Candidate> = Vec::new();
-    for chosen in &arguments.stores {
-        let name = chosen.to_string();
+    for selected in &arguments.stores {
+        let name = selected.to_string();
         if candidates.iter().any(|known| known.profile.name == name) {
             return Err(format!("{name} is named twice").into());
         }
-        let is_single_node = *chosen.0.nodes().0.end() == 1;
-        let (nodes, profile) = chosen.on((!is_single_node).then_some(nodes))?;
+        let is_single_node = *selected.0.nodes().0.end() == 1;
+        let (nodes, profile) = selected.nodes_and_profile((!is_single_node).then_some(nodes))?;
         profile.check_workload(arguments.workload)?;
         let expect = arguments.expect.iter().find(|(store, _)| store.to_string() == name);
         let expect = expect.map(|(_, guarantees)| guarantees.clone());
@@ -169,7 +169,7 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
     if nemesis.0.contains(&FaultKind::Membership) {
         return Err("--nemesis membership: compare does not support membership changes".into());
     }
-    let common = Common {
+    let shared = SharedPlan {
         workload: arguments.workload,
         nemesis,
         schedule: arguments.schedule.clone(),
@@ -182,36 +182,36 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
         seed: arguments.seed.unwrap_or_else(random_seed),
         runs: arguments.runs,
     };
-    Ok((common, candidates))
+    Ok((shared, candidates))
 }
 
 fn compare(
     arguments: &CompareArguments,
-    common: Common,
+    shared: SharedPlan,
     candidates: &[Candidate],
 ) -> Result<Exit, Failure> {
-    heal::before_a_run(&arguments.out);
-    let name = format!("compare-{}", common.seed);
+    heal::clean_up_earlier_runs(&arguments.out);
+    let name = format!("compare-{}", shared.seed);
     let directory = RunDir::create(&arguments.out, &name, SystemTime::now());
     let out = arguments.out.display();
     let directory =
         directory.map_err(|error| format!("cannot create a directory in {out}: {error}"))?;
     let place = directory.path();
-    let manner = if arguments.sim { Manner::Sim } else { Manner::Live };
+    let manner = if arguments.sim { Mode::Sim } else { Mode::Live };
     let (standings, mut exit) = match manner {
-        Manner::Sim => {
-            let simulated = simulate_all(&common, candidates, Some(place));
+        Mode::Sim => {
+            let simulated = simulate_all(&shared, candidates, Some(place));
             let (standings, unsaved) = simulated.map_err(|error| error.to_string())?;
-            unsaved.iter().for_each(|error| complain(&**error, None));
+            unsaved.iter().for_each(|error| print_error(&**error, None));
             (standings, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
         }
-        Manner::Live => live(arguments, &common, candidates, place)?,
+        Mode::Live => live(arguments, &shared, candidates, place)?,
     };
     if standings.is_empty() {
         return Ok(exit);
     }
-    let reproduce = command(arguments, &common);
-    let comparison = Comparison::new(manner, common, reproduce, standings);
+    let reproduce = command(arguments, &shared);
+    let comparison = Comparison::new(manner, shared, reproduce, standings);
     let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
     let look = look();
     let mut text = text(&comparison, &look);
@@ -221,12 +221,12 @@ fn compare(
         Ok(()) if look.detail == Detail::Quiet => {}
         Ok(()) => text += &look.command("report", &page.display().to_string()),
         Err(error) => {
-            tell!("error: cannot write the report to {}: {error}", place.display());
+            print_stderr!("error: cannot write the report to {}: {error}", place.display());
             exit = exit.worst(Exit::Infrastructure);
         }
     }
     if arguments.json {
-        tell_text(&printable(&text));
+        write_stderr(&printable(&text));
         print_results(&comparison);
     } else {
         print_text(&text);
@@ -238,39 +238,39 @@ fn compare(
 /// that fails does not stop the others. A signal ends the current run, and what was recorded is compared.
 fn live(
     arguments: &CompareArguments,
-    common: &Common,
+    shared: &SharedPlan,
     candidates: &[Candidate],
     place: &Path,
-) -> Result<(Vec<Standing>, Exit), Failure> {
+) -> Result<(Vec<StoreSummary>, Exit), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (signals, stop) = runtime.block_on(async { Signals::listen() });
     let (mut standings, mut worst) = (Vec::new(), Exit::Valid);
     for (store, candidate) in arguments.stores.iter().zip(candidates) {
-        let mut standing = Standing::new(candidate, common.workload);
-        for seed in common.seeds().take_while(|_| !*stop.borrow()) {
-            let plan = common.live_plan_of(&*store.0, candidate, seed);
+        let mut summary = StoreSummary::new(candidate, shared.workload);
+        for seed in shared.seeds().take_while(|_| !*stop.borrow()) {
+            let plan = shared.live_plan_of(&*store.0, candidate, seed);
             let name = RunDir::file_name(&candidate.profile.name);
-            let name = if common.runs == 1 { name } else { format!("{name}-{seed}") };
+            let name = if shared.runs == 1 { name } else { format!("{name}-{seed}") };
             let directory = RunDir::open(place.join(name));
             let runner = Runner::new(&*store.0, &plan)
                 .stop_on(stop.clone())
                 .recovery_timeout(arguments.recovery.timeout)
-                .waive(Round::waiver(&plan, &candidate.profile));
+                .waive(MeasuredRun::waiver(&plan, &candidate.profile));
             let (finished, exit) =
                 runtime.block_on(run_and_save(runner, &plan, &directory, &signals));
             worst = worst.worst(exit);
             let Some(finished) = finished else { break };
-            standing.add(Round::new(finished.judged));
+            summary.add(MeasuredRun::new(finished.judged));
         }
-        if !standing.runs.is_empty() {
-            standings.push(standing.finished(common));
+        if !summary.runs.is_empty() {
+            standings.push(summary.finished(shared));
         }
     }
     Ok((standings, signals.exit().map_or(worst, |signal| signal.worst(worst))))
 }
 
 /// Returns the command that repeats the comparison.
-fn command(arguments: &CompareArguments, common: &Common) -> String {
+fn command(arguments: &CompareArguments, shared: &SharedPlan) -> String {
     let mut command = String::from("rashomon compare");
     for store in &arguments.stores {
         command += &format!(" {}", quote(store));
@@ -280,22 +280,22 @@ fn command(arguments: &CompareArguments, common: &Common) -> String {
     }
     command += &format!(
         " --workload {} --nemesis {} --nodes {} --concurrency {} --rate {} --time-limit {}s --runs {} --seed {}",
-        common.workload,
-        common.nemesis,
-        common.nodes,
-        common.concurrency,
-        common.rate,
-        common.time_limit_s,
-        common.runs,
-        common.seed,
+        shared.workload,
+        shared.nemesis,
+        shared.nodes,
+        shared.concurrency,
+        shared.rate,
+        shared.time_limit_s,
+        shared.runs,
+        shared.seed,
     );
     if let Some(timeout) = arguments.recovery.timeout {
         command += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
     }
-    if common.roam {
+    if shared.roam {
         command += " --roam";
     }
-    if let Some(schedule) = &common.schedule {
+    if let Some(schedule) = &shared.schedule {
         let steps = schedule.lines();
         command += &format!(
             " --schedule {}",

@@ -13,7 +13,7 @@ use rashomon_checker::history::{
 use rashomon_checker::verdict::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::{complain, one_line, print_text};
+use super::{one_line, print_error, print_text};
 use crate::exit::Exit;
 
 /// Convert a history to another format, and warn if information is lost
@@ -59,7 +59,7 @@ pub(super) fn run(arguments: &ConvertArguments) -> Exit {
             Exit::Valid
         }
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             Exit::Usage
         }
     }
@@ -86,19 +86,19 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
     let (hashes, nil_reads, visited) = write(input, options, &partial.path, format)?;
     for warning in &visited.warnings {
-        tell!("warning: {}: {warning}", one_line(input.display()));
+        print_stderr!("warning: {}: {warning}", one_line(input.display()));
     }
     let was_ignored = ignores_nil_reads(visited.format);
     if nil_reads > 0 && was_ignored != ignores_nil_reads(format) {
         let meaning = if was_ignored { "unknown" } else { "absent" };
-        tell!(
+        print_stderr!(
             "warning: {}: a register's read of nil means something else in {format}, and there are {nil_reads}; \
              for the same verdict, give the model the option nil={meaning}, as in --model 'register(nil={meaning})'",
             one_line(output.display())
         );
     }
     if let Some(loss) = describe_loss(input, options, &partial.path, format, &hashes)? {
-        tell!("warning: {}: {loss}", one_line(output.display()));
+        print_stderr!("warning: {}: {loss}", one_line(output.display()));
     }
     let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
     let text = format!(

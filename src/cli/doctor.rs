@@ -7,9 +7,11 @@ use std::sync::atomic::AtomicBool;
 use clap::{Args, ValueEnum};
 
 use super::signals::Signals;
-use super::system::Chosen;
-use super::{complain, heal, print_json, print_text, tell_text};
-use crate::doctor::{Diagnosis, apparmor_profile, concerns, examine, find_program, prevents_runs};
+use super::system::SelectedStore;
+use super::{heal, print_error, print_json, print_text, write_stderr};
+use crate::doctor::{
+    Diagnosis, apparmor_profile, examine, find_program, is_relevant, prevents_runs,
+};
 use crate::exit::Exit;
 
 /// Test which faults work on this machine, and show what is missing
@@ -17,7 +19,7 @@ use crate::exit::Exit;
 pub(super) struct DoctorArguments {
     /// Report only what this store needs, starting with its binary
     #[arg(long, value_name = "NAME")]
-    store: Option<Chosen>,
+    store: Option<SelectedStore>,
     /// Print the results as JSON on standard output
     #[arg(long)]
     json: bool,
@@ -45,7 +47,7 @@ fn print_apparmor_profile() -> Exit {
             Exit::Valid
         }
         Err(error) => {
-            complain(&error, Some("the path of this binary is unknown; is /proc mounted?"));
+            print_error(&error, Some("the path of this binary is unknown; is /proc mounted?"));
             Exit::Infrastructure
         }
     }
@@ -59,7 +61,7 @@ pub(super) fn run(arguments: &DoctorArguments) -> Exit {
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Infrastructure;
         }
     };
@@ -81,25 +83,27 @@ pub(super) fn run(arguments: &DoctorArguments) -> Exit {
 }
 
 fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
-    heal::after_killed_doctors(|actions| tell_text(&format!("left by an earlier run: {actions}")));
+    heal::after_killed_doctors(|actions| {
+        write_stderr(&format!("left by an earlier run: {actions}"))
+    });
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Infrastructure;
         }
     };
     let mut diagnosis = match runtime.block_on(examine(&stop)) {
         Ok(diagnosis) => diagnosis,
         Err(error) => {
-            complain(&*error, Some("set TMPDIR to a writable directory for temporary files"));
+            print_error(&*error, Some("set TMPDIR to a writable directory for temporary files"));
             return Exit::Infrastructure;
         }
     };
     let mut is_missing = false;
-    if let Some(Chosen(system)) = &arguments.store {
-        diagnosis.findings.retain(|finding| concerns(&**system, finding.area));
+    if let Some(SelectedStore(system)) = &arguments.store {
+        diagnosis.findings.retain(|finding| is_relevant(&**system, finding.area));
         diagnosis.findings.splice(0..0, find_program(&**system));
         is_missing = diagnosis.findings.iter().any(prevents_runs);
     }
@@ -112,7 +116,7 @@ fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> E
     signals.exit().unwrap_or(result)
 }
 
-fn text(diagnosis: &Diagnosis, store: Option<&Chosen>) -> String {
+fn text(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> String {
     let Diagnosis { system, architecture, kernel, root, complete, findings, .. } = diagnosis;
     let kernel = kernel.as_ref().map(|kernel| format!(" {kernel}")).unwrap_or_default();
     let user = if *root { "root" } else { "an ordinary user" };

@@ -5,7 +5,7 @@ use rashomon_report::terminal::{Ink, printable};
 use rashomon_report::topics::{self, Topic};
 use rashomon_stores::catalogue::UnknownName;
 
-use super::{complain, look, print, print_json};
+use super::{look, print, print_error, print_json};
 use crate::exit::Exit;
 
 /// Explain a term used in verdicts: a guarantee, an anomaly or a fault
@@ -27,7 +27,7 @@ pub(super) fn run(arguments: &ExplainArguments) -> Exit {
     };
     if found.is_empty() {
         let names = topics::ALL.iter().flat_map(|topic| topic.name.split(", "));
-        complain(
+        print_error(
             &UnknownName::new("word", &word, names),
             Some("`rashomon explain` lists them all"),
         );

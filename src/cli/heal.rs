@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::run::run_dir::{RunDir, left_below};
+use rashomon_harness::run::run_dir::{RunDir, runs_needing_cleanup};
 use rashomon_nemesis::{HealError, heal};
 
-use super::{complain, print_text, tell_text};
+use super::{print_error, print_text, write_stderr};
 use crate::doctor::heal_abandoned;
 use crate::exit::Exit;
 
@@ -33,7 +33,7 @@ pub(super) fn run(arguments: &HealArguments) -> Exit {
         return exit;
     };
     if !run.is_dir() {
-        complain(&NotARunDirectory(run.clone()), None);
+        print_error(&NotARunDirectory(run.clone()), None);
         return Exit::Usage;
     }
     let directory = RunDir::open(run);
@@ -43,7 +43,7 @@ pub(super) fn run(arguments: &HealArguments) -> Exit {
         }
         Ok(done) => print_text(&describe(&directory, &done)),
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return exit(&error);
         }
     }
@@ -58,7 +58,7 @@ struct NotARunDirectory(PathBuf);
 /// each cleanup to `print`. Returns the exit code, and whether anything was cleaned up.
 fn heal_all(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
     let (mut worst, mut any_cleaned) = (Exit::Valid, false);
-    for directory in left_below(parent) {
+    for directory in runs_needing_cleanup(parent) {
         match heal(&directory.leases()) {
             Ok(done) if done.is_empty() => {}
             Ok(done) => {
@@ -67,7 +67,7 @@ fn heal_all(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
             }
             Err(HealError::Alive { .. }) => {}
             Err(error) => {
-                complain(&error, None);
+                print_error(&error, None);
                 worst = worst.worst(exit(&error));
             }
         }
@@ -86,7 +86,7 @@ pub(super) fn after_killed_doctors(print: impl Fn(&str)) -> (Exit, bool) {
                 print(&done.iter().map(|action| format!("doctor: {action}\n")).collect::<String>());
             }
             Err(error) => {
-                complain(&error, None);
+                print_error(&error, None);
                 worst = worst.worst(exit(&error));
             }
         }
@@ -96,8 +96,8 @@ pub(super) fn after_killed_doctors(print: impl Fn(&str)) -> (Exit, bool) {
 
 /// Cleans up after earlier runs in `parent` before a new run starts. Failures are printed, but do
 /// not prevent the new run.
-pub(super) fn before_a_run(parent: &Path) {
-    heal_all(parent, |actions| tell_text(&format!("left by an earlier run: {actions}")));
+pub(super) fn clean_up_earlier_runs(parent: &Path) {
+    heal_all(parent, |actions| write_stderr(&format!("left by an earlier run: {actions}")));
 }
 
 fn describe(directory: &RunDir, done: &[String]) -> String {

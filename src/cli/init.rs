@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{complain, print_text};
+use super::{print_error, print_text};
 use crate::exit::Exit;
 
 /// The templates, as file name, description and contents.
@@ -83,7 +83,7 @@ pub(super) fn run(arguments: &InitArguments) -> Exit {
     match write(&arguments.files) {
         Ok(()) => Exit::Valid,
         Err((error, hint)) => {
-            complain(&*Box::<dyn std::error::Error>::from(error), hint);
+            print_error(&*Box::<dyn std::error::Error>::from(error), hint);
             Exit::Usage
         }
     }
@@ -95,7 +95,7 @@ fn write(paths: &[PathBuf]) -> Result<(), (String, Option<&'static str>)> {
     let mut files = Vec::new();
     for path in paths {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let chosen = match TEMPLATES.iter().find(|(known, ..)| *known == name) {
+        let selected = match TEMPLATES.iter().find(|(known, ..)| *known == name) {
             Some(template) => std::slice::from_ref(template),
             None if name == LOCK => &LOCK_FILES,
             None => {
@@ -115,7 +115,7 @@ fn write(paths: &[PathBuf]) -> Result<(), (String, Option<&'static str>)> {
             }
         };
         files.extend(
-            chosen.iter().map(|(name, summary, text)| (path.with_file_name(name), summary, text)),
+            selected.iter().map(|(name, summary, text)| (path.with_file_name(name), summary, text)),
         );
     }
     if let Some((path, ..)) = files.iter().find(|(path, ..)| path.symlink_metadata().is_ok()) {

@@ -52,7 +52,7 @@ enum Category {
 pub(super) fn run(arguments: &ListArguments) -> Exit {
     match arguments.category {
         None => {
-            tell!(
+            print_stderr!(
                 "error: specify what to list: stores, workloads, faults, guarantees, models or bugs"
             );
             return Exit::Usage;

@@ -18,7 +18,7 @@ use rashomon_report::terminal::{self, Look};
 
 use super::progress::Progress;
 use super::signals::Signals;
-use super::{complain, heal, look, print, print_results, tell_text};
+use super::{heal, look, print, print_error, print_results, write_stderr};
 use crate::exit::Exit;
 
 /// Options for the output of a live run, and for when it ends.
@@ -59,7 +59,7 @@ pub(super) fn execute_plan(
     output: &Output,
     adjust: impl FnOnce(Runner<'_>) -> Runner<'_>,
 ) -> Exit {
-    heal::before_a_run(&output.out);
+    heal::clean_up_earlier_runs(&output.out);
     let prepared = RunDir::create_for(plan, &output.out).map_err(|error| {
         let out = output.out.display();
         format!("cannot create a run directory in {out}: {error}; choose another with --out").into()
@@ -69,7 +69,7 @@ pub(super) fn execute_plan(
     let (directory, runtime) = match prepared {
         Ok(prepared) => prepared,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             return Exit::Infrastructure;
         }
     };
@@ -82,7 +82,7 @@ pub(super) fn execute_plan(
         if let Some(Finished { judged, .. }) = finished {
             if output.json {
                 let plain = Look { detail: look().detail, ..Look::default() };
-                tell_text(&terminal::render(&judged.results, &plain));
+                write_stderr(&terminal::render(&judged.results, &plain));
                 print_results(&judged.results);
             } else {
                 print(&terminal::render(&judged.results, &look()));
@@ -110,11 +110,11 @@ pub(super) async fn run_and_save(
     let mut finished = match outcome {
         Ok(finished) => finished,
         Err(stopped @ RunnerError::Stopped) => {
-            tell!("no verdict: {stopped}");
+            print_stderr!("no verdict: {stopped}");
             return (None, signals.exit().unwrap_or(Exit::Interrupted));
         }
         Err(error) => {
-            complain(
+            print_error(
                 &error,
                 Some(&format!("the run's files are in {}", directory.path().display())),
             );
@@ -125,11 +125,11 @@ pub(super) async fn run_and_save(
     results.stopped_by = signals.received().map(str::to_owned).or(results.stopped_by.take());
     let mut exit = Exit::from(results.verdict);
     if let Some(failure) = &finished.failure {
-        complain(failure, None);
+        print_error(failure, None);
         exit = exit.worst(Exit::Infrastructure);
     }
     if let Err(error) = save(&finished.judged, directory) {
-        complain(&error, None);
+        print_error(&error, None);
         // Do not print the path of a report that was not saved.
         finished.judged.results.run.clear();
         exit = exit.worst(Exit::Infrastructure);

@@ -9,7 +9,7 @@ use rashomon_harness::hunt::is_hunt;
 use rashomon_report::campaign::link;
 
 use super::campaign::{SummaryOptions, pages};
-use super::{check, complain, hunt, sim};
+use super::{check, hunt, print_error, sim};
 use crate::exit::Exit;
 
 /// Combine the results of --shard runs into one summary
@@ -31,7 +31,7 @@ type Failure = Box<dyn std::error::Error>;
 
 pub(super) fn run(arguments: &MergeArguments) -> Exit {
     merge(arguments).unwrap_or_else(|error| {
-        complain(&*error, None);
+        print_error(&*error, None);
         Exit::Usage
     })
 }

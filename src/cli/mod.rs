@@ -3,9 +3,9 @@
 
 /// Writes a line to standard error, with control characters escaped. Write errors, such as a closed
 /// pipe after `2>&1 | head`, are ignored.
-macro_rules! tell {
+macro_rules! print_stderr {
     ($($text:tt)*) => {
-        $crate::cli::tell_text(&$crate::cli::printable(&format!("{}\n", format_args!($($text)*))))
+        $crate::cli::write_stderr(&$crate::cli::printable(&format!("{}\n", format_args!($($text)*))))
     };
 }
 
@@ -13,7 +13,7 @@ macro_rules! tell {
 macro_rules! status {
     ($($text:tt)*) => {
         if !$crate::cli::is_quiet() {
-            tell!($($text)*);
+            print_stderr!($($text)*);
         }
     };
 }
@@ -232,13 +232,16 @@ fn write_man_pages(directory: &Path) -> Exit {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut pages = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_page));
     if let Some(refusal) = pages.find_map(|page| Output::Manual.refusal(&page.path())) {
-        tell!("error: {refusal}");
+        print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
     let written = fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(Arguments::command(), directory));
     if let Err(error) = written {
-        complain(&error, Some(&format!("cannot write the man pages to {}", directory.display())));
+        print_error(
+            &error,
+            Some(&format!("cannot write the man pages to {}", directory.display())),
+        );
         return Exit::Infrastructure;
     }
     Exit::Valid
@@ -266,7 +269,7 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
 }
 
 /// Writes `text` to standard error, ignoring write errors.
-fn tell_text(text: &str) {
+fn write_stderr(text: &str) {
     let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
@@ -287,7 +290,7 @@ fn print(text: &str) {
             if error.kind() != io::ErrorKind::BrokenPipe
                 && !LOST_OUTPUT.swap(true, Ordering::Relaxed) =>
         {
-            tell!("error: the results cannot be written to standard output: {error}");
+            print_stderr!("error: the results cannot be written to standard output: {error}");
         }
         _ => {}
     }
@@ -306,13 +309,13 @@ fn print_results(results: &impl Serialize) {
 }
 
 /// Prints `error`, its causes and an optional `hint` to standard error.
-fn complain(error: &dyn std::error::Error, hint: Option<&str>) {
-    complain_about("", error, hint);
+fn print_error(error: &dyn std::error::Error, hint: Option<&str>) {
+    print_file_error("", error, hint);
 }
 
-/// Like [`complain`], but also escapes the file name `file` in the messages. Continuation lines are
+/// Like [`print_error`], but also escapes the file name `file` in the messages. Continuation lines are
 /// indented, so that a crafted name cannot be mistaken for a verdict line.
-fn complain_about(file: &str, error: &dyn std::error::Error, hint: Option<&str>) {
+fn print_file_error(file: &str, error: &dyn std::error::Error, hint: Option<&str>) {
     let escaped = |text: &str| {
         let text = text.replace(file, &one_line(file));
         let mut lines = text.split('\n');
@@ -323,18 +326,18 @@ fn complain_about(file: &str, error: &dyn std::error::Error, hint: Option<&str>)
         })
     };
     let mut message = error.to_string();
-    tell!("error: {}", escaped(&message));
+    print_stderr!("error: {}", escaped(&message));
     let mut cause = error.source();
     while let Some(error) = cause {
         // Skip a cause that the previous message already includes.
         if !message.contains(&error.to_string()) {
             message = error.to_string();
-            tell!("  caused by: {}", escaped(&message));
+            print_stderr!("  caused by: {}", escaped(&message));
         }
         cause = error.source();
     }
     if let Some(hint) = hint {
-        tell!("\nhint: {}", escaped(hint));
+        print_stderr!("\nhint: {}", escaped(hint));
     }
 }
 

@@ -10,7 +10,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use super::complain;
+use super::print_error;
 use crate::exit::Exit;
 
 /// Run one node of a built-in store until standard input ends
@@ -29,7 +29,7 @@ pub(super) fn run(arguments: &NodeArguments) -> Exit {
     match node::serve(&arguments.config, Node::start) {
         Ok(()) => Exit::Valid,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             Exit::Infrastructure
         }
     }

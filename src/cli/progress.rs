@@ -22,8 +22,8 @@ static STATUS_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
 pub(super) fn print_above(lines: &str) {
     let bar = STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner).clone();
     match bar.filter(|bar| !bar.is_hidden()) {
-        Some(bar) => bar.suspend(|| super::tell_text(lines)),
-        None => super::tell_text(lines),
+        Some(bar) => bar.suspend(|| super::write_stderr(lines)),
+        None => super::write_stderr(lines),
     }
 }
 

@@ -11,7 +11,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::home::{Entry, State, table};
 
-use super::{complain, print_json, print_text};
+use super::{print_error, print_json, print_text};
 use crate::exit::Exit;
 use crate::home::index::Index;
 
@@ -45,7 +45,7 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
     let shown = &matching[..matching.len().min(arguments.limit)];
     print_text(&table(shown, seconds(SystemTime::now())));
     if matching.len() > shown.len() {
-        tell!(
+        print_stderr!(
             "{} in all; use --limit {} to list them all",
             many(matching.len(), "run"),
             matching.len()
@@ -59,7 +59,7 @@ fn readable_runs(directory: &Path) -> Vec<Entry> {
     let index = Index::open(directory);
     for run in index.unreadable() {
         let path = super::one_line(directory.join(run).display());
-        tell!(
+        print_stderr!(
             "warning: {path} is skipped: its results.json or plan.toml is damaged, or from a later release"
         );
     }
@@ -69,7 +69,7 @@ fn readable_runs(directory: &Path) -> Vec<Entry> {
 fn no_runs(directory: &Path) -> Exit {
     let error =
         format!("there are no runs in {}: name their directory with --out", directory.display());
-    complain(&*Box::<dyn std::error::Error>::from(error), None);
+    print_error(&*Box::<dyn std::error::Error>::from(error), None);
     Exit::Usage
 }
 
@@ -117,14 +117,14 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
         if !arguments.dry_run
             && let Err(error) = fs::remove_dir_all(&path)
         {
-            complain(&error, Some(&format!("{} could not be removed", path.display())));
+            print_error(&error, Some(&format!("{} could not be removed", path.display())));
             return Exit::Infrastructure;
         }
         print_text(&format!("{}\n", super::one_line(path.display())));
         (bytes, removed) = (bytes + size.unwrap_or(0), removed + 1);
     }
     let done = if arguments.dry_run { "would be removed" } else { "removed" };
-    tell!("{} {done}, {:.1} MB", many(removed, "run"), bytes as f64 / 1e6);
+    print_stderr!("{} {done}, {:.1} MB", many(removed, "run"), bytes as f64 / 1e6);
     Exit::Valid
 }
 

@@ -11,12 +11,12 @@ use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
-use rashomon_nemesis::hosts::{sandbox, sandbox_of_root};
+use rashomon_nemesis::hosts::{privileged_sandbox, sandbox};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::complain;
+use super::print_error;
 use crate::doctor::sandbox_obstacle;
 use crate::exit::Exit;
 
@@ -41,7 +41,7 @@ pub(super) fn enter(needs_disks: bool) -> Option<Exit> {
     let entered =
         runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(run_inside(needs_disks)));
     Some(entered.unwrap_or_else(|error: Box<dyn Error>| {
-        complain(
+        print_error(
             &*error,
             Some("run `rashomon doctor` to see what the sandbox needs on this machine"),
         );
@@ -67,7 +67,7 @@ async fn run_inside(needs_disks: bool) -> Result<Exit, Box<dyn Error>> {
     let program = std::env::current_exe()?;
     // Mounting disks requires real root, not root in a user namespace.
     let is_root = needs_disks && rustix::process::geteuid().is_root();
-    let command = if is_root { sandbox_of_root(&program)? } else { sandbox(&program)? };
+    let command = if is_root { privileged_sandbox(&program)? } else { sandbox(&program)? };
     let (mut socket, inner_end) = UnixStream::pair()?;
     socket.set_nonblocking(true)?;
     let mut command = Command::from(command);
@@ -96,7 +96,7 @@ async fn run_inside(needs_disks: bool) -> Result<Exit, Box<dyn Error>> {
         _ => {
             let error = format!("no sandbox for the nodes could be created ({status})");
             let hint = format!("this {}; see `rashomon doctor`", sandbox_obstacle());
-            complain(&*Box::<dyn Error>::from(error), Some(&hint));
+            print_error(&*Box::<dyn Error>::from(error), Some(&hint));
             Ok(Exit::Infrastructure)
         }
     }

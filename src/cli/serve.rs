@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::complain;
+use super::print_error;
 use crate::exit::Exit;
 use crate::home::{server, site};
 
@@ -27,7 +27,7 @@ pub(super) fn run(ServeArguments { directory, port, site }: &ServeArguments) -> 
     let Some(to) = site else { return listen(directory, "127.0.0.1", *port) };
     with_directory(directory, || {
         let runs = site::write(directory, to)?;
-        tell!("{runs} runs in {}", to.join("index.html").display());
+        print_stderr!("{runs} runs in {}", to.join("index.html").display());
         Ok(())
     })
 }
@@ -38,9 +38,12 @@ pub(super) fn listen(directory: &Path, host: &str, port: u16) -> Exit {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         runtime.block_on(server::serve_on(directory, host, port, |address| {
             if !address.ip().is_loopback() {
-                tell!("warning: anyone who can reach {address} can read {}", directory.display());
+                print_stderr!(
+                    "warning: anyone who can reach {address} can read {}",
+                    directory.display()
+                );
             }
-            tell!("{}: http://{address}  (press Ctrl-C to stop)", directory.display());
+            print_stderr!("{}: http://{address}  (press Ctrl-C to stop)", directory.display());
         }))
     })
 }
@@ -48,13 +51,13 @@ pub(super) fn listen(directory: &Path, host: &str, port: u16) -> Exit {
 /// Runs `action` if `directory` exists, and prints any error.
 fn with_directory(directory: &Path, action: impl FnOnce() -> io::Result<()>) -> Exit {
     if !directory.is_dir() {
-        tell!("error: {} is not a directory", directory.display());
+        print_stderr!("error: {} is not a directory", directory.display());
         return Exit::Usage;
     }
     match action() {
         Ok(()) => Exit::Valid,
         Err(error) => {
-            complain(&error, Some("choose another --port, or another directory"));
+            print_error(&error, Some("choose another --port, or another directory"));
             Exit::Infrastructure
         }
     }

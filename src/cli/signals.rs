@@ -43,7 +43,7 @@ impl Signals {
     /// Calls `stop` at the first signal, and exits at the second.
     async fn handle(self, stop: impl FnOnce()) {
         self.0.store(next_signal().await, Ordering::Relaxed);
-        tell!("stopping and checking the history so far; a second signal exits at once");
+        print_stderr!("stopping and checking the history so far; a second signal exits at once");
         stop();
         tokio::time::sleep(DUPLICATE_WINDOW).await;
         next_signal().await;

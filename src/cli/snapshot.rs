@@ -11,7 +11,7 @@ use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use serde::Serialize;
 
-use super::{complain, print_json, print_text};
+use super::{print_error, print_json, print_text};
 use crate::exit::Exit;
 use rashomon_systems::builtin::snapshot::{SnapshotError, addresses, converged, left_out, take};
 
@@ -52,7 +52,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
     let cut = match result {
         Ok(cut) => cut,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return match error {
                 SnapshotError::NoRun(_) | SnapshotError::Twice(_) => Exit::Usage,
                 SnapshotError::Incomplete { .. } => Exit::Unknown,
@@ -62,7 +62,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
     };
     let left_out = left_out(&cut);
     for node in &left_out {
-        tell!("{node} is omitted from the snapshot: no node responded with that ID");
+        print_stderr!("{node} is omitted from the snapshot: no node responded with that ID");
     }
     if arguments.json {
         print_json(&Report {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use rashomon_harness::plan;
 use rashomon_harness::system::{Profile, System, Unsuitable};
-use rashomon_harness::workload::{OF_MAELSTROM, WorkloadName};
+use rashomon_harness::workload::{MAELSTROM_ONLY, WorkloadName};
 use rashomon_nemesis::{ParseError, Schedule};
 use rashomon_stores::raft::{Election, ReadMode};
 use rashomon_systems::UnknownSystem;
@@ -20,12 +20,15 @@ const NODES_MAX: u16 = 100;
 
 /// A store selected by name on the command line.
 #[derive(Clone)]
-pub(super) struct Chosen(pub(super) Arc<dyn System>);
+pub(super) struct SelectedStore(pub(super) Arc<dyn System>);
 
-impl Chosen {
+impl SelectedStore {
     /// Returns the cluster size (`requested`, or the store's default) and the store's capabilities at
     /// that size.
-    pub(super) fn on(&self, requested: Option<u16>) -> Result<(u16, Profile), String> {
+    pub(super) fn nodes_and_profile(
+        &self,
+        requested: Option<u16>,
+    ) -> Result<(u16, Profile), String> {
         plan::profile(&*self.0, requested).map_err(|error| error.0)
     }
 
@@ -36,7 +39,7 @@ impl Chosen {
         #[cfg(target_os = "linux")]
         if self.0.needs_hosts() {
             if let Err(error) = self.0.prepare() {
-                super::complain(&error, None);
+                super::print_error(&error, None);
                 return Some(Exit::Infrastructure);
             }
             return super::sandbox::enter(needs_disks);
@@ -94,37 +97,37 @@ impl Chosen {
     }
 }
 
-impl fmt::Debug for Chosen {
+impl fmt::Debug for SelectedStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{self}")
     }
 }
 
-impl fmt::Display for Chosen {
+impl fmt::Display for SelectedStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.name())
     }
 }
 
-impl FromStr for Chosen {
+impl FromStr for SelectedStore {
     type Err = UnknownSystem;
 
     fn from_str(text: &str) -> Result<Self, UnknownSystem> {
-        rashomon_systems::find(text).map(Chosen)
+        rashomon_systems::find(text).map(SelectedStore)
     }
 }
 
 /// Returns a parser for workload names.
 pub(super) fn workload() -> impl TypedValueParser<Value = WorkloadName> {
     // Maelstrom-only workloads are accepted, but not listed in the help.
-    let hidden = OF_MAELSTROM.iter().map(|it| PossibleValue::new(it.name).hide(true));
+    let hidden = MAELSTROM_ONLY.iter().map(|it| PossibleValue::new(it.name).hide(true));
     let names = WorkloadName::names().into_iter().map(PossibleValue::new).chain(hidden);
     let names = PossibleValuesParser::new(names);
     names.try_map(|name| name.parse::<WorkloadName>())
 }
 
 /// Parses a number of nodes.
-pub(super) fn count(text: &str) -> Result<u16, String> {
+pub(super) fn parse_node_count(text: &str) -> Result<u16, String> {
     let count = text.parse().ok().filter(|count| (1..=NODES_MAX).contains(count));
     count.ok_or_else(|| format!("it must be a number from 1 to {NODES_MAX}"))
 }
@@ -139,7 +142,7 @@ pub(super) enum Steps {
 
 impl Steps {
     /// Returns the schedule for `store`.
-    pub(super) fn of(&self, store: &Chosen) -> Result<Schedule, Unsuitable> {
+    pub(super) fn of(&self, store: &SelectedStore) -> Result<Schedule, Unsuitable> {
         match self {
             Steps::Parsed(schedule) => Ok(schedule.clone()),
             Steps::WithRoles(text) => plan::expand_roles(text, &*store.0)?
@@ -185,13 +188,13 @@ mod tests {
 
     use super::*;
 
-    fn on(store: &str, nodes: Option<u16>) -> Result<(u16, Profile), String> {
-        store.parse::<Chosen>().expect(store).on(nodes)
+    fn nodes_and_profile(store: &str, nodes: Option<u16>) -> Result<(u16, Profile), String> {
+        store.parse::<SelectedStore>().expect(store).nodes_and_profile(nodes)
     }
 
     #[test]
     fn single_node_store_rejects_more_nodes_and_partitions() {
-        let nodes = |store, requested| on(store, requested).map(|(nodes, _)| nodes);
+        let nodes = |store, requested| nodes_and_profile(store, requested).map(|(nodes, _)| nodes);
         assert_eq!(nodes("raft", None), Ok(5));
         assert_eq!(nodes("raft", Some(3)), Ok(3));
         assert_eq!(nodes("single", None), Ok(1));
@@ -213,7 +216,7 @@ mod tests {
     #[test]
     fn schedule_with_unsupported_steps_is_rejected() {
         let check = |store: &str, steps: &str| {
-            let (nodes, profile) = on(store, None).expect("a valid store");
+            let (nodes, profile) = nodes_and_profile(store, None).expect("a valid store");
             let schedule = schedule(steps).expect("a schedule");
             plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
                 .map_err(|error| error.0)

@@ -10,9 +10,9 @@ use rashomon_harness::system::Unsuitable;
 use rashomon_nemesis::parse_duration;
 use rashomon_stores::raft::{Election, ReadMode};
 
-use super::complain;
 use super::live::{Output, execute_plan};
-use super::system::{self, Chosen, Steps};
+use super::print_error;
+use super::system::{self, SelectedStore, Steps};
 use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history
@@ -22,7 +22,7 @@ pub(super) struct TestArguments {
     #[command(flatten)]
     store: StoreOptions,
     /// Number of nodes. Default: depends on the store
-    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
+    #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Store")]
     nodes: Option<u16>,
     /// Bug to plant in a built-in store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
@@ -83,7 +83,7 @@ pub(super) struct StoreOptions {
     /// Store to test: a name with optional settings, such as eventual:r=2,w=2, or a store file,
     /// such as store.toml. See `rashomon list stores`
     #[arg(long, default_value = "raft", help_heading = "Store")]
-    store: Chosen,
+    store: SelectedStore,
     /// Command that starts each client of a store defined by a store file, such as './client.py
     /// {address}'
     #[arg(long, value_name = "COMMAND", help_heading = "Store")]
@@ -104,7 +104,7 @@ pub(super) struct StoreOptions {
 
 impl StoreOptions {
     /// Returns the store with these options applied as settings.
-    pub(super) fn chosen(&self) -> Result<Chosen, Box<dyn Error>> {
+    pub(super) fn selected(&self) -> Result<SelectedStore, Box<dyn Error>> {
         let mut store = self.store.with_raft_options(self.reads, self.election)?;
         for (option, name, path) in [
             ("--config takes a database's configuration file", "config", &self.config),
@@ -124,7 +124,7 @@ impl StoreOptions {
 }
 
 impl TestArguments {
-    fn request(&self, store: &Chosen) -> Result<Request, Unsuitable> {
+    fn request(&self, store: &SelectedStore) -> Result<Request, Unsuitable> {
         let mut request = Request::default();
         request.nodes = self.nodes;
         request.bug.clone_from(&self.bug);
@@ -162,14 +162,14 @@ pub(super) fn seed(text: &str) -> Result<u64, String> {
 }
 
 pub(super) fn run(arguments: &TestArguments) -> Exit {
-    let planned = arguments.store.chosen().and_then(|store| {
+    let planned = arguments.store.selected().and_then(|store| {
         let request = arguments.request(&store)?;
         Ok((request.plan(&*store.0)?, request, store))
     });
     let (plan, request, store) = match planned {
         Ok(planned) => planned,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             return Exit::Usage;
         }
     };
@@ -177,7 +177,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
         let skipped = request.skipped_faults(&plan);
         if !skipped.0.is_empty() {
-            tell!("--nemesis all: skipping {skipped}, which {store} does not support");
+            print_stderr!("--nemesis all: skipping {skipped}, which {store} does not support");
         }
         execute_plan(&*store.0, &plan, &arguments.output, |runner| runner)
     })
@@ -250,8 +250,9 @@ mod tests {
             |(store, nodes, ms, [roam, client_links, trace_nodes, has_bug, expected])| {
                 let store: Store = store.parse().expect("a known store");
                 let nodes = if store.is_alone() { 1 } else { nodes };
-                let chosen: Chosen = store.to_string().parse().expect("a known store");
-                let (_, profile) = chosen.on(Some(nodes)).expect("a supported cluster size");
+                let selected: SelectedStore = store.to_string().parse().expect("a known store");
+                let (_, profile) =
+                    selected.nodes_and_profile(Some(nodes)).expect("a supported cluster size");
                 let fits = |it: &WorkloadName| profile.check_workload(*it).is_ok();
                 let workloads = WorkloadName::names().into_iter().filter_map(|it| it.parse().ok());
                 let workloads: Vec<WorkloadName> = workloads.filter(fits).collect();

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use rashomon_stores::observe::trace::{Event, Kind};
 
-use super::{complain, print_text};
+use super::{print_error, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 use rashomon_systems::builtin::trace::verify::{Verified, Wrong, verify};
@@ -34,28 +34,28 @@ pub(super) fn run(arguments: &TraceArguments) -> Exit {
     let traces = match Traces::read(&arguments.files) {
         Ok(traces) => traces,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Usage;
         }
     };
     for file in &traces.cut_off {
-        tell!("{}: ignoring the last line, which is truncated", file.display());
+        print_stderr!("{}: ignoring the last line, which is truncated", file.display());
     }
     let verified = match verify(&traces) {
         Ok(verified) => verified,
         Err(Wrong::Trace(error)) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Usage;
         }
         Err(wrong) => {
-            complain(&wrong, None);
+            print_error(&wrong, None);
             return Exit::Violation;
         }
     };
     match show(&traces, verified, arguments) {
         Ok(()) => Exit::Valid,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             Exit::Usage
         }
     }

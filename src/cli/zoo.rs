@@ -12,9 +12,9 @@ use rashomon_stores::catalogue::{Mutant, Store, UnknownName};
 use serde::Serialize;
 
 use super::signals::Signals;
-use super::{complain, print_json, print_text};
+use super::{print_error, print_json, print_text};
 use crate::exit::Exit;
-use crate::zoo::{Effort, Fate, Report, hunt_until, table};
+use crate::zoo::{Outcome, Report, SearchLimits, hunt_until, table};
 
 /// Self-test: check that the simulator finds every planted bug
 ///
@@ -46,33 +46,33 @@ pub(super) fn run(arguments: &ZooArguments) -> Exit {
     let selected = match selected(&arguments.bug) {
         Ok(selected) => selected,
         Err(unknown) => {
-            complain(&unknown, Some("see `rashomon list bugs`"));
+            print_error(&unknown, Some("see `rashomon list bugs`"));
             return Exit::Usage;
         }
     };
     let cpus = || thread::available_parallelism().map_or(1, usize::from);
-    let effort = Effort {
+    let limits = SearchLimits {
         jobs: arguments.jobs.map_or_else(cpus, usize::from),
         time_limit: arguments.time_limit,
         control_seeds: arguments.control_seeds,
         run: arguments.run_duration,
-        ..Effort::default()
+        ..SearchLimits::default()
     };
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Infrastructure;
         }
     };
-    match hunt_all(&selected, effort, &stop) {
+    match hunt_all(&selected, limits, &stop) {
         Ok(reports) => {
             let exit = print_reports(&reports, arguments);
             signals.exit().map_or(exit, |signal| signal.worst(exit))
         }
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             Exit::Bug
         }
     }
@@ -92,21 +92,24 @@ fn selected(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownNa
 
 fn hunt_all(
     selected: &[(Store, &'static Mutant)],
-    effort: Effort,
+    limits: SearchLimits,
     stop: &AtomicBool,
 ) -> Result<Vec<Report>, rashomon_simulator::verdict::SeedError> {
     let mut reports = Vec::new();
     for (number, (store, mutant)) in selected.iter().enumerate() {
-        let report = hunt_until(*store, mutant, effort, stop)?;
+        let report = hunt_until(*store, mutant, limits, stop)?;
         // An interrupted search does not count as a missed bug.
-        if stop.load(Ordering::Relaxed) && report.fate != Fate::Caught {
+        if stop.load(Ordering::Relaxed) && report.fate != Outcome::Caught {
             break;
         }
         let Report { fate, seeds, wall_s, .. } = &report;
         let (at, of) = (number + 1, selected.len());
         let plural = if *seeds == 1 { "" } else { "s" };
         let fate = fate.as_str();
-        tell!("{at:3}/{of}  {}: {fate} after {seeds} seed{plural}, {wall_s:.2} s", mutant.name);
+        print_stderr!(
+            "{at:3}/{of}  {}: {fate} after {seeds} seed{plural}, {wall_s:.2} s",
+            mutant.name
+        );
         reports.push(report);
     }
     Ok(reports)

@@ -3,7 +3,7 @@
 pub use rashomon_harness::comparison::{Comparison, ladder, measure, plan, reading};
 
 #[deprecated(
-    note = "use `rashomon::compare::simulate` and `rashomon_harness::comparison::standing`"
+    note = "use `rashomon::compare::simulate` and `rashomon_harness::comparison::summary`"
 )]
 pub mod contest {
     use std::error::Error;

@@ -7,6 +7,7 @@
 pub mod campaign;
 pub(crate) mod compare;
 pub mod contract;
+pub(crate) mod renamed;
 pub mod sim;
 
 pub use rashomon_systems::builtin::deprecated::{client, snapshot};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_nemesis::{CleanupJournal, ForeignClock};
+use rashomon_nemesis::{CleanupJournal, ProcessClock};
 
 use super::nodes::start_idle_process;
 use super::{Area, Finding, ProbeResult, fail};
@@ -17,7 +17,7 @@ async fn clock(journal: &CleanupJournal) -> ProbeResult {
     let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
     // Wait for the child to call `exec`, which would reset a modified clock.
     tokio::time::sleep(Duration::from_millis(50)).await;
-    let mut clock = ForeignClock::of(pid)?;
+    let mut clock = ProcessClock::of(pid)?;
     clock.jump(HOUR_NS)?;
     let ahead = clock.ahead_ns()?;
     clock.reset()?;

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, Fsyncs, Volume};
+use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Volume};
 
 use super::nodes::start_idle_process;
 use super::scratch::ScratchDir;
@@ -86,7 +86,7 @@ async fn fsyncs(journal: &CleanupJournal) -> ProbeResult {
     let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
     let journal = journal.clone();
     let held = tokio::task::spawn_blocking(move || {
-        Fsyncs::seize(pid, FsyncFault::Failing, &journal)?.release()
+        FsyncInjector::attach(pid, FsyncFault::Failing, &journal)?.release()
     });
     held.await??;
     process.kill().await?;

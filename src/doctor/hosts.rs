@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::hosts::{Hosts, HostsError, sandbox, sandbox_of_root};
+use rashomon_nemesis::hosts::{Hosts, HostsError, privileged_sandbox, sandbox};
 use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
 
 use super::{Area, Failure, Finding, ProbeResult, fail, sandbox_obstacle};
@@ -43,7 +43,7 @@ pub(super) async fn findings(
         let as_root = match root {
             // Root uses a sandbox too, so that the probes leave nothing behind and do not touch the
             // machine's network.
-            true => sandbox_of_root(&program).map_err(Failure::from),
+            true => privileged_sandbox(&program).map_err(Failure::from),
             false => {
                 fail("needs root (optional: the same faults also run in a sandbox without root)")
             }
@@ -144,7 +144,7 @@ const PROBES: [(&str, &str, &str, Observer); 7] = [
 async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: Observer) -> ProbeResult {
     let mut endpoints = Endpoints::open(hosts)?;
     let Action::Link(fault, links) = line.parse()? else { return fail("not a network fault") };
-    let injected = hosts.strike(fault, &links).await;
+    let injected = hosts.inject(fault, &links).await;
     let observed = match injected {
         Ok(()) => probe(&mut endpoints),
         Err(error) => Err(error.into()),

@@ -26,6 +26,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) use namespaces::{apparmor_profile, sandbox_obstacle};
 pub(crate) use scratch::heal_abandoned;
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::doctor::*;
+
 /// The reason that a fault does not work.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -158,7 +161,7 @@ pub async fn examine_inside(area: Area) -> Vec<Finding> {
 }
 
 /// Returns `true` if `area` is relevant to testing `system`.
-pub fn concerns(system: &dyn System, area: Area) -> bool {
+pub fn is_relevant(system: &dyn System, area: Area) -> bool {
     match area {
         Area::Program => true,
         Area::Processes | Area::Clocks | Area::Hosts => system.needs_hosts(),

@@ -23,7 +23,7 @@ pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
 
 async fn proxies() -> ProbeResult {
     let links = Links::open([Node(1), Node(2)]).await?;
-    links.shut().await;
+    links.close().await;
     Ok("two proxies listened on 127.0.0.1".to_owned())
 }
 
@@ -36,7 +36,7 @@ pub(super) fn start_idle_process(journal: &CleanupJournal) -> Result<NodeProcess
         log: "/dev/null".into(),
         data: "/nonexistent".into(),
     };
-    Ok(NodeProcess::start_under(Node(1), launch, journal)?)
+    Ok(NodeProcess::start_with_journal(Node(1), launch, journal)?)
 }
 
 async fn signals(journal: &CleanupJournal) -> ProbeResult {
@@ -53,8 +53,8 @@ async fn signals(journal: &CleanupJournal) -> ProbeResult {
 
 async fn memory(journal: &CleanupJournal) -> ProbeResult {
     let mut process = start_idle_process(journal)?;
-    process.squeeze()?;
-    process.free().await?;
+    process.limit_memory()?;
+    process.lift_limits().await?;
     process.kill().await?;
     Ok("a memory limit was applied to a process, and lifted".to_owned())
 }

@@ -65,7 +65,7 @@ pub(crate) fn heal_abandoned() -> Vec<Result<Vec<String>, HealError>> {
     let entries = fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten();
     let abandoned = entries.filter(is_own).filter(|entry| {
         let name = entry.file_name();
-        name.to_str().and_then(owner).is_some_and(|owner| !owner.lives())
+        name.to_str().and_then(owner).is_some_and(|owner| !owner.is_running())
     });
     abandoned.map(|scratch| heal_directory(&scratch.path())).collect()
 }
@@ -113,7 +113,7 @@ mod tests {
         let owner =
             owner(name.to_str().expect("a plain name")).expect("the name identifies the owner");
         assert_eq!(owner.pid, std::process::id());
-        assert_eq!(owner.lives(), Identity::own().lives());
+        assert_eq!(owner.is_running(), Identity::own().is_running());
         let path = scratch.path().to_owned();
         let journal = scratch.journal().clone();
         drop(scratch);

@@ -32,6 +32,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::output::Output;
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::index::*;
+
 /// File name of the index.
 const FILE: &str = "index.json";
 
@@ -98,7 +101,7 @@ pub struct Index {
 
 /// The changes found by [`Index::refresh`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct News {
+pub struct Changes {
     /// New or changed runs.
     pub runs: Vec<Entry>,
     /// Names of the runs that were removed.
@@ -108,7 +111,7 @@ pub struct News {
     pub campaigns: Option<Vec<Campaign>>,
 }
 
-impl News {
+impl Changes {
     /// Returns `true` if nothing has changed.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty() && self.gone.is_empty() && self.campaigns.is_none()
@@ -135,13 +138,13 @@ impl Index {
     /// Returns `true` if a run is in progress, or a directory of runs has changed. The check reads
     /// few files regardless of the number of runs, so it can miss a change inside a run's
     /// directory.
-    pub fn is_stirred(&self) -> bool {
+    pub fn may_have_changed(&self) -> bool {
         self.runs.values().any(CachedRun::is_running)
             || self.parents.iter().any(|(path, stamp)| directory_stamp(path) != *stamp)
     }
 
     /// Reads the runs and campaigns that have changed, and returns the changes.
-    pub fn refresh(&mut self) -> News {
+    pub fn refresh(&mut self) -> Changes {
         let found = Listing::scan(&self.directory);
         self.parents =
             found.parents.iter().map(|path| (path.clone(), directory_stamp(path))).collect();
@@ -158,7 +161,7 @@ impl Index {
         gone.iter().for_each(|run| {
             self.runs.remove(run);
         });
-        let mut changes = News { gone, ..News::default() };
+        let mut changes = Changes { gone, ..Changes::default() };
         for (run, cached) in changed {
             if self.runs.get(&run) != Some(&cached) {
                 self.unsaved += usize::from(!cached.is_running());
@@ -370,7 +373,7 @@ mod tests {
     use flate2::Compression;
     use flate2::write::GzEncoder;
     use rashomon_harness::campaign;
-    use rashomon_harness::comparison::plan::Manner;
+    use rashomon_harness::comparison::plan::Mode;
     use rashomon_simulator::verdict::run_seed;
     use rashomon_simulator::{RecordOptions, Settings, Simulated, Stores};
 
@@ -403,9 +406,9 @@ mod tests {
         let mut index = Index::open(parent.path());
         assert_eq!(index.runs().len(), 1);
         assert!(index.refresh().is_empty(), "nothing has changed");
-        assert!(!index.is_stirred());
+        assert!(!index.may_have_changed());
         run(parent.path(), 2);
-        assert!(index.is_stirred());
+        assert!(index.may_have_changed());
         let changes = index.refresh();
         assert_eq!(changes.runs.iter().map(|entry| entry.seed).collect::<Vec<_>>(), [2]);
         fs::remove_dir_all(&first).expect("it can be removed");
@@ -445,7 +448,7 @@ mod tests {
     #[test]
     fn campaign_time_is_that_of_its_last_run() {
         let directory = tempfile::tempdir().expect("a directory");
-        let (manner, schema) = (Manner::Sim, campaign::Plan::SCHEMA);
+        let (manner, schema) = (Mode::Sim, campaign::Plan::SCHEMA);
         let (first, last, repeat, shards) = (1, 1, 1, 1);
         let plan = campaign::Plan { schema, manner, parts: vec![], first, last, repeat, shards };
         campaign::Log::open(directory.path(), &plan, campaign::Shard::WHOLE).expect("a log");

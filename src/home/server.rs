@@ -24,7 +24,7 @@ use rashomon_report::html::home::{render, render_files};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 
-use super::index::{Index, News};
+use super::index::{Changes, Index};
 
 /// Interval between checks for changes while a page is open.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -98,7 +98,7 @@ async fn poll_for_changes(shared: Shared) {
         let state = shared.clone();
         let refresh = move || {
             let mut index = state.index();
-            if poll == 0 || index.is_stirred() { index.refresh() } else { News::default() }
+            if poll == 0 || index.may_have_changed() { index.refresh() } else { Changes::default() }
         };
         let updates = tokio::task::spawn_blocking(refresh).await;
         if let Some(updates) = updates.ok().filter(|updates| !updates.is_empty()) {

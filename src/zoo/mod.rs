@@ -30,9 +30,12 @@ use serde::Serialize;
 
 use search::{Bounds, Found, lowest_seed};
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::zoo::*;
+
 /// Limits for the search.
 #[derive(Clone, Copy, Debug)]
-pub struct Effort {
+pub struct SearchLimits {
     /// Number of threads.
     pub jobs: usize,
     /// Maximum wall-clock time to search for one mutant.
@@ -45,10 +48,10 @@ pub struct Effort {
     pub run: Duration,
 }
 
-impl Default for Effort {
+impl Default for SearchLimits {
     /// Returns one thread, one minute per mutant, 200 seeds per control, and ten-second runs.
     fn default() -> Self {
-        Effort {
+        SearchLimits {
             jobs: 1,
             time_limit: Duration::from_secs(60),
             control_seeds: 200,
@@ -61,7 +64,7 @@ impl Default for Effort {
 /// The outcome for a mutant or control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Fate {
+pub enum Outcome {
     /// The mutant was found, as expected.
     Caught,
     /// The mutant was not found within the limits.
@@ -72,20 +75,20 @@ pub enum Fate {
     Flagged,
 }
 
-impl Fate {
+impl Outcome {
     /// Returns the name shown in tables. Unexpected outcomes are in upper case.
     pub fn as_str(self) -> &'static str {
         match self {
-            Fate::Caught => "caught",
-            Fate::Escaped => "ESCAPED",
-            Fate::Clean => "clean",
-            Fate::Flagged => "FLAGGED",
+            Outcome::Caught => "caught",
+            Outcome::Escaped => "ESCAPED",
+            Outcome::Clean => "clean",
+            Outcome::Flagged => "FLAGGED",
         }
     }
 
     /// Returns `true` if the outcome is the expected one.
     pub fn is_good(self) -> bool {
-        matches!(self, Fate::Caught | Fate::Clean)
+        matches!(self, Outcome::Caught | Outcome::Clean)
     }
 }
 
@@ -96,7 +99,7 @@ pub struct Report {
     #[serde(flatten)]
     pub mutant: Mutant,
     /// The outcome.
-    pub fate: Fate,
+    pub fate: Outcome,
     /// Number of seeds tried.
     pub seeds: u64,
     /// Total virtual time of those seeds, in seconds.
@@ -168,11 +171,11 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
 ///
 /// # Errors
 /// Fails if a seed cannot be simulated or checked.
-pub fn hunt(store: Store, mutant: &Mutant, effort: Effort) -> Result<Report, SeedError> {
-    hunt_until(store, mutant, effort, &AtomicBool::new(false))
+pub fn hunt(store: Store, mutant: &Mutant, limits: SearchLimits) -> Result<Report, SeedError> {
+    hunt_until(store, mutant, limits, &AtomicBool::new(false))
 }
 
-/// Like [`hunt`], but returns early when `stop` is set. In that case [`Fate::Escaped`] is
+/// Like [`hunt`], but returns early when `stop` is set. In that case [`Outcome::Escaped`] is
 /// meaningless.
 ///
 /// # Errors
@@ -180,15 +183,15 @@ pub fn hunt(store: Store, mutant: &Mutant, effort: Effort) -> Result<Report, See
 pub fn hunt_until(
     store: Store,
     mutant: &Mutant,
-    effort: Effort,
+    limits: SearchLimits,
     stop: &AtomicBool,
 ) -> Result<Report, SeedError> {
-    let settings = settings(store, mutant, effort.run);
+    let settings = settings(store, mutant, limits.run);
     let started = Instant::now();
-    let last = if mutant.is_control() { effort.control_seeds } else { u64::MAX / 2 };
+    let last = if mutant.is_control() { limits.control_seeds } else { u64::MAX / 2 };
     // A control must run all its seeds, so its timeout is effectively unlimited.
-    let timeout = if mutant.is_control() { Duration::from_secs(86_400) } else { effort.time_limit };
-    let bounds = Bounds { jobs: effort.jobs, last, deadline: started + timeout, stop };
+    let timeout = if mutant.is_control() { Duration::from_secs(86_400) } else { limits.time_limit };
+    let bounds = Bounds { jobs: limits.jobs, last, deadline: started + timeout, stop };
     let found = match mutant.shows {
         Shows::Anomaly(_) => lowest_seed(bounds, |seed| find_anomaly(&settings, seed, None)),
         Shows::Broken(guarantee) => {
@@ -202,13 +205,13 @@ pub fn hunt_until(
     let wall_s = started.elapsed().as_secs_f64();
     // The second search needs a new deadline, because the first may have used up all its time.
     let deadline = Instant::now() + timeout;
-    let second_search = Bounds { deadline, last: effort.breach_seeds, ..bounds };
+    let second_search = Bounds { deadline, last: limits.breach_seeds, ..bounds };
     let invariant = first_invariant_violation(&settings, mutant, &found, second_search)?;
     let fate = match (mutant.is_control(), &found.caught) {
-        (false, Some(_)) => Fate::Caught,
-        (false, None) => Fate::Escaped,
-        (true, None) => Fate::Clean,
-        (true, Some(_)) => Fate::Flagged,
+        (false, Some(_)) => Outcome::Caught,
+        (false, None) => Outcome::Escaped,
+        (true, None) => Outcome::Clean,
+        (true, Some(_)) => Outcome::Flagged,
     };
     let (tried, virtual_ns) = (found.tried, found.virtual_ns);
     let (seed, detection) = found.caught.unzip();
@@ -256,7 +259,7 @@ fn cause(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
 
 /// Returns `true` if the client history of `run` violates `guarantee`, or any claimed guarantee if
 /// `None`.
-pub fn is_seen(run: &Seed, guarantee: Option<&str>) -> bool {
+pub fn is_visible_to_clients(run: &Seed, guarantee: Option<&str>) -> bool {
     seen_by_clients(run, guarantee).is_some()
 }
 

@@ -14,7 +14,7 @@ use rashomon_simulator::verdict::run_seed;
 
 use super::*;
 
-const SHORT: Effort = Effort {
+const SHORT: SearchLimits = SearchLimits {
     jobs: 2,
     time_limit: Duration::from_secs(600),
     control_seeds: 2,
@@ -95,9 +95,9 @@ fn mutants_are_caught_from_the_client_history() {
     let quick: Vec<_> = shown.filter(|(_, mutant)| !RARE.contains(&mutant.name)).collect();
     // Finds one mutant. Returns its name and reported cause if that cause misses the mechanism.
     let caught = |(store, mutant): &(Store, &'static Mutant)| {
-        let single_thread = Effort { jobs: 1, ..SHORT };
+        let single_thread = SearchLimits { jobs: 1, ..SHORT };
         let report = hunt(*store, mutant, single_thread).expect("the simulation succeeds");
-        assert_eq!(report.fate, Fate::Caught, "{report:?}");
+        assert_eq!(report.fate, Outcome::Caught, "{report:?}");
         assert!(report.operations.is_some_and(|count| count > 0), "{report:?}");
         assert!(report.replay.is_some_and(|replay| replay.contains(mutant.name)));
         (report.named != Some(true)).then_some((mutant.name, report.cause))
@@ -126,12 +126,13 @@ fn every_mutant_maps_to_a_known_suspect() {
 fn bug_invisible_to_clients_is_caught_by_its_invariant() {
     let report =
         hunt(Store::default(), entry("commit-goes-back"), SHORT).expect("the simulation succeeds");
-    assert_eq!((report.fate, report.shown.as_deref()), (Fate::Caught, Some("commit monotonic")));
+    assert_eq!((report.fate, report.shown.as_deref()), (Outcome::Caught, Some("commit monotonic")));
 }
 
 #[test]
 fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
-    let brief = Effort { jobs: 1, breach_seeds: 3, time_limit: Duration::from_secs(2), ..SHORT };
+    let brief =
+        SearchLimits { jobs: 1, breach_seeds: 3, time_limit: Duration::from_secs(2), ..SHORT };
     let report =
         hunt(Store::default(), entry("vote-before-fsync"), brief).expect("the simulation succeeds");
     assert_eq!(report.invariant, Some((1, "durable promises")), "{report:?}");
@@ -141,7 +142,7 @@ fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
 fn controls_are_not_reported() {
     for (store, control) in entries().filter(|(_, entry)| entry.is_control()) {
         let report = hunt(store, control, SHORT).expect("the simulation succeeds");
-        assert_eq!((report.fate, report.seeds), (Fate::Clean, 2), "{report:?}");
+        assert_eq!((report.fate, report.seeds), (Outcome::Clean, 2), "{report:?}");
     }
 }
 

@@ -30,5 +30,8 @@ mod trend;
 pub use log::{Loaded, Log, LogError};
 pub use plan::{Cell, Part, Plan, Shard, ShardError, Slot};
 pub use record::{Ending, Record, Signature};
-pub use summary::{Counts, Doubt, Example, Kind, Row, Summary, runs_of, runs_of_shard};
+pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
 pub use trend::{Past, Trend};
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::campaign::*;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use rashomon_nemesis::verbs;
 use serde::{Deserialize, Serialize};
 
-use crate::comparison::plan::Manner;
+use crate::comparison::plan::Mode;
 
 /// A combination of store, workload and fault kinds, which is run with every seed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ pub struct Plan {
     /// Version of the file format.
     pub schema: u32,
     /// Whether the runs are live or simulated.
-    pub manner: Manner,
+    pub manner: Mode,
     /// The cells to run with every seed.
     pub parts: Vec<Part>,
     /// The first seed.
@@ -292,7 +292,7 @@ pub(super) mod tests {
         };
         Plan {
             schema: Plan::SCHEMA,
-            manner: Manner::Sim,
+            manner: Mode::Sim,
             parts: stores.iter().map(part).collect(),
             first: 1,
             last: seeds,

@@ -74,7 +74,7 @@ impl Signature {
         let finding = results.findings().decisive().cloned();
         let kind = finding.as_ref().map(|finding| finding.kind);
         let name = finding.and_then(|finding| finding.name);
-        Some(match (kind, results.broken()) {
+        Some(match (kind, results.first_violated()) {
             (Some(FindingKind::Guarantee), Some(row)) => of(&row.guarantee, results.cause_of(row)),
             (Some(FindingKind::Invariant), _) => Signature::invariant(&name.unwrap_or_default()),
             (Some(FindingKind::NotRecovered) | None, _)

@@ -9,8 +9,8 @@ use super::log::{Loaded, LogError, complete};
 use super::plan::{Cell, Plan, Shard, Slot};
 use super::record::{Ending, Record, Signature};
 use super::trend::{Past, Trend};
-use crate::comparison::ladder::Interval;
-use crate::comparison::plan::Manner;
+use crate::comparison::hierarchy::Interval;
+use crate::comparison::plan::Mode;
 
 /// Number of runs with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,7 +114,7 @@ pub struct Kind {
 
 /// A group of inconclusive runs with the same store and outcome.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Doubt {
+pub struct InconclusiveRuns {
     /// The store's name, with its planted bug if any.
     pub system: String,
     /// The outcome of these runs.
@@ -133,7 +133,7 @@ pub struct Summary {
     /// The worst outcome of any run. At least UNKNOWN if a cell was not run at all.
     pub verdict: Ending,
     /// Whether the runs were live or simulated.
-    pub manner: Manner,
+    pub manner: Mode,
     /// The first and the last seed.
     pub seeds: [u64; 2],
     /// Number of planned runs.
@@ -146,7 +146,7 @@ pub struct Summary {
     /// Violations grouped by kind, most frequent first.
     pub kinds: Vec<Kind>,
     /// Inconclusive runs, grouped by outcome and store.
-    pub doubts: Vec<Doubt>,
+    pub doubts: Vec<InconclusiveRuns>,
     /// Shards that have not finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
@@ -304,15 +304,15 @@ pub(super) fn conclusive_runs(cells: &[Row], system: &str) -> u64 {
     rows.map(|row| row.counts.valid + row.counts.violations).sum()
 }
 
-fn doubts(runs: &BTreeMap<Slot, &Record>) -> Vec<Doubt> {
-    let mut doubts: BTreeMap<(Ending, String), Doubt> = BTreeMap::new();
+fn doubts(runs: &BTreeMap<Slot, &Record>) -> Vec<InconclusiveRuns> {
+    let mut doubts: BTreeMap<(Ending, String), InconclusiveRuns> = BTreeMap::new();
     for record in runs.values() {
         let ending = record.ending;
         if matches!(ending, Ending::Valid | Ending::Violation) {
             continue;
         }
         let system = record.cell.system();
-        let doubt = doubts.entry((ending, system.clone())).or_insert_with(|| Doubt {
+        let doubt = doubts.entry((ending, system.clone())).or_insert_with(|| InconclusiveRuns {
             system,
             ending,
             runs: 0,

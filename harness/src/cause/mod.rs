@@ -35,7 +35,7 @@ use crate::guarantees::{self, LINEARIZABLE, Row};
 use crate::operation::{TRANSACTION, is_read};
 use crate::results::{Coverage, Finding, OperationLine};
 use crate::run::FINAL_READERS;
-use crate::run::chronicle::FaultSpan;
+use crate::run::fault_log::FaultSpan;
 use conflict::{Conflict, LaterReads, Symptom};
 use nodes::{ActiveFault, Component, Interval, Nodes};
 use suspects::Circumstances;
@@ -108,7 +108,7 @@ impl Cause {
     }
 
     /// Adds an internal invariant violation, described by `what`, and the `suspects` it points to.
-    pub fn add_inside(&mut self, what: &str, suspects: &[&str]) {
+    pub fn add_invariant_violation(&mut self, what: &str, suspects: &[&str]) {
         let what = truncate_text(what, 120);
         self.because.push(Statement::new(
             format!("The first internal invariant violation was: {what}."),
@@ -134,7 +134,7 @@ impl Cause {
     }
 
     /// Returns all statements joined into one paragraph.
-    pub fn told(&self) -> String {
+    pub fn explanation(&self) -> String {
         self.because.iter().map(|it| &*it.text).collect::<Vec<_>>().join(" ")
     }
 

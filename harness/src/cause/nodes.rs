@@ -8,7 +8,10 @@ use serde::Serialize;
 
 use super::words::{format_time, join_with_and};
 use crate::results::Coverage;
-use crate::run::chronicle::{FaultSpan, Impact, Injected, LeaderChange};
+use crate::run::fault_log::{FaultSpan, Impact, Injected, LeaderChange};
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::cause_nodes::*;
 
 /// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +36,7 @@ pub enum Condition {
 
 /// Returns the `nodes` that `fault` affects, each with its condition and a phrase to follow its
 /// name, such as `was paused`. A partition does not count for nodes that still reach a majority.
-pub fn concerned<'n>(
+pub fn affected_nodes<'n>(
     fault: &FaultSpan,
     nodes: &'n [String],
 ) -> Vec<(&'n String, Condition, String)> {
@@ -360,7 +363,7 @@ fn node_effect(fault: NodeFault) -> (Kind, String) {
 mod tests {
     use super::*;
 
-    fn affected_nodes(kind: &str, done: &str) -> Vec<(String, Condition)> {
+    fn affected(kind: &str, done: &str) -> Vec<(String, Condition)> {
         let nodes: Vec<String> = (1..=5).map(|node| format!("n{node}")).collect();
         let fault = FaultSpan {
             id: 1,
@@ -374,22 +377,22 @@ mod tests {
             took_effect_ns: None,
             observed: String::new(),
         };
-        let concerned = concerned(&fault, &nodes);
-        concerned.into_iter().map(|(node, condition, _)| (node.clone(), condition)).collect()
+        let affected_nodes = affected_nodes(&fault, &nodes);
+        affected_nodes.into_iter().map(|(node, condition, _)| (node.clone(), condition)).collect()
     }
 
     #[test]
     fn faults_affect_only_the_nodes_they_impair() {
         let one = |node: &str, condition| vec![(node.to_owned(), condition)];
-        assert_eq!(affected_nodes("cut", "cut n3 | n1, n2, n4, n5"), one("n3", Condition::Cut));
+        assert_eq!(affected("cut", "cut n3 | n1, n2, n4, n5"), one("n3", Condition::Cut));
         let two = [one("n1", Condition::Cut), one("n2", Condition::Cut)].concat();
-        assert_eq!(affected_nodes("cut", "cut n1, n2 | n3, n4, n5"), two);
-        assert_eq!(affected_nodes("kill", "kill n2"), one("n2", Condition::Down));
-        assert_eq!(affected_nodes("pause", "pause n2"), one("n2", Condition::Paused));
-        assert_eq!(affected_nodes("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
-        assert_eq!(affected_nodes("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
+        assert_eq!(affected("cut", "cut n1, n2 | n3, n4, n5"), two);
+        assert_eq!(affected("kill", "kill n2"), one("n2", Condition::Down));
+        assert_eq!(affected("pause", "pause n2"), one("n2", Condition::Paused));
+        assert_eq!(affected("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
+        assert_eq!(affected("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
         assert_eq!(
-            affected_nodes("start-partition", "told by the nemesis: n1"),
+            affected("start-partition", "told by the nemesis: n1"),
             one("n1", Condition::Cut)
         );
     }

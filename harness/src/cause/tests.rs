@@ -107,7 +107,7 @@ fn reports_a_partitioned_former_leader() {
     parts.push(fault(1, "cut n2 | n1, n3", 1500, 4000));
     let cause = cause(parts, "linearizable", "raft");
     assert_eq!(
-        cause.told(),
+        cause.explanation(),
         "n2 served the request: it was the former leader (term 1) and was cut off from n1 and n3 \
          since 1.50 s. n3 had been leader of term 2 since 1.90 s. n3 had acknowledged `write 2` at \
          2.01 s."
@@ -123,10 +123,10 @@ fn suspects_depend_on_the_serving_node() {
     let follower = of("n1", "raft");
     assert!(
         follower
-            .told()
+            .explanation()
             .starts_with("n1 served the request: it was not a known leader. n3 had been"),
         "{}",
-        follower.told()
+        follower.explanation()
     );
     assert_eq!(names(&follower), ["follower-read", "unconfirmed-read"]);
     assert_eq!(names(&of("n2", "raft:reads=lease"))[0], "lease");
@@ -200,14 +200,14 @@ fn distinguishes_lost_writes_from_stale_reads() {
         operation(4, "read", "1", 2600, 2610, "n1"),
     ];
     let lost = cause(parts.clone(), "linearizable", "raft");
-    let text = lost.told();
+    let text = lost.explanation();
     assert!(text.contains("n1 and n2 restarted at 2.30 s (kill)"), "{text}");
     assert!(text.ends_with("The value is lost: 1 later read did not return it either."), "{text}");
     assert_eq!(names(&lost), ["unsynced", "amnesia"]);
     parts.pop();
     parts.push(operation(4, "read", "2", 2600, 2610, "n1"));
     let stale = cause(parts, "linearizable", "raft");
-    assert_eq!(names(&stale)[0], "new-leader-read", "{}", stale.told());
+    assert_eq!(names(&stale)[0], "new-leader-read", "{}", stale.explanation());
 }
 
 #[test]
@@ -239,7 +239,9 @@ fn transaction_lost_after_a_kill_points_to_the_restart() {
         let case = Case { history, coverage, finding: None, guarantees, system: "postgres" };
         let cause = Cause::of(&case).unwrap_or_else(|| panic!("{guarantees:#?}"));
         assert!(
-            cause.told().contains("Between the two operations, n1 restarted at 1.60 s (kill)"),
+            cause
+                .explanation()
+                .contains("Between the two operations, n1 restarted at 1.60 s (kill)"),
             "{cause:?}"
         );
         // A kill loses nothing that was written to a file, synced or not.
@@ -279,7 +281,11 @@ fn weaker_guarantees_have_causes_too() {
     let mut skewed = parts();
     skewed.push(fault(1, "leap n2 by 3s", 100, 200));
     let cause = cause(skewed, "read-your-writes", "eventual");
-    assert!(cause.told().contains("a clock that was 3.0 s ahead since 0.10 s"), "{}", cause.told());
+    assert!(
+        cause.explanation().contains("a clock that was 3.0 s ahead since 0.10 s"),
+        "{}",
+        cause.explanation()
+    );
     assert_eq!(names(&cause)[0], "stamps");
 }
 

@@ -9,7 +9,7 @@ use rashomon_checker::consistency::{Atomicity, MISMATCH, Options, atomicity, sta
 use rashomon_checker::history::{History, Operation, Outcome};
 use rashomon_nemesis::{Action, Grudge, Node};
 
-use crate::run::chronicle::{FaultSpan, Injected};
+use crate::run::fault_log::{FaultSpan, Injected};
 use crate::run::{FINAL_READERS, Recovery};
 use crate::script::{Planned, Script};
 
@@ -247,7 +247,7 @@ impl<'a> Fault<'a> {
             Injected::Unscheduled { .. } => None,
         };
         let affected = match &action {
-            Some(Action::Link(link_fault, grudge)) if link_fault.closes() => {
+            Some(Action::Link(link_fault, grudge)) if link_fault.blocks_all_messages() => {
                 minority(grudge, nodes)
             }
             Some(Action::Shutdown(_, nodes) | Action::Node(_, nodes)) => nodes.clone(),
@@ -266,7 +266,7 @@ impl<'a> Fault<'a> {
     }
 
     fn is_partition(&self) -> bool {
-        matches!(&self.action, Some(Action::Link(link_fault, _)) if link_fault.closes())
+        matches!(&self.action, Some(Action::Link(link_fault, _)) if link_fault.blocks_all_messages())
     }
 
     fn was_effective_and_healed(&self) -> bool {

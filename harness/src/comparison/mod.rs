@@ -7,21 +7,24 @@
 //! | module | contents |
 //! |---|---|
 //! | `plan` | the seeds, operations and faults that all stores share |
-//! | `standing` | totals over all runs of one store |
+//! | `summary` | totals over all runs of one store |
 //! | `measure` | availability, latency and recovery time of one run |
-//! | `ladder` | how often each guarantee held |
-//! | `reading` | the CAP and PACELC classification, and summary sentences |
+//! | `hierarchy` | how often each guarantee held |
+//! | `tradeoff` | the CAP and PACELC classification, and summary sentences |
 
-pub mod ladder;
+pub mod hierarchy;
 pub mod measure;
+mod measured_run;
 pub mod plan;
-pub mod reading;
-mod round;
-pub mod standing;
+pub mod summary;
+pub mod tradeoff;
 
 use serde::Serialize;
 
-use standing::Standing;
+use summary::StoreSummary;
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::comparison::*;
 
 /// The result of a comparison, as stored in `comparison.json`.
 #[derive(Debug, Serialize)]
@@ -29,15 +32,15 @@ pub struct Comparison {
     /// The version of the JSON schema.
     pub schema: u32,
     /// Whether the runs were live or simulated.
-    pub manner: plan::Manner,
+    pub manner: plan::Mode,
     /// The plan that all stores shared.
-    pub plan: plan::Common,
+    pub plan: plan::SharedPlan,
     /// A short hash of all operations and faults.
     pub digest: String,
     /// The command that repeats the comparison.
     pub reproduce: String,
     /// The results of each store, in command-line order.
-    pub standings: Vec<Standing>,
+    pub standings: Vec<StoreSummary>,
     /// Summary sentences: one entry per store, then one about convergence.
     pub sentences: Vec<String>,
 }
@@ -48,12 +51,12 @@ impl Comparison {
 
     /// Creates the comparison, and computes its digest and summary sentences.
     pub fn new(
-        manner: plan::Manner,
-        plan: plan::Common,
+        manner: plan::Mode,
+        plan: plan::SharedPlan,
         reproduce: String,
-        standings: Vec<Standing>,
+        standings: Vec<StoreSummary>,
     ) -> Self {
-        let sentences = reading::sentences(&standings, manner);
+        let sentences = tradeoff::sentences(&standings, manner);
         let (schema, digest) = (Self::SCHEMA, plan.digest());
         Comparison { schema, manner, plan, digest, reproduce, standings, sentences }
     }

@@ -6,12 +6,15 @@ use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule, Step, verbs};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::standing::Candidate;
+use super::summary::Candidate;
 use crate::plan::Plan;
 use crate::script::{Planned, Script};
 use crate::streams::{Stream, stream};
 use crate::system::System;
 use crate::workload::WorkloadName;
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::comparison_plan::*;
 
 /// Delay before the first operation or fault, during which a simulated cluster elects its first
 /// leader.
@@ -27,26 +30,26 @@ const POOL_HEADROOM: f64 = 1.25;
 /// Whether runs are live or simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Manner {
+pub enum Mode {
     /// Real processes, sockets and disks.
     Live,
     /// Deterministic simulation in virtual time.
     Sim,
 }
 
-impl Manner {
+impl Mode {
     /// Returns `live` or `simulated`.
     pub fn as_str(self) -> &'static str {
         match self {
-            Manner::Live => "live",
-            Manner::Sim => "simulated",
+            Mode::Live => "live",
+            Mode::Sim => "simulated",
         }
     }
 }
 
 /// The settings that all stores in a comparison share.
 #[derive(Clone, Debug, Serialize)]
-pub struct Common {
+pub struct SharedPlan {
     /// The workload.
     pub workload: WorkloadName,
     /// The kinds of fault.
@@ -73,7 +76,7 @@ pub struct Common {
     pub runs: u64,
 }
 
-impl Common {
+impl SharedPlan {
     /// Returns the seed of each run.
     pub fn seeds(&self) -> impl Iterator<Item = u64> + use<> {
         let first = self.seed;
@@ -97,11 +100,11 @@ impl Common {
     }
 
     /// Returns the operations and the faults of a seed. Both start after the [`WARM_UP`].
-    pub fn drawn(&self, seed: u64) -> (Script, Schedule) {
+    pub fn generate(&self, seed: u64) -> (Script, Schedule) {
         let time_limit = Duration::from_secs_f64(self.time_limit_s);
         let clients = (self.concurrency, self.rate);
         let rng = &mut stream(seed, Stream::Operations);
-        let script = Script::draw_steady(self.workload, clients, time_limit, rng);
+        let script = Script::generate_steady(self.workload, clients, time_limit, rng);
         let delayed = |planned: &Planned| Planned { at: WARM_UP + planned.at, ..planned.clone() };
         let operations = script.operations().iter().map(delayed).collect();
         let operations = Script::new(operations).with_pool(self.pool());
@@ -118,11 +121,13 @@ impl Common {
     /// Returns the plan of one run of `candidate`. Partitions also separate clients from nodes,
     /// because otherwise no client would be on the minority side. Roaming clients reach all nodes.
     pub fn plan_of(&self, candidate: &Candidate, seed: u64) -> Plan {
-        let (operations, schedule) = self.drawn(seed);
+        let (operations, schedule) = self.generate(seed);
         let nodes = candidate.nodes;
         // Drop steps that name nodes which a single-node store lacks.
         let applies = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
-        let schedule = schedule.filter_map(|step| applies(step).then(|| step.clone())).sound(nodes);
+        let schedule = schedule
+            .filter_map(|step| applies(step).then(|| step.clone()))
+            .without_unknown_nodes(nodes);
         Plan {
             version: crate::version::current().into(),
             store: candidate.profile.name.clone(),
@@ -159,7 +164,7 @@ impl Common {
     pub fn digest(&self) -> String {
         let mut hash = Sha256::new();
         for seed in self.seeds() {
-            let (operations, schedule) = self.drawn(seed);
+            let (operations, schedule) = self.generate(seed);
             let schedule = verbs::to_original(&schedule.to_string());
             hash.update(format!("{schedule}\n{operations}\n"));
         }
@@ -173,8 +178,8 @@ pub(super) mod tests {
     use crate::guarantees::Guarantees;
     use crate::system::Profile;
 
-    fn common() -> Common {
-        Common {
+    fn shared() -> SharedPlan {
+        SharedPlan {
             workload: WorkloadName::default(),
             nemesis: "partition,kill".parse().expect("both are known"),
             schedule: None,
@@ -193,27 +198,27 @@ pub(super) mod tests {
     fn steps_that_name_missing_nodes_are_dropped() {
         let steps = "seed 1; at 1s kill n4; at 2s kill random 1; at 3s restart";
         let schedule = Some(steps.parse().expect("a schedule"));
-        let common = Common { schedule, ..common() };
+        let shared = SharedPlan { schedule, ..shared() };
         let steps = |nodes| {
             let candidate = Candidate { nodes, ..candidate() };
-            common.plan_of(&candidate, 7).faults.steps().count()
+            shared.plan_of(&candidate, 7).faults.steps().count()
         };
         assert_eq!((steps(5), steps(1)), (3, 2));
     }
 
     #[test]
     fn the_pool_covers_one_timeout_and_is_bounded() {
-        assert_eq!(common().pool(), 125);
-        assert_eq!(Common { concurrency: 1, rate: 40.0, ..common() }.pool(), 250, "all at n1");
-        assert_eq!(Common { rate: 1e6, ..common() }.pool(), 400);
-        assert_eq!(Common { rate: 1e6, nodes: 3, ..common() }.pool(), 399);
-        assert_eq!(Common { concurrency: 1_000, ..common() }.pool(), 1_000);
+        assert_eq!(shared().pool(), 125);
+        assert_eq!(SharedPlan { concurrency: 1, rate: 40.0, ..shared() }.pool(), 250, "all at n1");
+        assert_eq!(SharedPlan { rate: 1e6, ..shared() }.pool(), 400);
+        assert_eq!(SharedPlan { rate: 1e6, nodes: 3, ..shared() }.pool(), 399);
+        assert_eq!(SharedPlan { concurrency: 1_000, ..shared() }.pool(), 1_000);
     }
 
     #[test]
     fn operations_and_faults_start_after_the_warm_up() {
         let schedule = Some("at 0s kill n1; at 20s restart".parse().expect("a schedule"));
-        let plan = Common { schedule, ..common() }.plan_of(&candidate(), 7);
+        let plan = SharedPlan { schedule, ..shared() }.plan_of(&candidate(), 7);
         let faults: Vec<Duration> = plan.faults.steps().map(|(_, step)| step.at).collect();
         assert_eq!(faults, [WARM_UP, plan.time_limit()]);
         let script = plan.operations.expect("a comparison has a script");
@@ -240,22 +245,22 @@ pub(super) mod tests {
     #[test]
     fn the_digest_hashes_the_original_verbs() {
         let schedule = Some("at 1s clock-jump n1 by 3s".parse().expect("a schedule"));
-        let common = Common { schedule, runs: 1, ..common() };
-        let text = format!("seed 7\nat 2s leap n1 by 3s\n\n{}\n", common.drawn(7).0);
+        let shared = SharedPlan { schedule, runs: 1, ..shared() };
+        let text = format!("seed 7\nat 2s leap n1 by 3s\n\n{}\n", shared.generate(7).0);
         let hash: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(common.digest(), hash[..12]);
+        assert_eq!(shared.digest(), hash[..12]);
     }
 
     #[test]
     fn the_digest_depends_on_operations_and_faults() {
-        let digest = common().digest();
+        let digest = shared().digest();
         assert_eq!(digest.len(), 12);
-        assert_eq!(digest, common().digest());
+        assert_eq!(digest, shared().digest());
         for other in [
-            Common { seed: 8, ..common() },
-            Common { runs: 3, ..common() },
-            Common { nemesis: "kill".parse().expect("it is known"), ..common() },
-            Common { rate: 99.0, ..common() },
+            SharedPlan { seed: 8, ..shared() },
+            SharedPlan { runs: 3, ..shared() },
+            SharedPlan { nemesis: "kill".parse().expect("it is known"), ..shared() },
+            SharedPlan { rate: 99.0, ..shared() },
         ] {
             assert_ne!(digest, other.digest());
         }

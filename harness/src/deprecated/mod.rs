@@ -2,6 +2,7 @@
 //! paths. See `docs/upgrading.md`.
 #![allow(deprecated)]
 
+pub(crate) mod renamed;
 pub mod request;
 pub mod workload;
 

@@ -38,7 +38,7 @@ pub use summary::{Covered, Finding, PointCounts, Summary, WeaknessSeen};
 pub use trial::{Setup, Timeline, Trial};
 
 use crate::campaign::{Cell, Part, Plan, Shard};
-use crate::comparison::plan::Manner;
+use crate::comparison::plan::Mode;
 use crate::shell::quote;
 
 /// Value of [`Cell::faults`] that marks a campaign as a hunt.
@@ -56,7 +56,7 @@ pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
     let first = u64::from(seed) * SEEDS_PER_HUNT;
     Plan {
         schema: Plan::SCHEMA,
-        manner: Manner::Live,
+        manner: Mode::Live,
         parts: vec![Part { cell, command }],
         first,
         last: first + SEEDS_PER_HUNT - 1,

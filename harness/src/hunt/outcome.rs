@@ -12,7 +12,7 @@ use crate::campaign::{Ending, Record, Signature};
 use crate::guarantees::{Kept, Row};
 use crate::judge::Caveat;
 use crate::results::{Results, VerdictWord};
-use crate::run::chronicle::FaultSpan;
+use crate::run::fault_log::FaultSpan;
 use crate::run::run_dir::RunDir;
 use crate::system::System;
 

@@ -8,7 +8,7 @@ use super::outcome::Weakness;
 use super::space::{Choices, choice_name};
 use super::state::{Group, Hunt};
 use super::trial::Setup;
-use crate::campaign::{self, Counts, Doubt, Ending, Shard, Signature};
+use crate::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
 
 /// The result of a hunt.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -26,7 +26,7 @@ pub struct Summary {
     /// The documented weaknesses that were seen.
     pub weaknesses: Vec<WeaknessSeen>,
     /// Groups of inconclusive runs.
-    pub doubts: Vec<Doubt>,
+    pub doubts: Vec<InconclusiveRuns>,
     /// The tested and untested parts of the search space.
     pub coverage: Covered,
     /// Shards that have not finished.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, FaultPlan, Moment, Schedule, parse_duration, verbs};
+use rashomon_nemesis::{CrashPoint, FaultPlan, Schedule, TextDuration, parse_duration, verbs};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::points::Kind;
@@ -175,7 +175,7 @@ impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             ms @ 1..1_000 => write!(f, "{ms}ms"),
-            ms => Moment(Duration::from_millis(ms)).fmt(f),
+            ms => TextDuration(Duration::from_millis(ms)).fmt(f),
         }
     }
 }

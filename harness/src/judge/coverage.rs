@@ -7,16 +7,16 @@ use rashomon_checker::history::{History, Outcome};
 use rashomon_nemesis::{Action, Cluster, Fault, LinkFault, Node};
 
 use crate::figures::{many, span};
-use crate::operation::tells;
+use crate::operation::observes_state;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
-use crate::run::chronicle::{self, FaultSpan};
+use crate::run::fault_log::{self, FaultSpan};
 use crate::run::{jepsen, nanoseconds};
 
 /// Returns the faults and leaders that a history records, and how many operations the faults overlapped.
 pub fn coverage(history: &History) -> Coverage {
     let events = history.named_events();
-    let mut faults = chronicle::faults(events);
+    let mut faults = fault_log::faults(events);
     if faults.is_empty() {
         faults = jepsen::faults(events);
     }
@@ -27,10 +27,11 @@ pub fn coverage(history: &History) -> Coverage {
         let from = operation.call_time().unwrap_or(0);
         overlapping += usize::from(overlap(&spans, from, operation.return_time().unwrap_or(from)));
         successful_reads += usize::from(
-            operation.outcome() == Outcome::Ok && tells(operation.f(), || operation.input()),
+            operation.outcome() == Outcome::Ok
+                && observes_state(operation.f(), || operation.input()),
         );
     }
-    let (leaders, memory) = (chronicle::leader_changes(events), chronicle::memory(events));
+    let (leaders, memory) = (fault_log::leader_changes(events), fault_log::memory(events));
     Coverage { faults, leaders, memory, overlapping, successful_reads }
 }
 
@@ -72,7 +73,7 @@ pub(super) fn missed_failover(nodes: u16, limit: Duration, coverage: &Coverage) 
     let leader = Node::first(nodes).find(|node| node.to_string() == *name)?;
     let isolates = |fault: &&FaultSpan| {
         let Ok(Action::Link(LinkFault::Cut, cut)) = fault.done.parse() else { return false };
-        let is_cut = |node: &Node| cut.silences(leader, *node) && cut.silences(*node, leader);
+        let is_cut = |node: &Node| cut.contains(leader, *node) && cut.contains(*node, leader);
         Node::first(nodes).filter(is_cut).count() > usize::from(nodes / 2)
     };
     let length =

@@ -14,9 +14,9 @@ use rashomon_checker::history::{Event, History, Outcome, Process, Value};
 use rashomon_checker::verdict::{Finding, FindingKind, OutcomeCounter, Outcomes};
 use rashomon_nemesis::FaultPlan;
 
-use crate::operation::{is_read, tells};
+use crate::operation::{is_read, observes_state};
 use crate::plan::Plan;
-use crate::run::chronicle::{self, FaultSpan};
+use crate::run::fault_log::{self, FaultSpan};
 
 /// Incrementally collects evidence that a run tested something.
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ impl SuccessTimes {
     fn add(&mut self, f: &str, value: impl Fn() -> Value, time: Option<u64>) {
         let time = time.unwrap_or(0);
         self.last = self.last.max(time);
-        self.read = self.read.or_else(|| tells(f, &value).then_some(time));
+        self.read = self.read.or_else(|| observes_state(f, &value).then_some(time));
         self.write = self.write.or_else(|| (!is_read(f, &value)).then_some(time));
         if !self.functions.contains_key(f) {
             self.functions.insert(f.to_owned(), time);
@@ -83,7 +83,7 @@ impl Evidence {
 
     /// Returns a finding for each thing that the run failed to test.
     pub(crate) fn findings(&self, plan: &Plan) -> Vec<Finding> {
-        missing(plan, &self.succeeded, self.outcomes(), &chronicle::faults(&self.named))
+        missing(plan, &self.succeeded, self.outcomes(), &fault_log::faults(&self.named))
     }
 }
 
@@ -160,7 +160,7 @@ fn requests_faults(faults: &FaultPlan) -> bool {
         FaultPlan::Drawn { .. } => !faults.kinds().0.is_empty(),
         FaultPlan::Given(schedule) => {
             schedule.directives().next().is_some()
-                || schedule.steps().iter().any(|step| step.fault.is_strike())
+                || schedule.steps().iter().any(|step| step.fault.is_injection())
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::figures::count;
 use crate::operation::is_read;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
-use crate::run::{Recovery, chronicle};
+use crate::run::{Recovery, fault_log};
 
 /// A streaming summary of a history: statistics and the most recent events.
 #[derive(Debug, Default)]
@@ -95,7 +95,7 @@ impl Digest {
     }
 
     fn count_overlaps(&mut self) {
-        let faults = fault_intervals(&chronicle::faults(&self.named));
+        let faults = fault_intervals(&fault_log::faults(&self.named));
         self.overlapping +=
             self.spans.drain(..).filter(|(from, to)| overlap(&faults, *from, *to)).count();
     }

@@ -30,6 +30,9 @@ pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
 pub use long::Digest;
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::judge::*;
+
 /// A checked run: its results and its history.
 #[derive(Debug)]
 pub struct Judged {
@@ -180,7 +183,7 @@ pub fn judge_events(
 ///
 /// # Errors
 /// See [`judge`].
-pub fn is_broken_already(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
+pub fn has_certain_violation(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
     let history = load_file(history, ReadOptions::default())?.history;
     let spec = Scope::live().spec(plan)?.extra(Extra::Nothing);
     Ok(check(plan, &spec, &history)?.certain_violation().is_some())

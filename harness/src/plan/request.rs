@@ -241,7 +241,7 @@ pub fn check_schedule(
         }
         let is_supported = match step.fault {
             Fault::Transfer(_) => profile.hands_over || profile.changes_members,
-            _ => !step.fault.is_order() || profile.changes_members,
+            _ => !step.fault.is_reconfiguration() || profile.changes_members,
         };
         if !is_supported {
             return Err(unsuitable(format!(

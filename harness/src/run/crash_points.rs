@@ -3,7 +3,7 @@
 use rashomon_checker::history::{Event, History, Value};
 use rashomon_nemesis::{CrashPoint, Node};
 
-use super::chronicle::{self, FaultSpan};
+use super::fault_log::{self, FaultSpan};
 use super::recorder::Entry;
 
 /// Fault kind for a thread held at a crash point, and for a point that was never reached.
@@ -44,17 +44,17 @@ pub fn hits(history: &History) -> Vec<RecordedHit> {
 pub fn hits_in(events: &[Event]) -> Vec<RecordedHit> {
     let hit = |event: &Event| {
         let value = &event.value;
-        let stack = chronicle::field(value, "stack")?.as_list()?;
+        let stack = fault_log::field(value, "stack")?.as_list()?;
         Some(RecordedHit {
-            step: usize::try_from(chronicle::integer(value, "step")?).ok()?,
-            fault: chronicle::integer(value, "fault")?,
-            point: chronicle::text(value, "point").parse().ok()?,
-            node: chronicle::text(value, "node").parse().ok()?,
+            step: usize::try_from(fault_log::integer(value, "step")?).ok()?,
+            fault: fault_log::integer(value, "fault")?,
+            point: fault_log::text(value, "point").parse().ok()?,
+            node: fault_log::text(value, "node").parse().ok()?,
             time_ns: event.time.unwrap_or(0),
             stack: stack.iter().filter_map(Value::as_text).map(str::to_owned).collect(),
         })
     };
-    let points = chronicle::events_of(events, "nemesis").filter(|event| &*event.f == CRASH_POINT);
+    let points = fault_log::events_of(events, "nemesis").filter(|event| &*event.f == CRASH_POINT);
     points.filter_map(hit).collect()
 }
 
@@ -68,7 +68,7 @@ pub(super) fn with_hit(
 ) -> Entry {
     if let Value::Map(fields) = &entry.value {
         let added = [
-            ("step", chronicle::number(step as u64)),
+            ("step", fault_log::number(step as u64)),
             ("point", Value::text(point.to_string())),
             ("node", Value::text(node.to_string())),
             ("stack", Value::list(stack.iter().map(|frame| Value::text(frame.as_str())))),

@@ -21,7 +21,7 @@ use super::memory::MemoryWatch;
 use super::orders::Reply;
 use super::recorder::Recorder;
 use super::recovery::Waiting;
-use super::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, chronicle, nanoseconds};
+use super::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::system::{Applied, Client, Cluster, SystemError, Unsettled};
@@ -49,7 +49,7 @@ impl Journal {
     }
 
     pub(super) fn add(&self, finding: Finding) {
-        self.recorder.record(chronicle::finding(&finding));
+        self.recorder.record(fault_log::finding(&finding));
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).add(finding);
     }
 
@@ -372,7 +372,9 @@ impl Driver {
 
     fn ask(&mut self, query: Query, run: &Run) {
         match query {
-            Query::Watch | Query::Strike => self.ask_for_leader(query, run.unproven().collect()),
+            Query::Watch | Query::Strike => {
+                self.ask_for_leader(query, run.unobserved_link_faults().collect())
+            }
             Query::Members { order, age, .. } => {
                 let no_members = Input::Members { order, age, members: Vec::new() };
                 self.spawn_query(no_members, move |cluster| async move {

@@ -7,7 +7,7 @@
 
 use rashomon_checker::history::{Event, Process};
 
-use super::chronicle::FaultSpan;
+use super::fault_log::FaultSpan;
 
 /// Words in the names of operations that heal a fault.
 const HEAL_WORDS: [&str; 8] =

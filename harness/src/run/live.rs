@@ -185,7 +185,7 @@ pub(super) async fn record(
     }
     match control.recovery_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
-        None => run.set_patience(cluster.patience()),
+        None => run.set_progress_timeout(cluster.patience()),
     }
     let cluster = Arc::new(RwLock::new(cluster));
     let journal = Arc::new(Journal::new(recorder.clone()));

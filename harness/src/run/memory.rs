@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rashomon_nemesis::{Node, memory_of, own_memory};
 
-use super::chronicle;
 use super::driver::Shared;
+use super::fault_log;
 use super::live::Tally;
 use super::recorder::Recorder;
 use crate::plan::Plan;
@@ -53,9 +53,9 @@ impl MemoryWatch {
             let operations =
                 [&tally.ok, &tally.fail, &tally.info].map(|it| it.load(Ordering::Relaxed));
             let exceeded = self.exceeded(&bytes, operations.iter().sum());
-            recorder.record(chronicle::has_memory(bytes));
+            recorder.record(fault_log::memory_sample(bytes));
             if let Some(why) = exceeded {
-                recorder.record(chronicle::over_budget(&why));
+                recorder.record(fault_log::over_budget(&why));
                 return true;
             }
             tokio::time::sleep(self.interval).await;

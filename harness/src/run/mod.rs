@@ -16,18 +16,18 @@
 //! | [`orders`] | membership changes and leadership transfers |
 //! | `recovery` | healing, the final reads, and the convergence check |
 //! | [`Runner`], [`monitor`] | a live run from plan to verdict, and checking while it runs |
-//! | [`chronicle`] | fault and leader events in the history |
+//! | [`fault_log`] | fault and leader events in the history |
 //! | `names` | node names other than n1, n2 and so on |
 //! | [`jepsen`] | fault events in Jepsen histories |
 //! | [`recorder`], `compressed`, [`run_dir`], [`logs`], [`node_data`] | the files of a live run |
 
 mod active;
 mod armed;
-pub mod chronicle;
 mod clients;
 mod compressed;
 mod crash_points;
 mod driver;
+pub mod fault_log;
 mod faults;
 mod final_reads;
 pub mod inputs;
@@ -65,9 +65,12 @@ use faults::{Faults, Report, Request};
 pub(crate) use names::NodeNames;
 use orders::{Member, Reply, Task};
 use recorder::Entry;
-pub use recovery::PATIENCE;
+pub use recovery::PROGRESS_TIMEOUT;
 use recovery::{Event, Phase};
 pub use runner::{Finished, Runner, RunnerError};
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::run::*;
 
 /// First process ID of the final readers. Lower IDs belong to the workload's clients.
 pub const FINAL_READERS: u64 = 1_000_000_000;
@@ -294,7 +297,7 @@ pub struct Run {
 
 /// The verbosity of a run's progress messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Loudness {
+pub enum Verbosity {
     /// No messages.
     Silent,
     /// Faults and leader changes.
@@ -308,7 +311,7 @@ pub enum Loudness {
 #[derive(Debug, Default)]
 struct Outbox {
     now: u64,
-    loudness: Loudness,
+    verbosity: Verbosity,
     effects: VecDeque<Effect>,
     requests: VecDeque<Request>,
     /// The reason why the test cannot continue, such as a workload program that has exited.
@@ -329,13 +332,13 @@ impl Outbox {
     }
 
     fn say(&mut self, what: impl FnOnce() -> String) {
-        if self.loudness >= Loudness::News {
+        if self.verbosity >= Verbosity::News {
             self.push(Effect::Say(what()));
         }
     }
 
     fn detail(&mut self, what: impl FnOnce() -> String) {
-        if self.loudness == Loudness::Everything {
+        if self.verbosity == Verbosity::Everything {
             self.push(Effect::Say(what()));
         }
     }
@@ -355,7 +358,7 @@ impl Run {
             faults: Faults::new(plan),
             phase: Phase::Working,
             first_operation_waits: false,
-            progress_timeout: nanoseconds(PATIENCE),
+            progress_timeout: nanoseconds(PROGRESS_TIMEOUT),
             progress_extends_deadline: true,
             ending: Ending::ReadUntilAgreed(Duration::ZERO),
             names: NodeNames::default(),
@@ -372,7 +375,7 @@ impl Run {
     /// Returns `None` if the workload has ended or the operations do not come from a script.
     pub fn replanned(&self, plan: &Plan, now: u64) -> Option<Self> {
         let clients = self.clients.replanned(plan).filter(|_| self.is_working())?;
-        let mut out = Outbox { now, loudness: self.out.loudness, ..Outbox::default() };
+        let mut out = Outbox { now, verbosity: self.out.verbosity, ..Outbox::default() };
         let faults = self.faults.replanned(plan, &mut out);
         let &Run { progress_timeout, progress_extends_deadline, .. } = self;
         Some(Run {
@@ -463,7 +466,7 @@ impl Run {
 
     /// Sets how long the healed system may go without progress before its recovery counts as
     /// failed.
-    pub fn set_patience(&mut self, timeout: Duration) {
+    pub fn set_progress_timeout(&mut self, timeout: Duration) {
         self.progress_timeout = nanoseconds(timeout);
     }
 
@@ -475,8 +478,8 @@ impl Run {
 
     /// Sets the verbosity of [`Effect::Say`]. Lower it to avoid formatting messages that are never
     /// shown.
-    pub fn set_loudness(&mut self, loudness: Loudness) {
-        self.out.loudness = loudness;
+    pub fn set_verbosity(&mut self, verbosity: Verbosity) {
+        self.out.verbosity = verbosity;
     }
 
     /// Records the leader and the link faults that took effect, outside the periodic poll.
@@ -486,7 +489,13 @@ impl Run {
     }
 
     /// Records a node fault that is not part of the schedule, and returns its ID.
-    pub fn mishap(&mut self, now: u64, kind: &'static str, node: Node, sentence: &str) -> u64 {
+    pub fn record_random_fault(
+        &mut self,
+        now: u64,
+        kind: &'static str,
+        node: Node,
+        sentence: &str,
+    ) -> u64 {
         self.out.now = now;
         self.faults.record_unscheduled(kind, node, sentence, &mut self.out)
     }
@@ -502,14 +511,14 @@ impl Run {
     }
 
     /// Returns the IDs of active link faults that have not yet been seen to take effect.
-    pub fn unproven(&self) -> impl Iterator<Item = u64> {
-        self.faults.unproven()
+    pub fn unobserved_link_faults(&self) -> impl Iterator<Item = u64> {
+        self.faults.unobserved_link_faults()
     }
 
     /// Returns whether `fault` is an active resource shortage, which takes effect only when a node
     /// needs the resource.
-    pub fn starves(&self, fault: u64) -> bool {
-        self.faults.starves(fault)
+    pub fn is_resource_shortage(&self, fault: u64) -> bool {
+        self.faults.is_resource_shortage(fault)
     }
 
     /// Returns whether a step is waiting for the next leader change.
@@ -534,12 +543,12 @@ impl Run {
     }
 
     /// Returns the executed steps, with their actual times and resolved nodes.
-    pub fn struck(&self) -> &[Step] {
+    pub fn executed_steps(&self) -> &[Step] {
         self.faults.executed()
     }
 
     /// Returns the indices of the script's operations that were invoked.
-    pub fn begun(&self) -> &[usize] {
+    pub fn invoked(&self) -> &[usize] {
         self.clients.invoked()
     }
 

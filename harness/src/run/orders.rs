@@ -250,7 +250,7 @@ impl Order {
                     |node: &Node| members.iter().any(|it| it.node == *node && it.damaged);
                 let others = voters.iter().chain(learners).filter(|member| **member != node);
                 let damaged = others.filter(|member| is_damaged(member)).count();
-                let enough = voters.len() > Cluster::FLOOR && 2 * damaged < voters.len() - 1;
+                let enough = voters.len() > Cluster::MIN_MEMBERS && 2 * damaged < voters.len() - 1;
                 !voters.contains(&node) || enough
             },
         )

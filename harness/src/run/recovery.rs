@@ -2,7 +2,7 @@
 //! converge.
 //!
 //! The membership is restored, every key is read at every node, and the nodes must agree. Recovery
-//! fails when the system makes no progress for [`PATIENCE`], not merely because it is slow.
+//! fails when the system makes no progress for [`PROGRESS_TIMEOUT`], not merely because it is slow.
 //! Progress is a state not seen before, a completed membership change, or a key read for the first
 //! time. Reading the same results again is not progress.
 
@@ -10,13 +10,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::final_reads::FinalReads;
-use super::{Effect, Query, Recovery, Run, chronicle, nanoseconds};
+use super::{Effect, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::operation::Outcome;
 use crate::system::{Ending, Unsettled};
 
 /// Default time that a healed system may go without progress. It is generous, so that a slow
 /// machine does not cause a false violation.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum recovery time even with progress, because some faults make a store change forever.
 const MAX_RECOVERY_TIME: Duration = Duration::from_secs(600);
 /// Delay between retries.
@@ -346,7 +346,7 @@ impl Run {
         let readers =
             nodes.into_iter().map(|node| (self.clients.add_reader(node, &mut self.out), node));
         let readers = readers.collect();
-        self.out.record(chronicle::final_reads());
+        self.out.record(fault_log::final_reads());
         let recovering = self.recovering();
         recovering.readers = readers;
         recovering.missing = recovering.missing.take().or(missing);

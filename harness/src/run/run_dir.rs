@@ -9,6 +9,9 @@ use rashomon_checker::history::Rotated;
 
 use crate::plan::Plan;
 
+#[doc(hidden)]
+pub use crate::deprecated::renamed::run_dir::*;
+
 /// Name of the subdirectory of a run that holds node traces.
 pub const TRACES: &str = "trace";
 
@@ -152,7 +155,7 @@ impl RunDir {
 }
 
 /// Returns the runs under `parent` that may need cleaning up, sorted by name.
-pub fn left_below(parent: &Path) -> Vec<RunDir> {
+pub fn runs_needing_cleanup(parent: &Path) -> Vec<RunDir> {
     // A comparison is a directory of runs.
     let candidates =
         directories(parent).into_iter().flat_map(|run| [vec![run.clone()], directories(&run)]);

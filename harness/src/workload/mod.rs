@@ -40,7 +40,10 @@ pub use keys::Keys;
 pub use maelstrom::generator as maelstrom_generator;
 pub use name::{UnknownWorkload, WorkloadName};
 
-/// All built-in workloads, except those in [`OF_MAELSTROM`].
+#[doc(hidden)]
+pub use crate::deprecated::renamed::workload::*;
+
+/// All built-in workloads, except those in [`MAELSTROM_ONLY`].
 pub static ALL: &[Workload] = &[
     register::WORKLOAD,
     delete::WORKLOAD,
@@ -70,7 +73,7 @@ pub const LONG_WATCHES: &str = "long watches";
 pub const ONE_OBJECT: &str = "one object without a key";
 
 /// Workloads that are available only for nodes that use Maelstrom's protocol.
-pub static OF_MAELSTROM: &[Workload] = &[
+pub static MAELSTROM_ONLY: &[Workload] = &[
     maelstrom::ECHO,
     maelstrom::UNIQUE_IDS,
     maelstrom::BROADCAST,
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn operations_of_every_workload_have_a_text_form_and_known_functions() {
-        for workload in ALL.iter().chain(OF_MAELSTROM) {
+        for workload in ALL.iter().chain(MAELSTROM_ONLY) {
             let mut generator = (workload.generator)();
             let mut rng = ChaCha8Rng::seed_from_u64(1);
             for _ in 0..300 {

@@ -8,7 +8,7 @@ use rashomon_checker::history::Value;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{ALL, Custom, Generator, OF_MAELSTROM, Reads, Workload};
+use super::{ALL, Custom, Generator, MAELSTROM_ONLY, Reads, Workload};
 use crate::operation::Operation;
 
 /// Separates a custom workload's name from its model in a plan.
@@ -54,7 +54,7 @@ impl WorkloadName {
     /// Fails if the workload is unknown or an option is invalid.
     pub fn among(own: &[WorkloadName], text: &str) -> Result<Self, UnknownWorkload> {
         let (name, options) = text.split_once(':').unwrap_or((text, ""));
-        let built_in = ALL.iter().chain(OF_MAELSTROM).map(WorkloadName::of);
+        let built_in = ALL.iter().chain(MAELSTROM_ONLY).map(WorkloadName::of);
         let found = own.iter().copied().chain(built_in).find(|workload| workload.name == name);
         let found = found.ok_or_else(|| {
             let known: Vec<&str> = own.iter().map(|it| it.name).chain(Self::names()).collect();

@@ -111,9 +111,9 @@ impl Skew {
 }
 
 /// The wall clock of another process. Changes outlive this value: they last until
-/// [`ForeignClock::reset`] is called or the process exits.
+/// [`ProcessClock::reset`] is called or the process exits.
 #[derive(Debug)]
-pub struct ForeignClock {
+pub struct ProcessClock {
     pid: u32,
     /// A `/proc` handle, which stays tied to this process even if its id is reused.
     process: Process,
@@ -127,7 +127,7 @@ const LATEST_NS: i64 = 7_258_118_400_000_000_000;
 /// Time given to threads that were interrupted inside the stub to leave it.
 const STUB_EXIT_DELAY: Duration = Duration::from_millis(10);
 
-impl ForeignClock {
+impl ProcessClock {
     /// Opens the clock of process `pid` without changing it.
     ///
     /// # Errors
@@ -137,7 +137,7 @@ impl ForeignClock {
         let number = i32::try_from(pid).map_err(|_| ClockError::Gone { pid })?;
         let process = Process::new(number).map_err(|error| proc_error(pid, error))?;
         let image = Image::own().map_err(|error| error.with_pid(pid))?;
-        let clock = ForeignClock { pid, process, image, is_paused: false };
+        let clock = ProcessClock { pid, process, image, is_paused: false };
         clock.locate_vdso()?;
         Ok(clock)
     }
@@ -166,7 +166,7 @@ impl ForeignClock {
     /// Makes the clock run at `rate`, starting from its current reading.
     ///
     /// # Errors
-    /// See [`ForeignClock::jump`].
+    /// See [`ProcessClock::jump`].
     pub fn drift(&mut self, rate: Percent) -> Result<(), ClockError> {
         let rate = i64::from(rate.get()) * Skew::NORMAL_RATE / i64::from(Percent::WHOLE.get());
         self.change(|skew, now| Some(Skew { base: now, target: skew.reading_at(now)?, rate }))
@@ -177,7 +177,7 @@ impl ForeignClock {
     /// before it completes.
     ///
     /// # Errors
-    /// See [`ForeignClock::jump`].
+    /// See [`ProcessClock::jump`].
     pub async fn strobe(
         &mut self,
         by_ns: i64,
@@ -197,7 +197,7 @@ impl ForeignClock {
     /// Resets the clock by restoring the original vDSO byte for byte.
     ///
     /// # Errors
-    /// See [`ForeignClock::jump`].
+    /// See [`ProcessClock::jump`].
     pub fn reset(&mut self) -> Result<(), ClockError> {
         let vdso = self.locate_vdso()?;
         if vdso.skew.is_none() {

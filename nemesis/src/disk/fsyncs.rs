@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{DiskError, tool};
-use crate::journal::{CleanupJournal, Holding, Identity, JournalEntry};
+use crate::journal::{CleanupJournal, Identity, JournalEntry, Resource};
 
 /// Timeout for attaching to or detaching from a process.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -40,21 +40,25 @@ impl FsyncFault {
 
 /// An active `fsync` fault in a running process. Dropping it heals the fault.
 #[derive(Debug)]
-pub struct Fsyncs {
+pub struct FsyncInjector {
     pid: u32,
     tracer: Child,
     /// Journal entry of the tracer, dropped after the tracer has exited.
     entry: Option<JournalEntry>,
 }
 
-impl Fsyncs {
+impl FsyncInjector {
     /// Injects a fault into process `pid`, including all its threads and children. Other ways to
     /// sync (`sync_file_range`, `msync`, `O_SYNC`) are unaffected.
     ///
     /// # Errors
     /// Fails if `strace` is not installed, or if the process cannot be traced or is already being
     /// traced.
-    pub fn seize(pid: u32, fault: FsyncFault, journal: &CleanupJournal) -> Result<Self, DiskError> {
+    pub fn attach(
+        pid: u32,
+        fault: FsyncFault,
+        journal: &CleanupJournal,
+    ) -> Result<Self, DiskError> {
         let mut command = Command::new("strace");
         command.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e"]);
         command.arg(fault.strace_argument()).args(["-p", &pid.to_string()]).envs(journal.mark());
@@ -63,9 +67,9 @@ impl Fsyncs {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let tracer = command.spawn().map_err(|error| tool::spawn_error(&command, &error))?;
         let identity = Identity::of(tracer.id());
-        let mut fsyncs = Fsyncs { pid, tracer, entry: None };
+        let mut fsyncs = FsyncInjector { pid, tracer, entry: None };
         let of = format!("strace of process {pid}");
-        fsyncs.entry = Some(journal.take(Holding::Process { of, identity })?);
+        fsyncs.entry = Some(journal.record(Resource::Process { of, identity })?);
         fsyncs.wait_until_attached()?;
         Ok(fsyncs)
     }
@@ -119,7 +123,7 @@ impl Fsyncs {
     }
 }
 
-impl Drop for Fsyncs {
+impl Drop for FsyncInjector {
     fn drop(&mut self) {
         if self.detach().is_err() {
             let _ = self.tracer.kill();

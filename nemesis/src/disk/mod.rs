@@ -4,7 +4,7 @@
 //!
 //! A [`Volume`] is a separate ext4 file system in an image file, so nothing else on the machine is
 //! affected. The faults follow Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014),
-//! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020). [`Fsyncs`] uses
+//! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020). [`FsyncInjector`] uses
 //! `strace` to tamper with system calls.
 
 mod fsyncs;
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 
 use crate::journal::JournalError;
 
-pub use fsyncs::{FsyncFault, Fsyncs};
+pub use fsyncs::{FsyncFault, FsyncInjector};
 pub use volume::Volume;
 pub(crate) use volume::{release, thaw};
 

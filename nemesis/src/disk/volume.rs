@@ -14,7 +14,7 @@ use rustix::ioctl::{Setter, ioctl, opcode};
 
 use super::DiskError;
 use super::tool::run;
-use crate::journal::{CleanupJournal, Holding, JournalEntry};
+use crate::journal::{CleanupJournal, JournalEntry, Resource};
 
 /// Timeout for a file system to stop being busy after the processes using it have exited.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,8 +60,8 @@ impl Volume {
         // Reserve no blocks for root, and disable lazy initialisation in the background.
         let options = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"];
         run(marked_command("mkfs.ext4", journal).args(options).arg(&image))?;
-        let holding = Holding::Mount { at: at.clone(), image: image.clone() };
-        let entry = Some(journal.take(holding)?);
+        let holding = Resource::Mount { at: at.clone(), image: image.clone() };
+        let entry = Some(journal.record(holding)?);
         let volume = Volume { at, image, entry, journal: journal.clone() };
         volume.mount()?;
         // Some databases require an empty data directory.

@@ -32,8 +32,8 @@ use crate::child::Environment;
 use crate::disk::{DiskError, Volume};
 use crate::grudge::Grudge;
 use crate::injector::InjectError;
-use crate::journal::{CleanupJournal, Holding, JournalEntry, JournalError};
-use crate::link::Bite;
+use crate::journal::{CleanupJournal, JournalEntry, JournalError, Resource};
+use crate::link::LinkImpact;
 use crate::link_fault::LinkFault;
 use crate::namespace::Namespace;
 use crate::node_fault::Percent;
@@ -49,7 +49,10 @@ use tool::IP;
 pub(crate) use confinement::ConfinedHost;
 pub use confinement::Confinement;
 pub use names::publish_names;
-pub use sandbox::{sandbox, sandbox_of_root};
+pub use sandbox::{privileged_sandbox, sandbox};
+
+#[doc(hidden)]
+pub use crate::deprecated::renamed::hosts::*;
 
 /// The pseudo-node for the control side of the network, where the clients and the harness run.
 /// Schedules cannot name it.
@@ -204,7 +207,7 @@ impl Hosts {
     /// # Errors
     /// Fails if a tool is missing or fails. Nothing is left behind after an error.
     pub async fn open(nodes: impl IntoIterator<Item = Node>) -> Result<Self, HostsError> {
-        Self::open_under(nodes, &CleanupJournal::none()).await
+        Self::open_with_journal(nodes, &CleanupJournal::none()).await
     }
 
     /// Creates a host for each node and records the hosts in `journal`, so that
@@ -212,7 +215,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails like [`Hosts::open`], or if the journal cannot be written.
-    pub async fn open_under(
+    pub async fn open_with_journal(
         nodes: impl IntoIterator<Item = Node>,
         journal: &CleanupJournal,
     ) -> Result<Self, HostsError> {
@@ -228,7 +231,7 @@ impl Hosts {
         // only an empty namespace exists.
         let name = network.name();
         if let Some(switch) = switch_inode(&name) {
-            hosts.entry = Some(journal.take(Holding::Hosts { name, switch })?);
+            hosts.entry = Some(journal.record(Resource::Hosts { name, switch })?);
         }
         network.create_switch().await?;
         network.add_hosts(&hosts.nodes).await?;
@@ -253,7 +256,7 @@ impl Hosts {
 
     /// Attaches `volume` as the node's dedicated data disk, which enables disk faults such as power
     /// loss.
-    pub fn equip(&mut self, node: Node, volume: Volume) {
+    pub fn attach_disk(&mut self, node: Node, volume: Volume) {
         self.disks.insert(node, Disk { volume, has_power: true, is_full: false });
     }
 
@@ -445,7 +448,7 @@ impl Hosts {
     /// # Errors
     /// Fails without any change if a link is unknown. If a tool fails, [`Hosts::heal`] undoes the
     /// partial change.
-    pub async fn strike(
+    pub async fn inject(
         &mut self,
         link_fault: LinkFault,
         grudge: &Grudge,
@@ -496,7 +499,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails if the counters cannot be read.
-    pub async fn bites(&self) -> Result<Vec<Bite>, HostsError> {
+    pub async fn impacts(&self) -> Result<Vec<LinkImpact>, HostsError> {
         let LinkFaults { limits, reset, half_open, .. } = &self.link_faults;
         let lost = switch::read(self.network).await?;
         let throttled = limit::throttled_bytes(self.network, limits).await?;
@@ -505,7 +508,7 @@ impl Hosts {
             let lost = Set::FAULTS.map(|set| lost.get(&(set, link)));
             let counts = [throttled.get(&link), rejected.get(&link)].into_iter().flatten().copied();
             let counts = counts.chain(lost.into_iter().flatten().map(|dropped| dropped.bytes));
-            Bite {
+            LinkImpact {
                 from: link.0,
                 to: link.1,
                 severed: half_open.get(&link).copied().unwrap_or_default(),
@@ -522,12 +525,12 @@ impl Hosts {
     /// # Errors
     /// Returns the first error from healing a link or reading its counters. The other links are
     /// still healed.
-    pub async fn heal(&mut self) -> Result<Vec<Bite>, HostsError> {
+    pub async fn heal(&mut self) -> Result<Vec<LinkImpact>, HostsError> {
         let link_faults = self.link_faults.links();
         if link_faults.is_empty() {
             return Ok(Vec::new());
         }
-        let impacts = self.bites().await;
+        let impacts = self.impacts().await;
         let mut result = switch::clear(self.network).await;
         if result.is_ok() {
             self.link_faults.cut.clear();

@@ -44,7 +44,7 @@ pub fn sandbox(program: &Path) -> Result<Command, HostsError> {
 ///
 /// # Errors
 /// Fails if a required tool is not installed.
-pub fn sandbox_of_root(program: &Path) -> Result<Command, HostsError> {
+pub fn privileged_sandbox(program: &Path) -> Result<Command, HostsError> {
     unshare_command(&[], program)
 }
 

@@ -177,7 +177,7 @@ impl ActiveFaults {
                 }
                 if W::HEARD {
                     inject_node_fault::<W>(process, NodeFault::Stall(self.sync_delay), 0).await?;
-                    process.tell("room").await?;
+                    process.send_line("room").await?;
                 }
                 // A node whose last sync failed is about to exit.
                 if failed && exits_within(process, EXIT_TIMEOUT).await? && !is_down {
@@ -228,7 +228,7 @@ pub(super) async fn inject_node_fault<W: Network>(
     let line = match node_fault {
         NodeFault::Pause => return Ok(process.pause().await?),
         NodeFault::Throttle(share) => return Ok(process.throttle(share)?),
-        NodeFault::Squeeze => return Ok(process.squeeze()?),
+        NodeFault::Squeeze => return Ok(process.limit_memory()?),
         NodeFault::Leap(by) => format!("leap {}", by.as_nanos()),
         NodeFault::Drift(rate) => format!("rate {}", rate.get()),
         NodeFault::Strobe(period) => format!("strobe {}", period.as_nanos()),
@@ -236,5 +236,5 @@ pub(super) async fn inject_node_fault<W: Network>(
         NodeFault::Fill => "fill".to_owned(),
         NodeFault::Balk => format!("balk {seed}"),
     };
-    Ok(process.tell(&line).await?)
+    Ok(process.send_line(&line).await?)
 }

@@ -169,7 +169,7 @@ impl<W: Network> Injector<W> {
     }
 
     /// Returns `true` if a fault has corrupted the node's files, so that it may fail to start.
-    pub fn is_spoilt(&self, node: Node) -> bool {
+    pub fn is_corrupted(&self, node: Node) -> bool {
         self.corrupted.contains(&node)
     }
 
@@ -198,7 +198,7 @@ impl<W: Network> Injector<W> {
 
     /// Marks `node` as removed from the cluster, or clears that mark if `leaves` is false. Its
     /// process keeps running.
-    pub fn is_to_leave(&mut self, node: Node, leaves: bool) {
+    pub fn set_removed(&mut self, node: Node, leaves: bool) {
         if leaves {
             self.gone.insert(node);
         } else {
@@ -232,7 +232,7 @@ impl<W: Network> Injector<W> {
         address: SocketAddr,
     ) -> Result<(), InjectError> {
         if let Some(process) = self.processes.get_mut(&node) {
-            process.tell(&format!("meet {} {address}", new.0)).await?;
+            process.send_line(&format!("meet {} {address}", new.0)).await?;
         }
         Ok(())
     }
@@ -251,7 +251,7 @@ impl<W: Network> Injector<W> {
     /// Executes `action` and returns its observed outcome.
     ///
     /// # Errors
-    /// Fails if any part of the action fails. [`Injector::mend`] undoes the parts that succeeded.
+    /// Fails if any part of the action fails. [`Injector::heal_all`] undoes the parts that succeeded.
     pub async fn apply(&mut self, action: &Action) -> Result<Outcome, InjectError> {
         self.apply_keeping(action, &KeptFaults::default()).await
     }
@@ -294,7 +294,7 @@ impl<W: Network> Injector<W> {
 
     /// Heals all link, process, clock and disk faults, and restarts all stopped nodes. Continues
     /// after errors and returns them all.
-    pub async fn mend(&mut self) -> (Outcome, Vec<InjectError>) {
+    pub async fn heal_all(&mut self) -> (Outcome, Vec<InjectError>) {
         let mut outcome = Outcome::default();
         let mut errors = Vec::new();
         match self.network.heal().await {
@@ -370,8 +370,8 @@ impl<W: Network> Injector<W> {
                     }
                     Shutdown::Unplug => {
                         // Send the command first, so that it is waiting when a paused node resumes.
-                        process.tell(&format!("unplug {}", self.rng.random::<u64>())).await?;
-                        process.free().await?;
+                        process.send_line(&format!("unplug {}", self.rng.random::<u64>())).await?;
+                        process.lift_limits().await?;
                     }
                 }
                 process.set_exit_requested(true);

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::action::{Action, Resolved};
-use crate::link::Bite;
+use crate::link::LinkImpact;
 use crate::node_fault::Part;
 use crate::nodes::Node;
 
@@ -15,7 +15,7 @@ pub struct Outcome {
     /// The action, or `None` if all faults were healed at once.
     pub action: Option<Action>,
     /// The healed links, each with the traffic that its fault dropped or delayed.
-    pub healed: Vec<Bite>,
+    pub healed: Vec<LinkImpact>,
     /// The nodes that were running and were stopped.
     pub ended: Vec<Node>,
     /// The nodes that were restarted.
@@ -37,12 +37,12 @@ impl Outcome {
     }
 
     /// Returns the number of healed links whose fault dropped or delayed traffic.
-    pub fn bitten(&self) -> usize {
-        self.healed.iter().filter(|impact| impact.bit()).count()
+    pub fn affected_links(&self) -> usize {
+        self.healed.iter().filter(|impact| impact.took_effect()).count()
     }
 
     fn healed_links(&self) -> String {
-        let links = match (self.bitten(), self.healed.len()) {
+        let links = match (self.affected_links(), self.healed.len()) {
             (0, _) => "no link".to_owned(),
             (1, 1) => "the link".to_owned(),
             (affected, all) if affected == all => format!("all {all} links"),

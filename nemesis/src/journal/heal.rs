@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Header, Holding, Identity, Line, MARK, VERSION, identity};
+use super::{Header, Identity, Line, MARK, Resource, VERSION, identity};
 
 /// An error from cleaning up after a killed harness.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +71,7 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
     // If the machine has rebooted since, the processes, mounts and hosts are already gone.
     let mut actions = Vec::new();
     if header.boot == identity::boot() {
-        if header.harness.lives() {
+        if header.harness.is_running() {
             return Err(HealError::Alive { path: path.to_owned(), pid: header.harness.pid });
         }
         let mut failures = Vec::new();
@@ -89,7 +89,7 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
 
 /// Returns the header and the resources that were never released, newest first. Returns `None` if
 /// the header is incomplete, in which case no resource was created.
-fn parse(path: &Path, text: &str) -> Result<Option<(Header, Vec<Holding>)>, HealError> {
+fn parse(path: &Path, text: &str) -> Result<Option<(Header, Vec<Resource>)>, HealError> {
     let malformed =
         |line: usize, why: String| HealError::Malformed { path: path.to_owned(), line, why };
     // Ignore an incomplete last line: the harness was killed while writing it, before creating the
@@ -130,7 +130,7 @@ fn describe_invalid(error: &serde_json::Error, what: &str) -> String {
 /// Kills the processes, then removes the mounts and hosts that they kept busy. Frozen file systems
 /// are thawed first, because a process blocked on one does not exit even on SIGKILL.
 fn clean_up(
-    holdings: &[Holding],
+    holdings: &[Resource],
     mark: &Path,
     actions: &mut Vec<String>,
     failures: &mut Vec<String>,
@@ -139,14 +139,14 @@ fn clean_up(
     // frozen the file system again.
     let thaw = || {
         for holding in holdings {
-            if let Holding::Mount { at, .. } = holding {
+            if let Resource::Mount { at, .. } = holding {
                 disk::thaw(at);
             }
         }
     };
     thaw();
     for holding in holdings {
-        if let Holding::Process { of, identity } = holding {
+        if let Resource::Process { of, identity } = holding {
             record(kill_and_wait(*identity, of, thaw), actions, failures);
         }
     }
@@ -168,11 +168,11 @@ fn clean_up(
     thaw();
     for holding in holdings {
         match holding {
-            Holding::Mount { at, image } => record(disk::release(at, image), actions, failures),
-            Holding::Hosts { name, switch } => {
+            Resource::Mount { at, image } => record(disk::release(at, image), actions, failures),
+            Resource::Hosts { name, switch } => {
                 record(remove_hosts(name, *switch), actions, failures)
             }
-            Holding::Process { .. } => {}
+            Resource::Process { .. } => {}
         }
     }
 }
@@ -216,7 +216,7 @@ fn kill_and_wait(identity: Identity, of: &str, thaw: impl Fn()) -> Result<Vec<St
         return Ok(Vec::new());
     }
     let began = Instant::now();
-    while identity.lives() {
+    while identity.is_running() {
         if began.elapsed() > EXIT_TIMEOUT {
             return Err(format!("process {pid} of {of} is still running after SIGKILL"));
         }
@@ -238,7 +238,7 @@ fn marked_processes(file: &Path) -> Vec<(Identity, String)> {
     let marked = processes.filter_map(Result::ok).filter(has_mark).filter_map(|process| {
         let identity = Identity::of(u32::try_from(process.pid()).ok()?);
         let name = process.stat().map(|stat| stat.comm).ok()?;
-        (identity.lives() && identity != Identity::own()).then_some((identity, name))
+        (identity.is_running() && identity != Identity::own()).then_some((identity, name))
     });
     marked.collect()
 }

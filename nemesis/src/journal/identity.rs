@@ -27,7 +27,7 @@ impl Identity {
 
     /// Returns `true` if the process is running. Returns `false` if its id has been reused, or if
     /// the platform cannot verify its identity.
-    pub fn lives(self) -> bool {
+    pub fn is_running(self) -> bool {
         self.state().is_some_and(|state| !matches!(state, 'Z' | 'X'))
     }
 
@@ -80,7 +80,7 @@ mod system {
             Err(rustix::io::Errno::SRCH) => return Ok(false),
             Err(error) => return Err(error.into()),
         };
-        if !identity.lives() {
+        if !identity.is_running() {
             return Ok(false);
         }
         match pidfd_send_signal(&handle, Signal::KILL) {
@@ -120,17 +120,17 @@ mod tests {
         let unknown = Identity { began: None, ..identity };
         for mismatch in [other, unknown] {
             assert!(
-                !mismatch.lives()
+                !mismatch.is_running()
                     && !mismatch.kill().expect("killing a missing process is not an error")
             );
         }
-        assert!(identity.lives(), "the real process was not killed");
+        assert!(identity.is_running(), "the real process was not killed");
         assert!(identity.kill().expect("kill the child"));
         child.wait().expect("wait for the child");
         assert!(
-            !identity.lives()
+            !identity.is_running()
                 && !identity.kill().expect("killing a missing process is not an error")
         );
-        assert!(Identity::own().lives());
+        assert!(Identity::own().is_running());
     }
 }

@@ -41,7 +41,7 @@ pub const MARK: &str = "RASHOMON_LEASES";
 /// A resource that outlives the harness unless it is cleaned up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Holding {
+pub enum Resource {
     /// A process, running or paused.
     Process {
         /// A display name, such as `n1`.
@@ -73,7 +73,7 @@ enum Line {
     Took {
         took: u64,
         #[serde(flatten)]
-        holding: Holding,
+        holding: Resource,
     },
     GaveBack {
         gave_back: u64,
@@ -149,7 +149,7 @@ impl CleanupJournal {
     ///
     /// # Errors
     /// Fails if the journal cannot be written. The resource must not be created in that case.
-    pub fn take(&self, holding: Holding) -> Result<JournalEntry, JournalError> {
+    pub fn record(&self, holding: Resource) -> Result<JournalEntry, JournalError> {
         let Some(shared) = &self.0 else {
             return Ok(JournalEntry { number: 0, journal: self.clone() });
         };
@@ -223,8 +223,8 @@ impl Drop for JournalEntry {
 mod tests {
     use super::*;
 
-    fn mount(at: &str) -> Holding {
-        Holding::Mount { at: at.into(), image: format!("{at}.img").into() }
+    fn mount(at: &str) -> Resource {
+        Resource::Mount { at: at.into(), image: format!("{at}.img").into() }
     }
 
     #[test]
@@ -234,8 +234,8 @@ mod tests {
         let journal = CleanupJournal::begin(&path).expect("write the journal");
         assert_eq!(journal.mark(), Some((MARK, path.as_path())));
         let text = || std::fs::read_to_string(&path).expect("read the file");
-        let first = journal.take(mount("/a")).expect("write the journal");
-        let kept = journal.take(mount("/b")).expect("write the journal");
+        let first = journal.record(mount("/a")).expect("write the journal");
+        let kept = journal.record(mount("/b")).expect("write the journal");
         drop(first);
         let lines: Vec<String> = text().lines().skip(1).map(str::to_owned).collect();
         assert_eq!(
@@ -256,7 +256,7 @@ mod tests {
 
         let path = directory.path().join("other.jsonl");
         let journal = CleanupJournal::begin(&path).expect("write the journal");
-        let entry = journal.take(mount("/a")).expect("write the journal");
+        let entry = journal.record(mount("/a")).expect("write the journal");
         drop(journal);
         assert!(path.exists());
         drop(entry);
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn lines_round_trip_through_json() {
         let identity = Identity { pid: 7, began: Some(9) };
-        let holding = Holding::Process { of: "n1".into(), identity };
+        let holding = Resource::Process { of: "n1".into(), identity };
         let line = serde_json::to_string(&Line::Took { took: 3, holding: holding.clone() });
         let line = line.expect("serialize the line");
         assert_eq!(line, r#"{"took":3,"process":{"of":"n1","pid":7,"began":9}}"#);

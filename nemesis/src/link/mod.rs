@@ -52,7 +52,7 @@ pub enum LinkError {
 
 /// The traffic that a fault has dropped or delayed on one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Bite {
+pub struct LinkImpact {
     /// The link's sender.
     pub from: Node,
     /// The link's receiver.
@@ -66,10 +66,10 @@ pub struct Bite {
     pub bytes: u64,
 }
 
-impl Bite {
+impl LinkImpact {
     /// Returns `true` if the fault dropped or delayed any traffic. Broken connections do not count,
     /// because they may have been idle.
-    pub fn bit(&self) -> bool {
+    pub fn took_effect(&self) -> bool {
         self.connections > 0 || self.bytes > 0
     }
 }
@@ -172,7 +172,7 @@ impl Links {
     ///
     /// # Errors
     /// Fails without any change if a link is unknown.
-    pub fn strike(&mut self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), LinkError> {
+    pub fn inject(&mut self, link_fault: LinkFault, grudge: &Grudge) -> Result<(), LinkError> {
         if let Some((from, to)) = grudge.links().find(|link| !self.links.contains_key(link)) {
             return Err(LinkError::Unknown { from, to });
         }
@@ -188,14 +188,14 @@ impl Links {
     }
 
     /// Returns the traffic dropped or delayed on each link that has an active fault.
-    pub fn bites(&self) -> Vec<Bite> {
+    pub fn impacts(&self) -> Vec<LinkImpact> {
         let faulty = self.links.iter().filter(|(_, link)| !link.valve.is_healthy());
         faulty.map(|(pair, link)| link.impact(*pair)).collect()
     }
 
     /// Heals all link faults. Held messages are delivered, and connections opened during a cut are
     /// reset so that nodes reconnect. Returns the traffic dropped or delayed on each link.
-    pub fn heal(&mut self) -> Vec<Bite> {
+    pub fn heal(&mut self) -> Vec<LinkImpact> {
         let mut impacts = Vec::new();
         for (pair, link) in &self.links {
             if !link.valve.is_healthy() {
@@ -217,7 +217,7 @@ impl Links {
     }
 
     /// Closes every port and connection, and waits until they are closed.
-    pub async fn shut(self) {
+    pub async fn close(self) {
         let mut tasks = Vec::new();
         for (_, Link { valve, task, .. }) in self.links {
             // A relay stops when its valve is dropped.
@@ -232,9 +232,9 @@ impl Links {
 }
 
 impl Link {
-    fn impact(&self, (from, to): (Node, Node)) -> Bite {
+    fn impact(&self, (from, to): (Node, Node)) -> LinkImpact {
         let now = self.valve.counters();
-        Bite {
+        LinkImpact {
             from,
             to,
             severed: now.severed - self.before.severed,

@@ -95,12 +95,12 @@ proptest! {
             Action::Add(nodes) => {
                 prop_assert!(nodes.is_disjoint(&cluster.nodes) && nodes.is_disjoint(&cluster.gone));
                 let after = cluster.nodes.len() + nodes.len();
-                prop_assert!(nodes.is_empty() || after <= Cluster::CEILING);
+                prop_assert!(nodes.is_empty() || after <= Cluster::MAX_MEMBERS);
             }
             Action::Remove(nodes) | Action::Retire(nodes) => {
                 prop_assert!(nodes.is_subset(&cluster.nodes));
                 let after = cluster.nodes.len() - nodes.len();
-                prop_assert!(nodes.is_empty() || after >= Cluster::FLOOR);
+                prop_assert!(nodes.is_empty() || after >= Cluster::MIN_MEMBERS);
             }
             Action::Transfer(nodes) => {
                 prop_assert!(nodes.len() <= 1 && nodes.is_subset(&cluster.nodes));
@@ -168,7 +168,7 @@ proptest! {
         let cluster = Cluster::new(size);
         let nodes: Vec<Node> = Node::first(size).collect();
         let reachable_from = |grudge: &Grudge, node: Node| -> BTreeSet<Node> {
-            nodes.iter().copied().filter(|from| !grudge.silences(*from, node)).collect()
+            nodes.iter().copied().filter(|from| !grudge.contains(*from, node)).collect()
         };
         let ring = cut("cut ring", &cluster, seed);
         let reachable: BTreeSet<_> = nodes.iter().map(|node| reachable_from(&ring, *node)).collect();
@@ -216,7 +216,7 @@ proptest! {
         for pair in schedule.steps().chunks(2) {
             let [injection, healing] = pair else { panic!("a fault is never healed") };
             prop_assert!(injection.at < healing.at && healing.at < run);
-            prop_assert!(injection.fault.is_strike());
+            prop_assert!(injection.fault.is_injection());
             let undo = if injection.fault.name() == "cut" { Fault::Heal } else { Fault::Restart(None) };
             prop_assert_eq!(&healing.fault, &undo);
             injections.push(&injection.fault);
@@ -374,7 +374,7 @@ fn every_and_for_expand_to_steps() {
     let injections: Vec<u128> = loose
         .steps()
         .iter()
-        .filter(|step| step.fault.is_strike())
+        .filter(|step| step.fault.is_injection())
         .map(|step| step.at.as_millis())
         .collect();
     assert!((8..=20).contains(&injections.len()), "{injections:?}");

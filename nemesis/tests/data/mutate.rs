@@ -46,7 +46,7 @@ proptest! {
         moment in 0u64..20_000,
         seed: u64,
     ) {
-        let (parent, other) = (parent.sound(SIZE), other.sound(SIZE));
+        let (parent, other) = (parent.without_unknown_nodes(SIZE), other.without_unknown_nodes(SIZE));
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         check_mutation(&breeder.cut(&parent), &parent, &breeder)?;
         check_mutation(&breeder.mutate(&parent, &mut rng), &parent, &breeder)?;

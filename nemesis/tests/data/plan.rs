@@ -23,7 +23,7 @@ fn random_plan(max_millis: u64) -> impl Strategy<Value = (FaultPlan, Schedule)> 
         |(kinds, swarm, seed, time, nodes)| {
             let schedule = match swarm {
                 false => Schedule::generate(&kinds, seed, time, nodes),
-                true => Mixture::draw(&kinds, seed).schedule(seed, time, nodes),
+                true => Mixture::generate(&kinds, seed).schedule(seed, time, nodes),
             };
             (FaultPlan::Drawn { kinds, swarm, seed, time, nodes }, schedule)
         },
@@ -132,7 +132,7 @@ fn the_schedules_of_seeds_are_stable() {
         let kinds = FaultKinds(chosen.map(|(_, kind)| kind).collect());
         let (run, nodes) = (Duration::from_millis(seed * 97), 1 + (seed % 7) as u16);
         rounds.update(Schedule::generate(&kinds, seed, run, nodes).to_string().as_bytes());
-        let mixture = Mixture::draw(&kinds, seed);
+        let mixture = Mixture::generate(&kinds, seed);
         mixtures.update(mixture.schedule(seed, run, nodes).to_string().as_bytes());
     }
     assert_eq!((rounds.finalize(), mixtures.finalize()), (881_771_873, 678_674_274));

@@ -6,8 +6,8 @@ use std::time::Duration;
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 use rashomon_nemesis::{
-    Cluster, Fault, FileFault, LinkFault, Node, NodeFault, NodeSet, Part, Partition, Percent, Pick,
-    Rate, Schedule, Shutdown, Split, Step, Trigger, Ways,
+    Cluster, Direction, Fault, FileFault, LinkFault, Node, NodeFault, NodeSet, Part, Partition,
+    Percent, Pick, Rate, Schedule, Shutdown, Split, Step, Trigger,
 };
 
 pub(crate) const SIZE: u16 = 7;
@@ -29,7 +29,7 @@ pub(crate) fn node_set() -> impl Strategy<Value = NodeSet> {
 }
 
 pub(crate) fn partition() -> impl Strategy<Value = Partition> {
-    let ways = prop_oneof![Just(Ways::Both), Just(Ways::One)];
+    let ways = prop_oneof![Just(Direction::Both), Just(Direction::One)];
     let split =
         (node_set(), node_set(), ways).prop_map(|(from, to, ways)| Split { from, to, ways });
     prop_oneof![

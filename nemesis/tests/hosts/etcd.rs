@@ -5,7 +5,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use rashomon_nemesis::hosts::Hosts;
-use rashomon_nemesis::{Action, Bite, InjectError, Injector, Launch, Node, NodeProcess, Outcome};
+use rashomon_nemesis::{
+    Action, InjectError, Injector, Launch, LinkImpact, Node, NodeProcess, Outcome,
+};
 use serde_json::{Value, json};
 
 use crate::support::sandboxed;
@@ -193,7 +195,7 @@ fn an_isolated_etcd_leader_serves_stale_reads() {
 
         let healed = cluster.apply("heal").await.healed;
         assert_eq!(healed.len(), 4);
-        assert!(healed.iter().all(Bite::bit), "{healed:?}");
+        assert!(healed.iter().all(LinkImpact::took_effect), "{healed:?}");
         until("healing", || cluster.read(old, true) == Some(2)).await;
         until("read", || cluster.read(old, false) == Some(2)).await;
         assert!(cluster.injector.stop(SILENCE_TIMEOUT).await.is_empty());
@@ -229,7 +231,7 @@ fn etcd_tolerates_pauses_delays_kills_and_one_way_cuts() {
             .await;
             assert!(start.elapsed() >= Duration::from_millis(40), "a write crossed a slow link");
         }
-        assert!(cluster.apply("heal").await.healed.iter().all(Bite::bit));
+        assert!(cluster.apply("heal").await.healed.iter().all(LinkImpact::took_effect));
 
         // The leader receives from its followers but cannot send to them, so a write never reaches
         // them.

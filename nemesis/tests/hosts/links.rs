@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 use rashomon_nemesis::hosts::{CONTROL, Hosts, HostsError};
-use rashomon_nemesis::{Action, Bite, Grudge, LinkFault, Node};
+use rashomon_nemesis::{Action, Grudge, LinkFault, LinkImpact, Node};
 
 use crate::support::sandboxed;
 
@@ -25,12 +25,12 @@ async fn two_hosts() -> Hosts {
 /// Injects the link fault given by a schedule line.
 async fn inject(hosts: &mut Hosts, line: &str) {
     match line.parse().expect("a valid action") {
-        Action::Link(link_fault, grudge) => hosts.strike(link_fault, &grudge).await.expect(line),
+        Action::Link(link_fault, grudge) => hosts.inject(link_fault, &grudge).await.expect(line),
         other => panic!("not a link fault: {other}"),
     }
 }
 
-fn impact(bites: &[Bite], from: Node, to: Node) -> Bite {
+fn impact(bites: &[LinkImpact], from: Node, to: Node) -> LinkImpact {
     *bites
         .iter()
         .find(|impact| (impact.from, impact.to) == (from, to))
@@ -93,7 +93,7 @@ fn a_one_way_cut_drops_only_that_direction() {
         assert_eq!((forward.packets, forward.lost_packets), (20, 20));
         assert_eq!((reverse.packets, reverse.lost_packets), (20, 0));
         assert_eq!(
-            impact(&hosts.bites().await.expect("read the counters"), N1, N2).bytes,
+            impact(&hosts.impacts().await.expect("read the counters"), N1, N2).bytes,
             20 * (20 + 8 + 4)
         );
         // Clients can be cut off, too.
@@ -102,7 +102,7 @@ fn a_one_way_cut_drops_only_that_direction() {
         assert_eq!(send(&b, &c, 20), all);
         let healed = hosts.heal().await.expect("healed");
         assert_eq!(healed.len(), 2);
-        assert!(healed.iter().all(Bite::bit));
+        assert!(healed.iter().all(LinkImpact::took_effect));
         assert_eq!(send(&a, &b, 20), all);
         assert_eq!(send(&c, &b, 20), all);
         assert_eq!(hosts.heal().await.expect("heal a healthy network"), []);
@@ -172,7 +172,7 @@ fn a_slow_link_adds_the_given_delay() {
         between(round_trip(&c, &a), 40, 120);
         assert!(
             hosts
-                .bites()
+                .impacts()
                 .await
                 .expect("read the counters")
                 .iter()
@@ -181,7 +181,7 @@ fn a_slow_link_adds_the_given_delay() {
         hosts.heal().await.expect("healed");
         between(round_trip(&a, &b), 0, 20);
         between(round_trip(&c, &a), 0, 20);
-        assert_eq!(hosts.bites().await.expect("read the counters"), []);
+        assert_eq!(hosts.impacts().await.expect("read the counters"), []);
     });
 }
 
@@ -193,7 +193,7 @@ fn held_packets_arrive_in_order_after_healing() {
         inject(&mut hosts, "hold n1 -> n2").await;
         assert!(send(&a, &b, 50).is_empty());
         assert_eq!(send(&b, &a, 50).len(), 50, "the reverse link must not be held");
-        assert!(impact(&hosts.heal().await.expect("healed"), N1, N2).bit());
+        assert!(impact(&hosts.heal().await.expect("healed"), N1, N2).took_effect());
         let arrived: Vec<u32> = (0..50).map(|_| receive(&b).expect("held, and not lost")).collect();
         assert_eq!(arrived, (0..50).collect::<Vec<u32>>());
         assert_eq!(send(&a, &b, 50).len(), 50);
@@ -247,14 +247,14 @@ fn a_limited_link_carries_no_more_than_its_rate() {
                 "the reverse link must not be limited: {reverse:?}, {forward:?}"
             );
             assert!(
-                impact(&hosts.bites().await.expect("read the counters"), N1, N2).bytes >= 500_000
+                impact(&hosts.impacts().await.expect("read the counters"), N1, N2).bytes >= 500_000
             );
             inject(&mut hosts, "limit n1 -> n2 to 50MB/s").await;
             assert!(transfer(&mut near, &mut far, 500_000) < forward);
             inject(&mut hosts, "limit n1 -> n2 to 200kB/s").await;
             hosts.heal().await.expect("healed");
             assert!(transfer(&mut near, &mut far, 500_000) < forward);
-            assert_eq!(hosts.bites().await.expect("read the counters"), []);
+            assert_eq!(hosts.impacts().await.expect("read the counters"), []);
         },
     );
 }
@@ -269,7 +269,7 @@ fn a_reset_aborts_the_next_message() {
         let ended = [ErrorKind::ConnectionReset, ErrorKind::BrokenPipe];
         let error = near.read(&mut [0]).expect_err("a reset connection was readable");
         assert!(ended.contains(&error.kind()), "{error}");
-        assert!(impact(&hosts.bites().await.expect("read the counters"), N1, N2).bit());
+        assert!(impact(&hosts.impacts().await.expect("read the counters"), N1, N2).took_effect());
         // The other end gets the error when it next sends.
         far.write_all(b"?").expect("the kernel accepts the write");
         let error = far.read(&mut [0]).expect_err("a reset connection was readable");
@@ -280,7 +280,7 @@ fn a_reset_aborts_the_next_message() {
         // A reset that is healed before any message is sent has no effect.
         inject(&mut hosts, "reset n2 -> n1").await;
         let healed = hosts.heal().await.expect("healed");
-        assert!(impact(&healed, N1, N2).bit() && !impact(&healed, N2, N1).bit());
+        assert!(impact(&healed, N1, N2).took_effect() && !impact(&healed, N2, N1).took_effect());
         transfer(&mut far, &mut near, 1_000);
     });
 }
@@ -302,7 +302,7 @@ fn a_half_open_connection_is_closed_only_at_the_receiver() {
         transfer(&mut other, &mut end, 1_000);
         let impact = impact(&hosts.heal().await.expect("healed"), N1, N2);
         assert_eq!(impact.severed, 1);
-        assert!(impact.bit());
+        assert!(impact.took_effect());
         // After healing, the sender's retransmission reaches the receiver, which responds with a
         // reset.
         near.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
@@ -316,7 +316,7 @@ fn invalid_nodes_are_rejected_and_networks_are_isolated() {
     sandboxed("links::invalid_nodes_are_rejected_and_networks_are_isolated", NETWORK, || async {
         let mut hosts = two_hosts().await;
         let unknown = Grudge::from_iter([(N1, Node(3))]);
-        let error = hosts.strike(LinkFault::Cut, &unknown).await.expect_err("n3 does not exist");
+        let error = hosts.inject(LinkFault::Cut, &unknown).await.expect_err("n3 does not exist");
         assert!(matches!(error, HostsError::Unknown(Node(3))), "{error}");
         let error = Hosts::open([Node(251)]).await.expect_err("n251 has no IP address");
         assert!(matches!(error, HostsError::Beyond(Node(251))), "{error}");

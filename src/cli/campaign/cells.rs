@@ -10,7 +10,7 @@ use rashomon_simulator::Settings;
 use super::{CampaignArguments, Failure};
 use crate::cli::hunt::Hunter;
 use crate::cli::sim::SettingsArguments;
-use crate::cli::system::Chosen;
+use crate::cli::system::SelectedStore;
 use crate::exit::Exit;
 
 /// One combination of store, workload and faults, which is run once per seed.
@@ -28,7 +28,7 @@ pub(in crate::cli) enum Work {
     /// In the simulator.
     Sim(Box<Settings>),
     /// On real processes.
-    Live(Chosen, Box<Request>),
+    Live(SelectedStore, Box<Request>),
     /// On real processes, with settings that a hunt chooses for each seed.
     Hunt(Box<Hunter>),
 }
@@ -45,7 +45,11 @@ impl Job {
 }
 
 /// Builds the plan of a live run for `seed`.
-pub(super) fn live_plan(store: &Chosen, request: &Request, seed: u64) -> Result<Plan, Failure> {
+pub(super) fn live_plan(
+    store: &SelectedStore,
+    request: &Request,
+    seed: u64,
+) -> Result<Plan, Failure> {
     let mut request = request.clone();
     request.seed = Some(seed);
     Ok(request.plan(&*store.0)?)
@@ -60,7 +64,7 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
         list => list.to_vec(),
     };
     let is_all = arguments.workload.iter().any(|name| name == "all");
-    let workloads = |store: &Chosen| {
+    let workloads = |store: &SelectedStore| {
         let own = store.0.own_workloads();
         let built_in = workload::ALL
             .iter()
@@ -109,7 +113,7 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
 
 fn job(
     arguments: &CampaignArguments,
-    store: &Chosen,
+    store: &SelectedStore,
     bug: Option<&str>,
     workload: &str,
     faults: Option<&str>,
@@ -147,10 +151,13 @@ fn job(
 
 /// Pairs each store with every bug in `bugs` that can be planted in it, or with `None` if there is
 /// no such bug.
-fn systems(stores: &[String], bugs: &[String]) -> Result<Vec<(Chosen, Option<String>)>, Failure> {
+fn systems(
+    stores: &[String],
+    bugs: &[String],
+) -> Result<Vec<(SelectedStore, Option<String>)>, Failure> {
     let mut systems = Vec::new();
     for text in stores.iter().flat_map(|list| split_stores(list)) {
-        let store: Chosen = text.parse()?;
+        let store: SelectedStore = text.parse()?;
         let supported = bugs.iter().filter(|bug| store.check_bug(Some(bug)).is_ok());
         let supported: Vec<Option<String>> = supported.cloned().map(Some).collect();
         let all = if supported.is_empty() { vec![None] } else { supported };

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use rashomon_harness::campaign::{
     Cell, Ending, Log, LogError, Plan, Record, Shard, Signature, Slot, runs_of_shard,
 };
-use rashomon_harness::comparison::plan::Manner;
+use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::{Entry, is_hunt};
 use rashomon_harness::plan::Plan as RunPlan;
 use rashomon_harness::results::{Results, VerdictWord};
@@ -57,8 +57,8 @@ impl Limits {
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         // The nodes and clients of a live run use more than one CPU.
         let default_jobs = match arguments.manner() {
-            Manner::Sim => cpus,
-            Manner::Live => (cpus / 2).max(1),
+            Mode::Sim => cpus,
+            Mode::Live => (cpus / 2).max(1),
         };
         Limits {
             jobs: arguments.jobs.map_or(default_jobs, |jobs| jobs.get().into()),

@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Record, Shard, Summary, runs_of};
-use rashomon_harness::comparison::plan::Manner;
+use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::parse_duration;
@@ -24,7 +24,7 @@ use super::live::RecoveryTimeout;
 use super::sim::seeds;
 use super::system;
 use super::test::rate;
-use super::{complain, heal, print, print_json, print_text, printable, tell_text};
+use super::{heal, print, print_error, print_json, print_text, printable, write_stderr};
 use crate::exit::Exit;
 use crate::output::Output;
 use cells::{Job, jobs};
@@ -103,7 +103,7 @@ pub(super) struct CampaignArguments {
 #[derive(Clone, Debug, Args)]
 pub(super) struct Size {
     /// Number of nodes. Default: depends on the store
-    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Runs")]
+    #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Runs")]
     pub(super) nodes: Option<u16>,
     /// Number of concurrent clients. Default: 10
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Runs")]
@@ -190,8 +190,8 @@ impl CampaignArguments {
         self.sim || self.seeds.is_some() || self.size.schedule.is_some() || lists != [0; 4]
     }
 
-    fn manner(&self) -> Manner {
-        if self.sim { Manner::Sim } else { Manner::Live }
+    fn manner(&self) -> Mode {
+        if self.sim { Mode::Sim } else { Mode::Live }
     }
 }
 
@@ -207,7 +207,7 @@ pub(super) fn run(arguments: CampaignArguments) -> Exit {
     let (arguments, (jobs, skipped), baseline) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             return Exit::Usage;
         }
     };
@@ -215,13 +215,13 @@ pub(super) fn run(arguments: CampaignArguments) -> Exit {
     if let Some(exit) = jobs.iter().find_map(Job::enter_sandbox) {
         return exit;
     }
-    skipped.iter().for_each(|why| tell!("{why}"));
+    skipped.iter().for_each(|why| print_stderr!("{why}"));
     execute(&arguments, &jobs, baseline.as_ref()).unwrap_or_else(|error| report_failure(&error))
 }
 
 /// Prints the error that aborted a campaign, and returns the exit code for it.
 pub(super) fn report_failure(error: &Failure) -> Exit {
-    complain(&**error, None);
+    print_error(&**error, None);
     match error.downcast_ref() {
         Some(LogError::Other { .. } | LogError::Form { .. }) => Exit::Usage,
         _ => Exit::Infrastructure,
@@ -231,7 +231,7 @@ pub(super) fn report_failure(error: &Failure) -> Exit {
 /// Cleans up after killed runs, and returns `out`. Without `out`, creates a directory in `runs`
 /// whose name ends in `name`.
 pub(super) fn directory(out: Option<&Path>, runs: &Path, name: &str) -> Result<PathBuf, Failure> {
-    heal::before_a_run(out.unwrap_or(runs));
+    heal::clean_up_earlier_runs(out.unwrap_or(runs));
     if let Some(out) = out {
         return Ok(out.to_owned());
     }
@@ -244,11 +244,11 @@ pub(super) fn directory(out: Option<&Path>, runs: &Path, name: &str) -> Result<P
 pub(super) fn write_junit(path: Option<&Path>, runs: &[&Record]) -> Exit {
     let Some(path) = path else { return Exit::Valid };
     if let Some(refusal) = Output::Junit.refusal(path) {
-        tell!("error: {refusal}");
+        print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
     if let Err(error) = fs::write(path, report::junit(runs)) {
-        tell!("error: cannot write {}: {error}", path.display());
+        print_stderr!("error: cannot write {}: {error}", path.display());
         return Exit::Infrastructure;
     }
     Exit::Valid
@@ -314,11 +314,11 @@ fn execute(
     let mut exit =
         arguments.summary_options.print(summary, baseline, &runs_of(&plan, &records), &directory);
     if let Err(error) = &saved {
-        complain(&**error, None);
+        print_error(&**error, None);
         exit = exit.worst(Exit::Infrastructure);
     }
     if signal.is_some() || saved.is_err() {
-        tell!("to resume, repeat the command with --out {}", quote(directory.display()));
+        print_stderr!("to resume, repeat the command with --out {}", quote(directory.display()));
     }
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
 }
@@ -369,10 +369,10 @@ impl SummaryOptions {
         let summary = baseline.map_or(summary.clone(), |baseline| summary.against(baseline));
         let text = report::text(&summary, &directory.display().to_string());
         if self.json {
-            tell_text(&printable(&text));
+            write_stderr(&printable(&text));
             print_json(&summary);
         } else if self.markdown {
-            tell_text(&printable(&text));
+            write_stderr(&printable(&text));
             print(&report::markdown(&summary));
         } else {
             print_text(&text);

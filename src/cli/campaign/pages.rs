@@ -25,7 +25,7 @@ pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary, baseline:
     let path = directory.join("index.html");
     match Output::Page.check(&path).and_then(|()| fs::write(&path, render(&summary))) {
         Ok(()) => status!("the campaign's page is {}", path.display()),
-        Err(error) => tell!("warning: cannot write {}: {error}", path.display()),
+        Err(error) => print_stderr!("warning: cannot write {}: {error}", path.display()),
     }
 }
 

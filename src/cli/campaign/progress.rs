@@ -40,7 +40,7 @@ impl Progress {
             false => format!("seeds {}..{}", plan.first, plan.last),
         };
         let runs = many(planned as usize, &format!("{} run", plan.manner.as_str()));
-        tell!("{runs}{part}, {seeds}, in {}", directory.display());
+        print_stderr!("{runs}{part}, {seeds}, in {}", directory.display());
         let bar = if io::stderr().is_terminal() {
             let style =
                 ProgressStyle::with_template("{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
@@ -91,7 +91,7 @@ impl Progress {
                 |of: &dyn Fn(&Counts) -> u64| state.cells.iter().map(|it| of(&it.counts)).sum();
             let (runs, violations): (u64, u64) = (sum(&Counts::runs), sum(&|it| it.violations));
             let violations = many(violations as usize, "violation");
-            tell!(
+            print_stderr!(
                 "{} of {} runs, {violations}",
                 count(runs as usize),
                 count(state.planned as usize)
@@ -100,7 +100,7 @@ impl Progress {
     }
 
     fn print_line(&self, line: &str) {
-        if self.bar.is_hidden() { tell!("{line}") } else { self.bar.println(line) }
+        if self.bar.is_hidden() { print_stderr!("{line}") } else { self.bar.println(line) }
     }
 
     pub(super) fn end(&self) {

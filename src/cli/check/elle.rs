@@ -65,7 +65,7 @@ impl ElleArguments {
             (self.max_plot_bytes.is_some(), "max-plot-bytes", plots),
         ];
         for (_, flag, why) in ignored.into_iter().filter(|(is_ignored, ..)| *is_ignored) {
-            tell!("note: --{flag} has no effect: {why}");
+            print_stderr!("note: --{flag} has no effect: {why}");
         }
         bank.map(|bank| Subject::Collection(bank).into()).or(model)
     }

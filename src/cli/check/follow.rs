@@ -16,7 +16,7 @@ use super::show;
 use super::sources::Source;
 use super::task::{CheckError, Checked, Task};
 use crate::cli::signals::Signals;
-use crate::cli::{complain, complain_about, look, print, print_results};
+use crate::cli::{look, print, print_error, print_file_error, print_results};
 use crate::exit::Exit;
 
 /// Interval between progress lines.
@@ -27,26 +27,26 @@ pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> E
         [path] if path.as_os_str() == "-" => Source::Stdin,
         [path] if path.is_file() => Source::File(path.clone()),
         [path] if !path.exists() => {
-            tell!(
+            print_stderr!(
                 "error: {} does not exist; start the process that writes it first",
                 path.display()
             );
             return Exit::Usage;
         }
         _ => {
-            tell!("error: --follow takes one file, or - for standard input");
+            print_stderr!("error: --follow takes one file, or - for standard input");
             return Exit::Usage;
         }
     };
     let stop = Arc::new(AtomicBool::new(false));
     if let Err(error) = Signals::listen_on_thread(stop.clone()) {
-        complain(&error, None);
+        print_error(&error, None);
         return Exit::Infrastructure;
     }
     let checked = match follow(&source, arguments.spec(), &stop) {
         Ok(checked) => checked.without_witness(),
         Err(error) => {
-            complain_about(&source.name(), &error, error.hint().as_deref());
+            print_file_error(&source.name(), &error, error.hint().as_deref());
             return error.exit();
         }
     };

@@ -86,7 +86,7 @@ impl Run {
                 Ok(level) => (model, Some(Guarantees::isolated(level))),
                 Err(_) => {
                     let level = printable(level);
-                    tell!(
+                    print_stderr!(
                         "warning: {file}: the run's --consistency-models {level} is not applied; name the levels with -c"
                     );
                     return spec;
@@ -100,7 +100,7 @@ impl Run {
             Some(guarantees) => format!("--guarantees {}", guarantees.names().replace(' ', "")),
             None => format!("--model {model}"),
         };
-        tell!("note: {file}: the default for this Maelstrom {workload} run is {default}");
+        print_stderr!("note: {file}: the default for this Maelstrom {workload} run is {default}");
         spec.system(subject, guarantees.unwrap_or_else(Guarantees::linearizable))
     }
 }

@@ -23,7 +23,7 @@ use rashomon_harness::results::VerdictWord;
 use rashomon_harness::subject::{Subject, Transactions};
 use rashomon_report::cases::{self, Case, Suite};
 
-use super::{complain, complain_about, look, print, print_results, print_text};
+use super::{look, print, print_error, print_file_error, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 use arguments::SpecArguments;
@@ -84,7 +84,7 @@ pub(super) struct CheckArguments {
 pub(super) fn run(arguments: &CheckArguments) -> Exit {
     for (kind, path) in [(Output::Junit, &arguments.junit), (Output::Dot, &arguments.dot)] {
         if let Some(refusal) = path.as_deref().and_then(|path| kind.refusal(path)) {
-            tell!("error: {refusal}");
+            print_stderr!("error: {refusal}");
             return Exit::Usage;
         }
     }
@@ -100,7 +100,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let Sources { mut histories, mut skipped } = match Sources::gather(&arguments.paths) {
         Ok(sources) => sources,
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Usage;
         }
     };
@@ -109,7 +109,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         false => Vec::new(),
     };
     if arguments.merge && merged.len() < histories.len() {
-        tell!("error: --merge takes files, not standard input");
+        print_stderr!("error: --merge takes files, not standard input");
         return Exit::Usage;
     }
     if let Some(first) = merged.first() {
@@ -117,7 +117,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     }
     let is_one = histories.len() == 1;
     if arguments.dot.is_some() && !is_one {
-        tell!("error: --dot draws one history, and {} were given", histories.len());
+        print_stderr!("error: --dot draws one history, and {} were given", histories.len());
         return Exit::Usage;
     }
     let is_text = !arguments.json && !arguments.markdown;
@@ -149,7 +149,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
                 }
                 None => {
                     worst = worst.worst(error.exit());
-                    complain_about(&source.name(), &error, error.hint().as_deref());
+                    print_file_error(&source.name(), &error, error.hint().as_deref());
                     Entry::failed(source, &error)
                 }
             },
@@ -163,14 +163,16 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         entries.push(entry);
     }
     if let Some(why) = dot_message {
-        tell!("{why}");
+        print_stderr!("{why}");
     }
     if single_clients > 1 && single_clients == entries.len() {
-        tell!("note: each file has one client; if together they are one history, use --merge");
+        print_stderr!(
+            "note: each file has one client; if together they are one history, use --merge"
+        );
     }
     show::note_skipped(&skipped);
     if entries.is_empty() {
-        tell!("error: no history found in the given paths");
+        print_stderr!("error: no history found in the given paths");
         worst = Exit::Usage;
     }
     let ci_cases: Vec<Case> = match arguments.markdown || arguments.junit.is_some() {
@@ -184,7 +186,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         && let Err(error) =
             fs::write(path, cases::junit(&[Suite { name: "rashomon check", cases: &ci_cases }]))
     {
-        tell!("error: cannot write {}: {error}", path.display());
+        print_stderr!("error: cannot write {}: {error}", path.display());
         worst = worst.worst(Exit::Infrastructure);
     }
     let document = Document::new(entries, skipped, started.elapsed().as_secs_f64() * 1e3);

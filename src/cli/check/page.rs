@@ -14,7 +14,7 @@ use super::arguments::SpecArguments;
 use super::show;
 use super::sources::Source;
 use super::task::{Checked, check};
-use crate::cli::{complain_about, look, one_line, print, print_text};
+use crate::cli::{look, one_line, print, print_file_error, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 
@@ -40,19 +40,19 @@ pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
     };
     let output = arguments.output.clone().unwrap_or_else(|| default_output(&source));
     if let Some(refusal) = Output::Page.refusal(&output) {
-        tell!("error: {refusal}; choose another path with --output");
+        print_stderr!("error: {refusal}; choose another path with --output");
         return Exit::Usage;
     }
     let checked = match check(&source, arguments.spec_arguments.spec().keep_operations()) {
         Ok(checked) => checked,
         Err(error) => {
-            complain_about(&source.name(), &error, error.hint().as_deref());
+            print_file_error(&source.name(), &error, error.hint().as_deref());
             return error.exit();
         }
     };
     print(&show::details(&checked, &look()));
     if let Err(error) = fs::write(&output, render(&checked, &source)) {
-        tell!(
+        print_stderr!(
             "error: cannot write {}: {error}; choose another path with --output",
             output.display()
         );

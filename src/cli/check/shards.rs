@@ -18,7 +18,7 @@ use super::show::{self, Document, Entry};
 use super::sources::{Source, Sources};
 use super::task::{CheckError, Checked, Task};
 use crate::cli::shards::{self, Merged};
-use crate::cli::{complain, look, print, print_results};
+use crate::cli::{look, print, print_error, print_results};
 use crate::exit::Exit;
 
 /// File name prefix of the shard results.
@@ -53,30 +53,33 @@ pub(super) fn run(
         Ok(histories) => match <[Source; 1]>::try_from(histories) {
             Ok([source]) => source,
             Err(several) => {
-                tell!("error: --shard divides one history, and {} were given", several.len());
+                print_stderr!(
+                    "error: --shard divides one history, and {} were given",
+                    several.len()
+                );
                 return Exit::Usage;
             }
         },
         Err(error) => {
-            complain(&error, None);
+            print_error(&error, None);
             return Exit::Usage;
         }
     };
     let (identity, checked) = match check(&source, arguments.spec(), shard) {
         Ok(checked) => checked,
         Err(error) => {
-            complain(&error, error.hint().as_deref());
+            print_error(&error, error.hint().as_deref());
             return error.exit();
         }
     };
     let exit = if checked.report.operations == 0 {
-        tell!("this shard is empty: there are fewer keys than shards");
+        print_stderr!("this shard is empty: there are fewer keys than shards");
         Exit::Valid
     } else {
         checked.exit()
     };
     if let Err(error) = shards::write_result(out, STEM, (identity, shard, &checked)) {
-        complain(&*error, None);
+        print_error(&*error, None);
         return exit.worst(Exit::Infrastructure);
     }
     print_checked(checked, json);
@@ -106,7 +109,7 @@ pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Opt
     if !missing.is_empty() {
         let missing = shards::describe_missing(&missing);
         checked.report.add(Finding::new(FindingKind::MissingShards, &missing));
-        tell!("{missing}");
+        print_stderr!("{missing}");
     }
     let exit = checked.exit();
     print_checked(checked, json);

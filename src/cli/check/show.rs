@@ -272,7 +272,7 @@ pub(super) fn note_skipped(skipped: &[Skipped]) {
         let named = one_line(files[..files.len() - more].join(", "));
         let more = if more == 0 { String::new() } else { format!(" and {more} more") };
         let count = pluralise(files.len(), "file", "files");
-        tell!("note: {count} skipped: {}: {named}{more}", reason.as_str());
+        print_stderr!("note: {count} skipped: {}: {named}{more}", reason.as_str());
     }
 }
 

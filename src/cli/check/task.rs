@@ -103,7 +103,9 @@ impl<'a> Task<'a> {
         }
         if claims.guarantees.is_none() {
             let file = one_line(source.name());
-            tell!("warning: {file}: its plan names no guarantees; the default is linearizable");
+            print_stderr!(
+                "warning: {file}: its plan names no guarantees; the default is linearizable"
+            );
         }
         Ok(Task { source, spec: claims.apply(spec), system: claims.store })
     }
@@ -136,7 +138,7 @@ impl<'a> Task<'a> {
     /// Prints a report's warnings, and adds the cause of its violation.
     pub(super) fn explain(&self, report: Report) -> Checked {
         for warning in &report.warnings {
-            tell!("warning: {}: {}", one_line(&report.file), one_line(warning));
+            print_stderr!("warning: {}: {}", one_line(&report.file), one_line(warning));
         }
         let is_violated = report.verdict() == verdict::VerdictWord::Violation;
         let cause = (is_violated && !report.history.is_empty()).then(|| {

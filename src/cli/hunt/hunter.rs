@@ -18,7 +18,7 @@ use super::load::{IdleMeter, downgrade_if_overloaded};
 use super::replay::{Replay, command};
 use super::text;
 use crate::cli::campaign::executor::{Executor, Limits, seconds};
-use crate::cli::system::Chosen;
+use crate::cli::system::SelectedStore;
 
 /// Maximum fraction of the total working time spent on minimising. Findings with an already known
 /// symptom may use only half of it.
@@ -42,7 +42,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 /// Schedules and executes the runs of a hunt.
 #[derive(Debug)]
 pub(in crate::cli) struct Hunter {
-    stores: Vec<Chosen>,
+    stores: Vec<SelectedStore>,
     space: Space,
     choices: Choices,
     limits: Limits,
@@ -86,7 +86,7 @@ impl Drop for ActiveGuard<'_> {
 
 impl Hunter {
     pub(super) fn new(
-        stores: Vec<Chosen>,
+        stores: Vec<SelectedStore>,
         space: Space,
         hunt: Hunt,
         budget: Duration,

@@ -22,9 +22,9 @@ use super::campaign::cells::{Job, Work};
 use super::campaign::executor::{Executor, Limits};
 use super::campaign::{Failure, directory, report_failure, write_junit};
 use super::live::RecoveryTimeout;
-use super::system::{self, Chosen};
+use super::system::{self, SelectedStore};
 use super::test::StoreOptions;
-use super::{complain, print_json, print_text, printable, tell_text};
+use super::{print_error, print_json, print_text, printable, write_stderr};
 use crate::exit::Exit;
 pub(super) use hunter::Hunter;
 
@@ -38,7 +38,7 @@ pub(super) struct HuntArguments {
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
     /// Test only this cluster size. Default: 1, 3 and 5 nodes, where the store supports them
-    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
+    #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Store")]
     nodes: Option<u16>,
     /// Stop starting new runs after this time
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, help_heading = "Limits")]
@@ -77,12 +77,12 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
     let (stores, space) = match stores(arguments) {
         Ok(resolved) => resolved,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             return Exit::Usage;
         }
     };
     if let Err(error) = stores[0].0.program() {
-        complain(&error, None);
+        print_error(&error, None);
         return Exit::Infrastructure;
     }
     // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
@@ -92,12 +92,12 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
 }
 
 /// Returns the store followed by its stress variants, and the search space over them.
-fn stores(arguments: &HuntArguments) -> Result<(Vec<Chosen>, Space), Failure> {
-    let store = arguments.store.chosen()?;
+fn stores(arguments: &HuntArguments) -> Result<(Vec<SelectedStore>, Space), Failure> {
+    let store = arguments.store.selected()?;
     store.check_bug(arguments.bug.as_deref())?;
     let mut stores = vec![store.clone()];
     for name in store.0.stress_variants() {
-        let variant: Chosen = name.parse()?;
+        let variant: SelectedStore = name.parse()?;
         if variant.check_bug(arguments.bug.as_deref()).is_ok() {
             stores.push(variant);
         }
@@ -107,7 +107,11 @@ fn stores(arguments: &HuntArguments) -> Result<(Vec<Chosen>, Space), Failure> {
     Ok((stores, space))
 }
 
-fn execute(arguments: &HuntArguments, stores: Vec<Chosen>, space: Space) -> Result<Exit, Failure> {
+fn execute(
+    arguments: &HuntArguments,
+    stores: Vec<SelectedStore>,
+    space: Space,
+) -> Result<Exit, Failure> {
     let directory = directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let mut plan =
@@ -122,7 +126,7 @@ fn execute(arguments: &HuntArguments, stores: Vec<Chosen>, space: Space) -> Resu
     {
         let command = earlier.plan.parts.first().map_or("", |part| &part.command);
         let error = Failure::from(format!("{} belongs to `{command}`", directory.display()));
-        complain(&*error, Some("repeat that command, or choose another directory with --out"));
+        print_error(&*error, Some("repeat that command, or choose another directory with --out"));
         return Ok(Exit::Usage);
     }
     let (log, known) = Log::open(&directory, &plan, shard)?;
@@ -166,7 +170,7 @@ fn execute(arguments: &HuntArguments, stores: Vec<Chosen>, space: Space) -> Resu
     let mut exit =
         report(&hunter.state(), &summary, &runs_of(&plan, &records), &directories, output);
     if let Err(error) = &saved {
-        complain(error, None);
+        print_error(error, None);
         exit = exit.worst(Exit::Infrastructure);
     }
     status!("to continue the hunt, repeat the command with --out {}", quote(directory.display()));
@@ -194,7 +198,7 @@ pub(super) fn report(
     let summary = hunt.summary(campaign);
     let text = text::summary(&summary, directories);
     if json {
-        tell_text(&printable(&text));
+        write_stderr(&printable(&text));
         print_json(&summary);
     } else {
         print_text(&text);

@@ -14,7 +14,7 @@ use super::text;
 use crate::cli::again::{announce_commands, read_plan};
 use crate::cli::campaign::executor::{Executor, Limits};
 use crate::cli::campaign::{Failure, directory, report_failure};
-use crate::cli::{complain, print_json, print_text};
+use crate::cli::{print_error, print_json, print_text};
 use crate::exit::Exit;
 
 /// Minimises the violation of the live run in directory `run`. No new run starts after `budget`.
@@ -27,7 +27,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     let (results, (store, stored, warnings), run) = match read {
         Ok(read) => read,
         Err(error) => {
-            complain(&*error, Some("name the directory of a live run, such as runs/latest"));
+            print_error(&*error, Some("name the directory of a live run, such as runs/latest"));
             return Exit::Usage;
         }
     };
@@ -36,11 +36,11 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     let cell = Cell { store: plan.store.clone(), bug: plan.bug.clone(), workload, faults };
     let mut record = Record::of(&cell, &results);
     let Some(signature) = record.kind.clone() else {
-        tell!("no violation: there is nothing to shrink");
+        print_stderr!("no violation: there is nothing to shrink");
         return Exit::Valid;
     };
     let shrink = || -> Result<Exit, Failure> {
-        warnings.iter().for_each(|warning| tell!("warning: {warning}"));
+        warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
         announce_commands(&store);
         let out = directory(None, &runs, "shrink")?;
         status!(

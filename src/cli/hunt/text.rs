@@ -157,11 +157,11 @@ pub(super) fn summary(summary: &Summary, directories: &[PathBuf]) -> String {
         let weaknesses: Vec<String> = summary.weaknesses.iter().map(weakness).collect();
         text += &format!("\nDocumented weaknesses\n\n{}", weaknesses.join("\n"));
     }
-    for doubt in &summary.doubts {
-        let runs = many(doubt.runs as usize, "run");
-        text += &format!("\n{runs} ended as {}\n", doubt.ending.as_str());
-        text += &field("first", [short(&doubt.first.why)]);
-        text += &field("again", [&doubt.first.command]);
+    for inconclusive in &summary.doubts {
+        let runs = many(inconclusive.runs as usize, "run");
+        text += &format!("\n{runs} ended as {}\n", inconclusive.ending.as_str());
+        text += &field("first", [short(&inconclusive.first.why)]);
+        text += &field("again", [&inconclusive.first.command]);
     }
     let runs = many(summary.counts.runs() as usize, "run");
     let mut sentence = match (summary.findings.len(), summary.verdict) {

@@ -37,11 +37,11 @@ impl Command {
     pub(super) fn run(&self) -> Exit {
         match self {
             Command::Serve { host, port, out } => return serve::listen(out, host, *port),
-            Command::Demo(_) => tell!(
+            Command::Demo(_) => print_stderr!(
                 "error: Maelstrom's demo nodes are not included; run one from a Maelstrom checkout, \
                  as in `rashomon maelstrom test -w echo --bin demo/ruby/echo.rb`"
             ),
-            Command::Doc(_) => tell!(
+            Command::Doc(_) => print_stderr!(
                 "error: `doc` regenerates Maelstrom's own documentation; see `rashomon maelstrom test --help`, \
                  and https://github.com/jepsen-io/maelstrom/blob/main/doc/workloads.md for the messages"
             ),

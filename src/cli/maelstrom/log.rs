@@ -5,7 +5,7 @@ use rashomon_report::terminal::printable;
 use rashomon_systems::maelstrom::Console;
 
 use crate::cli::progress;
-use crate::cli::system::Chosen;
+use crate::cli::system::SelectedStore;
 
 #[derive(Debug, Args)]
 pub(super) struct LogArguments {
@@ -23,7 +23,7 @@ pub(super) struct LogArguments {
 impl LogArguments {
     /// Returns `store` with the requested logging enabled. Logging is not part of the plan, because
     /// it does not affect the run.
-    pub(super) fn apply(&self, store: Chosen) -> Result<Chosen, String> {
+    pub(super) fn apply(&self, store: SelectedStore) -> Result<SelectedStore, String> {
         if !(self.log_net_send || self.log_net_recv || self.log_stderr) {
             return Ok(store);
         }
@@ -31,6 +31,6 @@ impl LogArguments {
         console.sent = self.log_net_send;
         console.received = self.log_net_recv;
         console.stderr = self.log_stderr;
-        console.system(&store.0.name()).map(Chosen)
+        console.system(&store.0.name()).map(SelectedStore)
     }
 }

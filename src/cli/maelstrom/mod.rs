@@ -20,9 +20,9 @@ use rashomon_systems::maelstrom::{
     Latency, NODES_MAX, Protocol, RECOVERY_S, Setup, Spread, Topology, find, share,
 };
 
-use super::complain;
 use super::live::{Output, execute_plan};
-use super::system::Chosen;
+use super::print_error;
+use super::system::SelectedStore;
 use super::test;
 use crate::exit::Exit;
 use log::LogArguments;
@@ -147,12 +147,14 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
         let (store, plan) = match plan(arguments, seed) {
             Ok(planned) => planned,
             Err(error) => {
-                complain(&*Box::<dyn std::error::Error>::from(error), None);
+                print_error(&*Box::<dyn std::error::Error>::from(error), None);
                 return Exit::Usage;
             }
         };
         if index == 0 && plan.nodes == 1 && !arguments.nemesis.0.is_empty() {
-            tell!("--nemesis: one node has no links to other nodes, so there are no faults");
+            print_stderr!(
+                "--nemesis: one node has no links to other nodes, so there are no faults"
+            );
         }
         if let (0, Ok(workload)) = (index, find("workload", &Protocol::NAMES, &arguments.workload))
         {
@@ -168,7 +170,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
     Exit::Valid
 }
 
-fn plan(arguments: &TestArguments, seed: u64) -> Result<(Chosen, Plan), String> {
+fn plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), String> {
     let setup = setup(arguments)?;
     let options = arguments.options.options(setup.workload);
     let (nodes, store) = if let Some(count) = arguments.node_count {
@@ -180,7 +182,7 @@ fn plan(arguments: &TestArguments, seed: u64) -> Result<(Chosen, Plan), String> 
         (count, format!("{setup},names={}{options}", names.join("+")))
     };
     let time = arguments.time_limit;
-    let store: Chosen = store.parse().map_err(|error| format!("{error}"))?;
+    let store: SelectedStore = store.parse().map_err(|error| format!("{error}"))?;
     let mut kinds = arguments.nemesis.clone();
     if nodes == 1 {
         kinds.0.retain(|kind| !matches!(kind, FaultKind::Partition | FaultKind::Link));
@@ -378,7 +380,7 @@ mod tests {
         ] {
             let plan = planned(words).expect(words);
             assert_eq!((plan.workload.name, plan.concurrency), (workload, clients));
-            let again: Chosen = plan.store.parse().expect("the plan names its system");
+            let again: SelectedStore = plan.store.parse().expect("the plan names its system");
             assert_eq!(again.to_string(), plan.store);
             let command = plan.command();
             // Quoted arguments contain no quotes themselves.

@@ -17,13 +17,13 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use rashomon_harness::campaign::Shard;
-use rashomon_harness::comparison::standing::Round;
+use rashomon_harness::comparison::summary::MeasuredRun;
 use rashomon_harness::shell::quote;
 use rashomon_stores::replica::NodeId;
 
 use super::signals::Signals;
 use super::test::seed;
-use super::{complain, look, print, print_results, print_text};
+use super::{look, print, print_error, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 use progress::Progress;
@@ -115,7 +115,7 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
     let task = match task(arguments) {
         Ok(task) => task,
         Err(error) => {
-            complain(&*error, None);
+            print_error(&*error, None);
             return Exit::Usage;
         }
     };
@@ -124,7 +124,7 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
         Task::Many(settings) => run_many(&settings, arguments),
     };
     outcome.unwrap_or_else(|error| {
-        complain(&*error, None);
+        print_error(&*error, None);
         Exit::Bug
     })
 }
@@ -176,7 +176,7 @@ fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>
     let profile = Stores.profile(&file.scenario.store, file.scenario.nodes)?;
     profile.check_workload(file.scenario.workload)?;
     for key in &file.ignored {
-        tell!("warning: {}: the key `{key}` of another release is ignored", path.display());
+        print_stderr!("warning: {}: the key `{key}` of another release is ignored", path.display());
     }
     Ok(file)
 }
@@ -204,13 +204,15 @@ fn run_one(
     if arguments.again.as_ref().is_some_and(|again| again.is_compared) {
         let profile = Stores.profile(&run.scenario.store, run.scenario.nodes)?;
         let results = &mut run.judged.results;
-        Round::waiver(&results.plan, &profile).into_iter().for_each(|kind| results.waive(kind));
+        MeasuredRun::waiver(&results.plan, &profile)
+            .into_iter()
+            .for_each(|kind| results.waive(kind));
     }
     let mut exit = Exit::from(run.judged.results.verdict);
     if let Some(path) = &arguments.trace_nodes
         && let Err(error) = write_traces(path, &run.recorded.traces)
     {
-        tell!("error: cannot write {}: {error}", path.display());
+        print_stderr!("error: cannot write {}: {error}", path.display());
         exit = exit.worst(Exit::Infrastructure);
     }
     run.judged.results.reproduce = command;
@@ -244,7 +246,7 @@ fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError>
     let stored_by =
         stored.version().map_or(String::new(), |it| format!(", stored by rashomon {it},"));
     if let Some(line) = stored.first_difference(run) {
-        tell!(
+        print_stderr!(
             "note: this simulation{stored_by} no longer replays identically: its history differs from line {line} on"
         );
     }
@@ -254,12 +256,12 @@ fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError>
             // The verdict names only the most severe finding, which may be a different one.
             let breach = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
             let breach = breach.map_or(String::new(), |it| format!(": {it}"));
-            tell!(
+            print_stderr!(
                 "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}{breach}",
                 run.seed
             );
         }
-        Some(Search { violation, seeds, .. }) => tell!(
+        Some(Search { violation, seeds, .. }) => print_stderr!(
             "note: the stored violation ({violation}) no longer occurs with its own seed, nor with {seeds} others"
         ),
     }
@@ -282,7 +284,7 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
         None => Some(arguments.seeds.clone()),
     };
     let Some(seeds) = seeds else {
-        tell!("this shard is empty: there are fewer seeds than shards");
+        print_stderr!("this shard is empty: there are fewer seeds than shards");
         return Ok(Exit::Valid);
     };
     let progress = Progress::begin(&seeds, done.clone());
@@ -299,7 +301,7 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
     if let (Some(shard), Some(out), None) = (arguments.shard, &arguments.out, signals.exit())
         && let Err(error) = all.write_result(out, shard, summary)
     {
-        complain(&*error, None);
+        print_error(&*error, None);
         exit = exit.worst(Exit::Infrastructure);
     }
     Ok(signals.exit().map_or(exit, |signal| signal.worst(exit)))
@@ -325,11 +327,11 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
 fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
     let Some(out) = out else { return Exit::Valid };
     if let Err(error) = run.add_messages(&Stores) {
-        complain(&error, None);
+        print_error(&error, None);
         return Exit::Bug;
     }
     let saved = run.write(out).map_err(Box::<dyn std::error::Error>::from).and_then(|directory| {
-        tell!("run in {}", directory.path().display());
+        print_stderr!("run in {}", directory.path().display());
         if is_new {
             run.judged.results.reproduce =
                 scenario_command(&directory.path().join("scenario.toml"));
@@ -338,7 +340,7 @@ fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
     });
     saved.map_or_else(
         |error| {
-            complain(&*error, None);
+            print_error(&*error, None);
             // Do not print the path of a report that was not saved.
             run.judged.results.run.clear();
             Exit::Infrastructure

@@ -26,7 +26,7 @@ pub(in crate::cli) struct SettingsArguments {
     #[arg(long, default_value = "raft", value_parser = parse_simulated_store, help_heading = "Store")]
     store: String,
     /// Number of nodes. Default: random, or the store's default with --workload or --schedule
-    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
+    #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Store")]
     nodes: Option<u16>,
     /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
@@ -125,7 +125,7 @@ impl SettingsArguments {
     /// Returns the settings for one job of a campaign. Unset options take the defaults of `rashomon
     /// sim`.
     pub(in crate::cli) fn of_campaign(
-        store: &system::Chosen,
+        store: &system::SelectedStore,
         bug: Option<&str>,
         workload: &str,
         faults: Option<&str>,
@@ -164,7 +164,7 @@ impl SettingsArguments {
         // schedule.
         let swarm = self.schedule.is_none() && self.nemesis.kinds.0.len() == FaultKind::ALL.len();
         let instead = if swarm { "--nemesis swarm" } else { "the given faults" };
-        tell!(
+        print_stderr!(
             "note: {}: the guided search has been removed; this runs {instead}, and uses no corpus or luck",
             given.join(", ")
         );
@@ -173,16 +173,17 @@ impl SettingsArguments {
 
     /// Validates the options and converts them to simulator settings.
     pub(super) fn settings(&self) -> Result<Settings, String> {
-        let chosen: system::Chosen = self.store.parse().map_err(|error| format!("{error}"))?;
-        let chosen = chosen.with_raft_options(self.reads, None)?;
-        let store = if self.reads.is_some() { chosen.to_string() } else { self.store.clone() };
+        let selected: system::SelectedStore =
+            self.store.parse().map_err(|error| format!("{error}"))?;
+        let selected = selected.with_raft_options(self.reads, None)?;
+        let store = if self.reads.is_some() { selected.to_string() } else { self.store.clone() };
         if self.reads == Some(ReadMode::Local) {
-            tell!(
+            print_stderr!(
                 "note: {store} is not checked for linearizability; for that, use --bug stale-read"
             );
         }
-        chosen.check_bug(self.bug.as_deref())?;
-        let (nodes, profile) = chosen.on(self.nodes)?;
+        selected.check_bug(self.bug.as_deref())?;
+        let (nodes, profile) = selected.nodes_and_profile(self.nodes)?;
         let workload = profile.workload(self.workload.0).map_err(|error| error.to_string())?;
         if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&self.time_limit) {
             return Err("--time-limit must be from a second to an hour".into());

@@ -75,7 +75,7 @@ pub(in crate::cli) fn merge(
     }
     print_summary(&summary, json);
     if !missing.is_empty() {
-        tell!("{}", shards::describe_missing(&missing));
+        print_stderr!("{}", shards::describe_missing(&missing));
     }
     Ok(Some(summary.verdict.into()))
 }

@@ -17,7 +17,7 @@ use super::summary::SCHEMA;
 use super::{cpus, read_scenario, seeds};
 use crate::cli::signals::Signals;
 use crate::cli::test::seed;
-use crate::cli::{complain, hunt, print_results, print_text};
+use crate::cli::{hunt, print_error, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::{Output, SHRUNK};
 use rashomon_harness::results::Results;
@@ -85,7 +85,7 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     }
     let fail_with = |exit: Exit| {
         move |error: Box<dyn std::error::Error>| {
-            complain(&*error, None);
+            print_error(&*error, None);
             exit
         }
     };
@@ -116,7 +116,7 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
 }
 
 fn nothing_to_shrink() -> Exit {
-    tell!("no violation: there is nothing to shrink");
+    print_stderr!("no violation: there is nothing to shrink");
     Exit::Valid
 }
 
@@ -216,7 +216,7 @@ fn save_and_print(
     out += &format!("tried       {} scenarios; {minimal}\n\n", shrunk.tries);
     out += &format!("VIOLATION   {} ({})\n", results.why, results.model);
     if let Some(cause) = &results.cause {
-        for (name, line) in [("why", cause.told()), ("look for", cause.hints())] {
+        for (name, line) in [("why", cause.explanation()), ("look for", cause.hints())] {
             if !line.is_empty() {
                 out += &format!("{name:12}{line}\n");
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_nemesis::Node;
 
 use super::{Faults, Request};
-use crate::run::{Alarm, Outbox, chronicle, nanoseconds};
+use crate::run::{Alarm, Outbox, fault_log, nanoseconds};
 
 /// Fault kind for custom faults in the history.
 const CUSTOM: &str = "custom";
@@ -44,7 +44,7 @@ impl Faults {
         if is_active || !self.is_live {
             let why =
                 if is_active { "it is active there already" } else { "only live runs can do that" };
-            return out.record(chronicle::healed(fault, false, why));
+            return out.record(fault_log::healed(fault, false, why));
         }
         let end = lasts.map_or(u64::MAX, |lasts| out.now.saturating_add(nanoseconds(lasts)));
         lasts.into_iter().for_each(|_| out.wake(end, Alarm::Triggered(step)));
@@ -82,7 +82,7 @@ impl Faults {
         let Some(custom) = self.custom.get_mut(&fault) else { return };
         if custom.stage == Stage::Injecting {
             if result.is_ok() {
-                out.record(chronicle::took_effect(fault));
+                out.record(fault_log::took_effect(fault));
             }
             (custom.stage, custom.error) = (Stage::Active, result.err());
             return self.heal_custom(out);
@@ -101,7 +101,7 @@ impl Faults {
                 return;
             }
         };
-        out.record(chronicle::healed(fault, error.is_none(), &observed));
+        out.record(fault_log::healed(fault, error.is_none(), &observed));
         out.say(|| format!("{name} on {node}: {observed}"));
     }
 }

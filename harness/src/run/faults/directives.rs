@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_nemesis::{
-    CallError, CrashPoint, Directive, Fault, Moment, Node, NodeSet, Step, Then, When,
+    CallError, CrashPoint, Directive, Fault, Node, NodeSet, Step, TextDuration, Then, When,
 };
 
 use super::{Command, Current, Faults, Turn};
 use crate::run::crash_points::{self, ADMIN, CRASH_POINT, DISK_ERROR};
-use crate::run::{Alarm, Outbox, chronicle, nanoseconds};
+use crate::run::{Alarm, Outbox, fault_log, nanoseconds};
 
 /// A request from the run to the live driver, in addition to the public
 /// [`Effect`](crate::run::Effect)s.
@@ -108,7 +108,7 @@ impl Faults {
                 if nodes.is_empty() {
                     let sentence = format!("{action} was not started");
                     let fault = self.record(ADMIN, number, None, &sentence, out);
-                    out.record(chronicle::healed(fault, false, "none of its nodes is running"));
+                    out.record(fault_log::healed(fault, false, "none of its nodes is running"));
                 }
                 for node in nodes {
                     self.start_admin_action(number, action, node, out);
@@ -171,7 +171,7 @@ impl Faults {
         let fault = self.record(ADMIN, number, Some(node), &sentence, out);
         let running = self.directives.actions.values().filter(|it| **it == sentence).count();
         if running >= RUNNING_MAX {
-            out.record(chronicle::healed(
+            out.record(fault_log::healed(
                 fault,
                 false,
                 "not started: earlier ones are still running",
@@ -180,7 +180,7 @@ impl Faults {
             self.directives.actions.insert(fault, sentence);
             out.requests.push_back(Request::Admin { fault, action: action.to_owned(), node });
         } else {
-            out.record(chronicle::healed(fault, false, NOT_LIVE));
+            out.record(fault_log::healed(fault, false, NOT_LIVE));
         }
     }
 
@@ -195,7 +195,7 @@ impl Faults {
     ) -> u64 {
         self.fault_count += 1;
         let asked = self.plan.step_text(number).unwrap_or_default();
-        out.record(chronicle::directed(self.fault_count, kind, &asked, node, sentence));
+        out.record(fault_log::directed(self.fault_count, kind, &asked, node, sentence));
         out.say(|| format!("{kind}: {sentence}"));
         self.fault_count
     }
@@ -211,9 +211,9 @@ impl Faults {
                 let took_effect = result.is_ok();
                 let observed = result.unwrap_or_else(|error| format!("failed: {error}"));
                 if took_effect {
-                    out.record(chronicle::took_effect(fault));
+                    out.record(fault_log::took_effect(fault));
                 }
-                out.record(chronicle::healed(fault, took_effect, &observed));
+                out.record(fault_log::healed(fault, took_effect, &observed));
                 out.say(|| format!("{action}: {observed}"));
             }
         }
@@ -240,16 +240,17 @@ impl Faults {
         };
         self.fault_count += 1;
         let (fault, hold) = (self.fault_count, point.when.hold);
-        let held = if hold.is_zero() { String::new() } else { format!(", held {}", Moment(hold)) };
+        let held =
+            if hold.is_zero() { String::new() } else { format!(", held {}", TextDuration(hold)) };
         let mut sentence = format!("{node} {}{held}", point.when.point);
         if point.when.is_first_start {
             sentence += " in its first start, crashed there, and was restarted";
         }
         let asked = self.plan.step_text(number).unwrap_or_default();
-        let entry = chronicle::directed(fault, CRASH_POINT, &asked, Some(node), &sentence);
+        let entry = fault_log::directed(fault, CRASH_POINT, &asked, Some(node), &sentence);
         out.record(crash_points::with_hit(entry, number, &point.when.point, node, &stack));
         if point.has_effect() {
-            out.record(chronicle::took_effect(fault));
+            out.record(fault_log::took_effect(fault));
         }
         out.say(|| format!("{CRASH_POINT}: {sentence}"));
         point.held = Some(Held { fault, node, stack });
@@ -299,8 +300,8 @@ impl Faults {
                 let sentence = format!("{node} {}, and gets {error}", point.when.point);
                 out.requests.push_back(Request::Release { step: number, error: Some(error) });
                 let fault = self.record(DISK_ERROR, number, Some(node), &sentence, out);
-                out.record(chronicle::took_effect(fault));
-                out.record(chronicle::healed(fault, true, "the call was not made"));
+                out.record(fault_log::took_effect(fault));
+                out.record(fault_log::healed(fault, true, "the call was not made"));
                 self.close(number, "", out);
             }
             _ => self.close(number, "not reached before `until`", out),
@@ -317,7 +318,7 @@ impl Faults {
     pub(super) fn end_firing(&mut self, out: &mut Outbox) {
         let Some((number, began, faults_before)) = self.directives.firing.take() else { return };
         if let Some(point) = self.directives.points.get(&number)
-            && let (Some(lasts), Some(heal)) = (point.when.lasts, point.step.fault.mend())
+            && let (Some(lasts), Some(heal)) = (point.when.lasts, point.step.fault.healing_step())
             && self.fault_count > faults_before
         {
             let end = began.saturating_add(nanoseconds(lasts));
@@ -346,13 +347,13 @@ impl Faults {
         out.requests.push_back(Request::Release { step: number, error: None });
         if let Some(held) = &point.held {
             let observed = crash_points::describe_stack(&held.stack);
-            out.record(chronicle::healed(held.fault, point.has_effect(), &observed));
+            out.record(fault_log::healed(held.fault, point.has_effect(), &observed));
             return self.end_turn(number, self.directives.lasting.contains_key(&number), out);
         }
         let nodes = NodeSet::nodes(point.nodes);
         let sentence = format!("`{nodes} {}` did not fire: {why_missed}", point.when.point);
         let fault = self.record(CRASH_POINT, number, None, &sentence, out);
-        out.record(chronicle::healed(fault, false, why_missed));
+        out.record(fault_log::healed(fault, false, why_missed));
     }
 }
 

@@ -18,7 +18,7 @@ use rashomon_nemesis::{
 
 use super::active::ActiveFaults;
 use super::orders::{Concluded, Member, Orders, Reply, Task};
-use super::{Alarm, Effect, Outbox, Query, chronicle, nanoseconds};
+use super::{Alarm, Effect, Outbox, Query, fault_log, nanoseconds};
 use crate::plan::Plan;
 use crate::system::{Applied, Leader, Membership, Profile};
 use directives::Directives;
@@ -267,14 +267,15 @@ impl Faults {
         self.is_starting
     }
 
-    pub(super) fn unproven(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn unobserved_link_faults(&self) -> impl Iterator<Item = u64> {
         let links = |fault: &&Open| !fault.took_effect && matches!(fault.action, Action::Link(..));
         self.open.iter().filter(links).map(|fault| fault.id)
     }
 
-    pub(super) fn starves(&self, fault: u64) -> bool {
-        let starves = |open: &Open| matches!(&open.action, Action::Node(it, _) if it.starves());
-        self.open.iter().any(|open| open.id == fault && starves(open))
+    pub(super) fn is_resource_shortage(&self, fault: u64) -> bool {
+        let is_resource_shortage =
+            |open: &Open| matches!(&open.action, Action::Node(it, _) if it.exhausts_resource());
+        self.open.iter().any(|open| open.id == fault && is_resource_shortage(open))
     }
 
     pub(super) fn executed(&self) -> &[Step] {
@@ -304,7 +305,7 @@ impl Faults {
             |fault: &&mut Open| !fault.took_effect && took_effect.contains(&fault.id);
         for fault in self.open.iter_mut().filter(is_newly_effective) {
             fault.took_effect = true;
-            out.record(chronicle::took_effect(fault.id));
+            out.record(fault_log::took_effect(fault.id));
         }
         self.cluster.leader = leader.map(|leader| leader.node);
         let Some(leader) = leader else { return };
@@ -315,7 +316,7 @@ impl Faults {
                 out.wake(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
             let Leader { node, term } = leader;
-            out.record(chronicle::leads(&node.to_string(), term));
+            out.record(fault_log::new_leader(&node.to_string(), term));
             let message = || format!("{node} leads, term {term}");
             if self.is_rotating { out.detail(message) } else { out.say(message) }
         }
@@ -330,7 +331,7 @@ impl Faults {
         out: &mut Outbox,
     ) -> u64 {
         self.fault_count += 1;
-        out.record(chronicle::mishap(self.fault_count, kind, node, sentence));
+        out.record(fault_log::random_fault(self.fault_count, kind, node, sentence));
         self.fault_count
     }
 
@@ -432,7 +433,7 @@ impl Faults {
         if let Some(resolved) = self.resolve(number, step, profile, out) {
             let at = Duration::from_nanos(out.now);
             self.executed.push(Step::at(at, resolved.action.fault()));
-            if resolved.asked.is_strike() {
+            if resolved.asked.is_injection() {
                 out.say(|| describe_step(&resolved));
                 self.execute(number, resolved, out);
             } else {
@@ -472,7 +473,7 @@ impl Faults {
         let fault = &step.fault;
         let is_supported = match fault {
             Fault::Transfer(_) => profile.hands_over,
-            fault => !fault.is_order() || profile.changes_members,
+            fault => !fault.is_reconfiguration() || profile.changes_members,
         };
         if !is_supported {
             out.say(|| format!("skipped, {} cannot do that: {fault}", profile.name));
@@ -568,25 +569,26 @@ impl Faults {
             }
             self.orders.take(*task, Some(id), out);
         }
-        out.record(chronicle::struck(id, resolved));
+        out.record(fault_log::injected(id, resolved));
         if let Action::Shutdown(_, nodes) = &action {
             self.cluster.down.extend(nodes);
         }
         if let Action::File(damage, _) = &action {
             // File damage is instantaneous and is never healed.
             let took_effect = *damage != FileFault::Save && applied.took_effect;
-            out.record(chronicle::healed(id, took_effect, &applied.observed));
+            out.record(fault_log::healed(id, took_effect, &applied.observed));
             return;
         }
         // A resource shortage takes effect only when the process needs the resource.
-        let waits = matches!(&action, Action::Node(node_fault, _) if node_fault.starves());
+        let waits =
+            matches!(&action, Action::Node(node_fault, _) if node_fault.exhausts_resource());
         let at_once = matches!(action, Action::Shutdown(..) | Action::Node(..));
         let took_effect = at_once && applied.took_effect && !waits;
         if at_once && !applied.took_effect && !applied.observed.is_empty() {
             out.say(|| applied.observed.clone());
         }
         if took_effect {
-            out.record(chronicle::took_effect(id));
+            out.record(fault_log::took_effect(id));
         }
         self.open.push(Open { id, action, took_effect, done: 0 });
     }
@@ -602,13 +604,13 @@ impl Faults {
             self.lost.insert(node);
             let sentence = format!("{node} does not start any more: its data is damaged");
             let id = self.record_unscheduled("bit-rot", node, &sentence, out);
-            out.record(chronicle::healed(id, true, "the node is left out from now on"));
+            out.record(fault_log::healed(id, true, "the node is left out from now on"));
         }
         for ended in applied.ended {
             // The fault may already have ended because its nodes left the cluster.
             if let Some(index) = self.open.iter().position(|fault| fault.id == ended.fault) {
                 self.open.remove(index);
-                out.record(chronicle::healed(ended.fault, ended.took_effect, &ended.observed));
+                out.record(fault_log::healed(ended.fault, ended.took_effect, &ended.observed));
             }
         }
     }
@@ -734,12 +736,12 @@ impl Faults {
         open.done += usize::from(done);
         if done && !open.took_effect {
             open.took_effect = true;
-            out.record(chronicle::took_effect(open.id));
+            out.record(fault_log::took_effect(open.id));
         }
         if self.orders.is_done_with(fault) {
             let Open { id, action, done, .. } = self.open.remove(index);
             let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
-            out.record(chronicle::healed(id, done > 0, &observed));
+            out.record(fault_log::healed(id, done > 0, &observed));
         }
     }
 
@@ -753,7 +755,7 @@ impl Faults {
             _ => false,
         };
         for Open { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(chronicle::healed(id, took_effect, "its nodes are no members any more"));
+            out.record(fault_log::healed(id, took_effect, "its nodes are no members any more"));
         }
     }
 

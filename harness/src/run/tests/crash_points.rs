@@ -186,7 +186,7 @@ async fn live_on(mock: Mock, schedule: &str) -> RunRecord {
     let events = rashomon_checker::history::read_bytes(&bytes, "h.jsonl", None).unwrap().events;
     RunRecord {
         log: mock.log.lock().unwrap().clone(),
-        faults: chronicle::faults(&events),
+        faults: fault_log::faults(&events),
         hits: hits_in(&events),
         has_recovered: ending.recovery.missing.is_none(),
         lacks_faults: ending.findings.iter().any(|it| it.kind == FindingKind::NoEffectiveFault),

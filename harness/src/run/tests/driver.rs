@@ -11,10 +11,10 @@ use rashomon_nemesis::{Action, Node, Part};
 use super::MS;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
-use crate::pursuit::{Attempt, Next, Pursuit};
+use crate::retry::{Attempt, Next, RetryState};
 use crate::run::orders::{Member, Reply, Task};
 use crate::run::recorder::Entry;
-use crate::run::{Alarm, Effect, Input, Loudness, Query, Recovery, Run, Worker};
+use crate::run::{Alarm, Effect, Input, Query, Recovery, Run, Verbosity, Worker};
 use crate::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
 
 /// Virtual time after which a run is considered stuck.
@@ -128,7 +128,7 @@ pub(super) fn drive_until(
     behaviour: &mut dyn Behaviour,
 ) -> Recorded {
     let mut run = Run::new(plan, profile);
-    run.set_loudness(Loudness::Everything);
+    run.set_verbosity(Verbosity::Everything);
     let mut driver = Driver {
         clients: (0..run.clients()).map(|number| Client::new(plan, number, &run)).collect(),
         plan,
@@ -147,7 +147,7 @@ pub(super) fn drive_until(
     driver.run_to_completion();
     driver.recorded.over = driver.now;
     driver.recorded.counts = driver.run.orders();
-    driver.recorded.invoked = driver.run.begun().to_vec();
+    driver.recorded.invoked = driver.run.invoked().to_vec();
     driver.recorded
 }
 
@@ -278,7 +278,7 @@ impl Driver<'_> {
     fn ask(&mut self, query: Query) {
         let answer = match query {
             Query::Watch | Query::Strike => {
-                let took_effect = self.run.unproven().collect();
+                let took_effect = self.run.unobserved_link_faults().collect();
                 Input::Leader { query, leader: self.behaviour.leader(self.now), took_effect }
             }
             Query::Members { order, age, .. } => {
@@ -338,8 +338,8 @@ impl Client {
 
     /// Returns the outcome of `operation` after a timeout.
     fn timeout_outcome(&self, operation: &Operation) -> Outcome {
-        let mut pursuit = Pursuit::new(self.node, 1, operation.is_read());
-        match pursuit.after(Attempt::Unsure("timeout".into()), Duration::ZERO) {
+        let mut retry = RetryState::new(self.node, 1, operation.is_read());
+        match retry.after(Attempt::Unsure("timeout".into()), Duration::ZERO) {
             Next::End(answer) => answer.outcome,
             next => unreachable!("{next:?} with no time left"),
         }

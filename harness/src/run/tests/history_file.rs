@@ -111,7 +111,7 @@ async fn a_run_ends_when_the_disk_is_full() {
 #[test]
 fn write_error_is_returned_by_every_finish() {
     let recorder = Recorder::create(Path::new("/dev/full")).expect("/dev/full exists");
-    recorder.record(chronicle::final_reads());
+    recorder.record(fault_log::final_reads());
     for _ in 0..2 {
         let lost = recorder.finish().expect_err("nothing can be written");
         assert!(error_chain(&lost).contains("No space left on device"));

@@ -16,7 +16,7 @@ mod steps;
 use rashomon_checker::history::{Event, EventType, Process};
 use rashomon_nemesis::{FaultKinds, FaultPlan};
 
-use super::chronicle::{self, FaultSpan};
+use super::fault_log::{self, FaultSpan};
 use super::*;
 use crate::guarantees::Guarantees;
 use crate::workload::WorkloadName;
@@ -73,7 +73,7 @@ fn profile() -> Profile {
 impl Recorded {
     /// Returns the faults recorded in the history.
     fn faults(&self) -> Vec<FaultSpan> {
-        chronicle::faults(&self.events)
+        fault_log::faults(&self.events)
     }
 
     /// Returns the actions applied before `end`, with their times.

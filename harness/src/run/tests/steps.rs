@@ -83,7 +83,7 @@ fn a_step_may_wait_for_the_next_change_of_leader() {
          at 1.5s when leader changes kill leader",
     );
     let run = drive(&plan, &profile(), &mut Leaders(&[(0, 1), (1_000, 2)]));
-    let changes = chronicle::leader_changes(&run.events);
+    let changes = fault_log::leader_changes(&run.events);
     let [(_, 1), (change, 2)] =
         changes.iter().map(|it| (it.time_ns, it.term)).collect::<Vec<_>>()[..]
     else {

@@ -13,14 +13,14 @@ use crate::system::Profile;
 
 /// One checked and measured run.
 #[derive(Debug)]
-pub struct Round {
+pub struct MeasuredRun {
     /// The verdict and the history.
     pub judged: Judged,
     /// Availability, latency and staleness.
     pub measures: Measures,
 }
 
-impl Round {
+impl MeasuredRun {
     /// Checks and measures a run of the operations in `script`. If the run injected no fault, the
     /// finding "no effective fault" is waived, so that the store can still be compared.
     ///
@@ -37,13 +37,13 @@ impl Round {
         if judged.results.coverage.faults.is_empty() {
             judged.results.waive(FindingKind::NoEffectiveFault);
         }
-        Ok(Round::measure(judged, script))
+        Ok(MeasuredRun::measure(judged, script))
     }
 
     /// Measures a run that has been checked.
     pub fn new(judged: Judged) -> Self {
         let script = judged.results.plan.operations.clone().unwrap_or_default();
-        Round::measure(judged, &script)
+        MeasuredRun::measure(judged, &script)
     }
 
     fn measure(judged: Judged, script: &Script) -> Self {
@@ -53,7 +53,7 @@ impl Round {
         let of = (script, plan.nodes, plan.client_links);
         let measures =
             Measures::of(history, &results.coverage.faults, of, &results.recovery, &options);
-        Round { judged, measures }
+        MeasuredRun { judged, measures }
     }
 
     /// Returns the finding that a comparison waives for this run, if any. A store that supports none of the

@@ -152,7 +152,7 @@ pub struct MemoryUse {
 }
 
 /// Returns the entry for an injected fault.
-pub fn struck(id: u64, resolved: &Resolved) -> Entry {
+pub fn injected(id: u64, resolved: &Resolved) -> Entry {
     let value = map([
         ("fault", number(id)),
         ("asked", Value::text(verbs::to_original(&resolved.asked.to_string()))),
@@ -163,7 +163,7 @@ pub fn struck(id: u64, resolved: &Resolved) -> Entry {
 }
 
 /// Returns the entry for a random node fault that is not part of the schedule.
-pub fn mishap(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
+pub fn random_fault(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
     let what = Value::text(format!("{kind} {node}"));
     let value = map([
         ("fault", number(id)),
@@ -219,12 +219,12 @@ pub fn finding(finding: &Finding) -> Entry {
 }
 
 /// Returns the entry for a new leader.
-pub fn leads(node: &str, term: u64) -> Entry {
+pub fn new_leader(node: &str, term: u64) -> Entry {
     named_entry("monitor", "leader", map([("node", Value::text(node)), ("term", number(term))]))
 }
 
 /// Returns the entry for a memory sample, given in bytes per process name.
-pub fn has_memory(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
+pub fn memory_sample(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
     let bytes = bytes.into_iter().map(|(name, bytes)| (Value::text(name), number(bytes)));
     named_entry("monitor", "memory", Value::map(bytes))
 }
@@ -366,11 +366,11 @@ mod tests {
 
     #[test]
     fn faults_are_read_back_as_data() {
-        let injected = |entry| faults(&[event(0, entry)])[0].injected();
+        let read_back = |entry| faults(&[event(0, entry)])[0].injected();
         let action = |text: &str| Injected::Action(text.parse().unwrap());
-        let cut = struck(1, &resolved("cut leader | rest", "cut n2 | n1, n3"));
-        assert_eq!(injected(cut), action("cut n2 | n1, n3"));
-        assert_eq!(injected(mishap(1, "pause", "n2", "")), action("pause n2"));
+        let cut = injected(1, &resolved("cut leader | rest", "cut n2 | n1, n3"));
+        assert_eq!(read_back(cut), action("cut n2 | n1, n3"));
+        assert_eq!(read_back(random_fault(1, "pause", "n2", "")), action("pause n2"));
         for (kind, impact) in [
             ("clock-jump", Impact::Clock),
             ("clock-strobe", Impact::Clock),
@@ -380,7 +380,7 @@ mod tests {
             ("bit-rot", Impact::Disk),
         ] {
             let expected = Injected::Unscheduled { impact, nodes: vec!["n2".into()] };
-            assert_eq!(injected(mishap(1, kind, "n2", "")), expected, "{kind}");
+            assert_eq!(read_back(random_fault(1, kind, "n2", "")), expected, "{kind}");
         }
     }
 
@@ -396,7 +396,7 @@ mod tests {
             ("full-disk n1", "fill n1"),
             ("fsync-failure n1", "balk n1"),
         ] {
-            let span = &faults(&[event(0, struck(1, &resolved(current, current)))])[0];
+            let span = &faults(&[event(0, injected(1, &resolved(current, current)))])[0];
             assert_eq!([&*span.asked, &*span.done], [original, original]);
             assert_eq!(Some(&*span.kind), original.split(' ').next());
             assert_eq!(span.injected(), Injected::Action(current.parse().unwrap()));
@@ -408,14 +408,14 @@ mod tests {
     #[test]
     fn recorded_entries_are_read_back() {
         let events = [
-            event(0, leads("n2", 1)),
-            event(1, struck(1, &resolved("cut leader | rest", "cut n2 | n1, n3"))),
+            event(0, new_leader("n2", 1)),
+            event(1, injected(1, &resolved("cut leader | rest", "cut n2 | n1, n3"))),
             event(2, took_effect(1)),
             event(3, healed(1, true, "stopped 12 messages")),
-            event(4, struck(2, &resolved("kill random 1", "kill n1"))),
-            event(5, mishap(3, "pause", "n2", "n2 stands still for 300 ms")),
+            event(4, injected(2, &resolved("kill random 1", "kill n1"))),
+            event(5, random_fault(3, "pause", "n2", "n2 stands still for 300 ms")),
             event(6, healed(3, false, "0 inputs waited")),
-            event(7, leads("n3", 2)),
+            event(7, new_leader("n3", 2)),
         ];
         let faults = faults(&events);
         assert_eq!(faults.len(), 3);

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use rashomon_checker::consistency::{Atomicity, Bounds};
 use serde::Serialize;
 
-use super::ladder::Ladder;
+use super::hierarchy::Hierarchy;
 use super::measure::Load;
-use super::plan::Common;
-use super::reading::Reading;
-pub use super::round::Round;
+pub use super::measured_run::MeasuredRun;
+use super::plan::SharedPlan;
+use super::tradeoff::Tradeoff;
 use crate::guarantees::Guarantees;
 use crate::judge::Judged;
 use crate::results::{Latency, Results, VerdictWord};
-use crate::run::chronicle::FaultSpan;
+use crate::run::fault_log::FaultSpan;
 use crate::system::Profile;
 use crate::workload::WorkloadName;
 
@@ -53,7 +53,7 @@ pub struct RunLine {
 
 /// Availability and latency of a group of requests.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Share {
+pub struct RequestStats {
     /// Number of requests that were scheduled.
     pub due: u64,
     /// Number of scheduled requests that were never sent, because no client was idle.
@@ -68,9 +68,9 @@ pub struct Share {
     pub latency: Option<Latency>,
 }
 
-impl Share {
+impl RequestStats {
     fn of(load: &Load) -> Self {
-        Share {
+        RequestStats {
             due: load.due,
             left_out: load.left_out,
             answered: load.answered,
@@ -84,15 +84,15 @@ impl Share {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Cost {
     /// Requests before the first fault.
-    pub before: Share,
+    pub before: RequestStats,
     /// Requests while a fault was active.
-    pub during: Share,
+    pub during: RequestStats,
     /// Requests after and between faults.
-    pub after: Share,
+    pub after: RequestStats,
     /// Requests on the majority side of a partition.
-    pub majority: Share,
+    pub majority: RequestStats,
     /// Requests on the minority side of a partition.
-    pub minority: Share,
+    pub minority: RequestStats,
     /// Responses per second during the workload.
     pub answers_per_s: f64,
     /// Time from healing a fault to the first response for a client of an affected node.
@@ -109,7 +109,7 @@ pub struct Cost {
 
 /// Staleness of a store's reads.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Age {
+pub struct Staleness {
     /// Number of reads whose staleness could be measured.
     pub reads: u64,
     /// Number of reads whose staleness could not be measured.
@@ -133,7 +133,7 @@ pub struct Age {
 
 /// The results of all runs of one store.
 #[derive(Debug, Serialize)]
-pub struct Standing {
+pub struct StoreSummary {
     /// The store's name and settings.
     pub name: String,
     /// Number of nodes.
@@ -145,13 +145,13 @@ pub struct Standing {
     /// A one-sentence reason for the verdict.
     pub why: String,
     /// The results of every guarantee, claimed or not.
-    pub ladder: Ladder,
+    pub ladder: Hierarchy,
     /// Availability, latency and recovery times.
     pub cost: Cost,
     /// Staleness of reads.
-    pub age: Age,
+    pub age: Staleness,
     /// The PACELC classification.
-    pub reading: Reading,
+    pub reading: Tradeoff,
     /// The verdict of each run.
     pub runs: Vec<RunLine>,
     /// For every stale read, the time since its value was overwritten, in nanoseconds.
@@ -159,14 +159,14 @@ pub struct Standing {
     pub behind_ns: Vec<u64>,
     /// The timeline of the first run.
     #[serde(skip)]
-    pub pace: Pace,
+    pub pace: Timeline,
     #[serde(skip)]
     totals: Totals,
 }
 
 /// The timeline of one run, for charts.
 #[derive(Debug, Default)]
-pub struct Pace {
+pub struct Timeline {
     /// For every request, its time and whether it got a response.
     pub beats: Vec<(u64, bool)>,
     /// The invocation time of each stale read.
@@ -175,7 +175,7 @@ pub struct Pace {
     pub faults: Vec<FaultSpan>,
 }
 
-/// Running totals, which [`Standing::finished`] turns into figures.
+/// Running totals, which [`StoreSummary::finished`] turns into figures.
 #[derive(Debug, Default)]
 struct Totals {
     phases: [Load; 3],
@@ -191,33 +191,33 @@ struct Totals {
     atomicities: Vec<Atomicity>,
 }
 
-impl Standing {
+impl StoreSummary {
     /// Creates empty results for `candidate` under `workload`.
     pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
         let guarantees = candidate.guarantees();
-        Standing {
+        StoreSummary {
             name: crate::plan::as_given(&candidate.profile.name).to_owned(),
             nodes: candidate.nodes,
             verdict: VerdictWord::Valid,
             why: String::new(),
-            ladder: Ladder::new(&guarantees, workload),
+            ladder: Hierarchy::new(&guarantees, workload),
             guarantees,
             cost: Cost::default(),
-            age: Age::default(),
-            reading: Reading::default(),
+            age: Staleness::default(),
+            reading: Tradeoff::default(),
             runs: Vec::new(),
             behind_ns: Vec::new(),
-            pace: Pace::default(),
+            pace: Timeline::default(),
             totals: Totals::default(),
         }
     }
 
     /// Adds a run.
-    pub fn add(&mut self, round: Round) {
-        let Round { judged: Judged { results, .. }, measures } = round;
+    pub fn add(&mut self, round: MeasuredRun) {
+        let MeasuredRun { judged: Judged { results, .. }, measures } = round;
         self.ladder.add(&results);
         if self.runs.is_empty() {
-            self.pace = Pace {
+            self.pace = Timeline {
                 stale: measures.stale.iter().map(|stale| stale.at_ns).collect(),
                 beats: measures.beats,
                 faults: measures.faults,
@@ -267,11 +267,11 @@ impl Standing {
     }
 
     /// Computes the final figures from the runs added so far.
-    pub fn finished(mut self, common: &Common) -> Self {
+    pub fn finished(mut self, shared: &SharedPlan) -> Self {
         let totals = std::mem::take(&mut self.totals);
-        let [before, during, after] = totals.phases.each_ref().map(Share::of);
-        let [majority, minority] = totals.sides.each_ref().map(Share::of);
-        let seconds = common.time_limit_s * self.runs.len() as f64;
+        let [before, during, after] = totals.phases.each_ref().map(RequestStats::of);
+        let [majority, minority] = totals.sides.each_ref().map(RequestStats::of);
+        let seconds = shared.time_limit_s * self.runs.len() as f64;
         self.cost = Cost {
             answers_per_s: (before.answered + during.answered + after.answered) as f64 / seconds,
             before,
@@ -289,7 +289,7 @@ impl Standing {
         behind.extend(&self.behind_ns);
         let mut versions = vec![0; fresh];
         versions.extend(&totals.versions);
-        self.age = Age {
+        self.age = Staleness {
             reads: totals.reads,
             unjudged: totals.unjudged,
             stale: self.behind_ns.len() as u64,
@@ -299,7 +299,7 @@ impl Standing {
             k: totals.atomicities.iter().map(|it| it.k).reduce(max_bounds),
             delta_ns: longest(totals.atomicities.iter().map(|it| it.delta_ns)),
         };
-        self.reading = Reading::of(&self);
+        self.reading = Tradeoff::of(&self);
         self
     }
 }

@@ -73,7 +73,7 @@ impl Interval {
 
 /// The results of one guarantee over all runs of a store.
 #[derive(Clone, Debug, Serialize)]
-pub struct Rung {
+pub struct GuaranteeSummary {
     /// The guarantee's name.
     pub name: Cow<'static, str>,
     /// Whether the store claims the guarantee.
@@ -94,9 +94,9 @@ pub struct Rung {
     pub example: Option<Example>,
 }
 
-impl Rung {
+impl GuaranteeSummary {
     fn new(name: impl Into<Cow<'static, str>>, given: bool) -> Self {
-        Rung {
+        GuaranteeSummary {
             name: name.into(),
             given,
             held: 0,
@@ -110,10 +110,10 @@ impl Rung {
 
     /// Returns the overall status: violated if any run violated the guarantee, else held if it held
     /// in any.
-    pub fn kept(&self) -> Kept {
+    pub fn status(&self) -> Kept {
         match self {
-            Rung { violated: 1.., .. } => Kept::Violated,
-            Rung { held: 1.., .. } => Kept::Held,
+            GuaranteeSummary { violated: 1.., .. } => Kept::Violated,
+            GuaranteeSummary { held: 1.., .. } => Kept::Held,
             _ => Kept::Unknown,
         }
     }
@@ -122,61 +122,64 @@ impl Rung {
 /// The results of every guarantee for one store, strongest first.
 #[derive(Clone, Debug, Serialize)]
 #[serde(transparent)]
-pub struct Ladder(pub Vec<Rung>);
+pub struct Hierarchy(pub Vec<GuaranteeSummary>);
 
-impl Ladder {
+impl Hierarchy {
     /// Creates empty results for the guarantees that `workload` can test.
     pub fn new(given: &Guarantees, workload: WorkloadName) -> Self {
-        let rungs = match workload.model.parse() {
+        let entries = match workload.model.parse() {
             Ok(Subject::Transactions(_)) => {
                 let is_given = |level| given.level().is_some_and(|given| given.implies(level));
-                let rung =
-                    |level: transactions::Level| Rung::new(level.to_string(), is_given(level));
-                isolation::well_known().map(rung).into()
+                let entry = |level: transactions::Level| {
+                    GuaranteeSummary::new(level.to_string(), is_given(level))
+                };
+                isolation::well_known().map(entry).into()
             }
             // A collection's properties are taken from the first run.
             Ok(Subject::Collection(_)) => Vec::new(),
             Ok(Subject::Object(_)) | Err(_) => {
                 // Linearizability implies every other guarantee.
                 let is_given = |guarantee| given.linearizable || given.others.contains(guarantee);
-                let others = Guarantee::ALL.iter().map(|it| Rung::new(it.as_str(), is_given(it)));
-                let strongest = Rung::new(LINEARIZABLE, given.linearizable);
+                let others = Guarantee::ALL
+                    .iter()
+                    .map(|it| GuaranteeSummary::new(it.as_str(), is_given(it)));
+                let strongest = GuaranteeSummary::new(LINEARIZABLE, given.linearizable);
                 [strongest].into_iter().chain(others).collect()
             }
         };
-        Ladder(rungs)
+        Hierarchy(entries)
     }
 
     /// Adds a run.
     pub fn add(&mut self, results: &Results) {
         if self.0.is_empty() {
-            let rung = |row: &Row| Rung::new(row.guarantee.clone(), row.given);
-            self.0 = results.guarantees.iter().filter(|row| !row.is_finding()).map(rung).collect();
+            let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
+            self.0 = results.guarantees.iter().filter(|row| !row.is_finding()).map(entry).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
         let is_linearizable = strongest.is_some_and(|row| row.verdict == Kept::Held);
-        for rung in &mut self.0 {
-            let row = results.guarantees.iter().find(|row| row.guarantee == rung.name);
+        for entry in &mut self.0 {
+            let row = results.guarantees.iter().find(|row| row.guarantee == entry.name);
             match row {
                 // A run that tested too little is no evidence that a guarantee holds.
                 _ if results.untested && row.is_none_or(|row| row.verdict == Kept::Held) => {
-                    rung.unknown += 1;
+                    entry.unknown += 1;
                 }
-                Some(row) => rung.add(row, results),
-                None if is_linearizable => rung.held += 1,
-                None => rung.unknown += 1,
+                Some(row) => entry.add(row, results),
+                None if is_linearizable => entry.held += 1,
+                None => entry.unknown += 1,
             }
-            rung.broken_rate = Interval::of(rung.violated, rung.held + rung.violated);
+            entry.broken_rate = Interval::of(entry.violated, entry.held + entry.violated);
         }
     }
 
     /// Returns the results of the guarantee called `name`.
-    pub fn rung(&self, name: &str) -> Option<&Rung> {
-        self.0.iter().find(|rung| rung.name == name)
+    pub fn get(&self, name: &str) -> Option<&GuaranteeSummary> {
+        self.0.iter().find(|entry| entry.name == name)
     }
 }
 
-impl Rung {
+impl GuaranteeSummary {
     fn add(&mut self, row: &Row, results: &Results) {
         match row.verdict {
             Kept::Held => self.held += 1,

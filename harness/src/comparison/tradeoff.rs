@@ -9,8 +9,8 @@
 use rashomon_checker::consistency::Bounds;
 use serde::Serialize;
 
-use super::plan::Manner;
-use super::standing::{Share, Standing};
+use super::plan::Mode;
+use super::summary::{RequestStats, StoreSummary};
 use crate::figures::{count, many, span};
 use crate::guarantees::{Kept, LINEARIZABLE};
 
@@ -38,7 +38,7 @@ pub enum Choice {
 
 /// A store's PACELC classification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Reading {
+pub struct Tradeoff {
     /// The trade-off during partitions.
     pub partition: Choice,
     /// The trade-off while no fault was active.
@@ -52,13 +52,13 @@ const AVAILABLE_FRACTION: f64 = 0.95;
 /// Minimum availability before the first fault. Below it, the effect of faults cannot be measured.
 const MIN_BASELINE: f64 = 0.5;
 
-impl Reading {
+impl Tradeoff {
     /// Classifies a store by the results of its runs.
-    pub fn of(standing: &Standing) -> Self {
+    pub fn of(summary: &StoreSummary) -> Self {
         let linearizable =
-            standing.ladder.rung(LINEARIZABLE).map_or(Kept::Unknown, |rung| rung.kept());
-        let minority = &standing.cost.minority;
-        let before = &standing.cost.before;
+            summary.ladder.get(LINEARIZABLE).map_or(Kept::Unknown, |entry| entry.status());
+        let minority = &summary.cost.minority;
+        let before = &summary.cost.before;
         let baseline = before.availability.filter(|_| before.due >= MIN_REQUESTS).unwrap_or(1.0);
         let available =
             minority.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline);
@@ -71,21 +71,21 @@ impl Reading {
             (Kept::Violated, true) => Choice::Availability,
             (Kept::Violated, false) => Choice::Neither,
         };
-        let age = &standing.age;
+        let age = &summary.age;
         let calm = match linearizable {
             // The staleness of reads that return siblings is unknown.
             _ if age.reads < MIN_REQUESTS || age.reads < age.unjudged => Choice::Untested,
             Kept::Unknown => Choice::Untested,
             _ if age.stale_in_calm > 0 => Choice::Latency,
             // A single node does not coordinate, so it has no trade-off.
-            _ if standing.nodes == 1 => Choice::Both,
+            _ if summary.nodes == 1 => Choice::Both,
             _ => Choice::Consistency,
         };
-        Reading { partition, calm }
+        Tradeoff { partition, calm }
     }
 
     /// Returns the PACELC notation, such as `PC/EC` or `PA/EL`. A dash marks an unclassified half.
-    pub fn letters(self) -> String {
+    pub fn pacelc(self) -> String {
         let partition = match self.partition {
             Choice::Consistency => "PC",
             Choice::Availability => "PA",
@@ -101,8 +101,8 @@ impl Reading {
 }
 
 /// Returns a few summary sentences for each store, then one about convergence.
-pub fn sentences(standings: &[Standing], manner: Manner) -> Vec<String> {
-    let time = if manner == Manner::Sim { " (in virtual time)" } else { "" };
+pub fn sentences(standings: &[StoreSummary], manner: Mode) -> Vec<String> {
+    let time = if manner == Mode::Sim { " (in virtual time)" } else { "" };
     let mut sentences: Vec<String> = standings
         .iter()
         .map(|it| {
@@ -123,8 +123,8 @@ pub fn sentences(standings: &[Standing], manner: Manner) -> Vec<String> {
     sentences
 }
 
-fn availability_sentence(standing: &Standing) -> String {
-    let during = &standing.cost.during;
+fn availability_sentence(summary: &StoreSummary) -> String {
+    let during = &summary.cost.during;
     match during.due {
         0 => "no fault was injected, so availability during faults is unknown.".into(),
         due => {
@@ -134,8 +134,8 @@ fn availability_sentence(standing: &Standing) -> String {
     }
 }
 
-fn staleness_sentence(standing: &Standing) -> String {
-    let age = &standing.age;
+fn staleness_sentence(summary: &StoreSummary) -> String {
+    let age = &summary.age;
     let reads = match age.unjudged {
         0 => format!("{} reads", count(age.reads as usize)),
         _ => format!("{} measurable reads", count(age.reads as usize)),
@@ -153,15 +153,15 @@ fn staleness_sentence(standing: &Standing) -> String {
     }
 }
 
-fn partition_sentence(standing: &Standing, manner: Manner) -> String {
-    let cost = &standing.cost;
-    let choice = match standing.reading.partition {
+fn partition_sentence(summary: &StoreSummary, manner: Mode) -> String {
+    let cost = &summary.cost;
+    let choice = match summary.reading.partition {
         Choice::Untested => return String::new(),
         Choice::Consistency => "it favoured consistency",
         Choice::Availability => "it favoured availability",
         Choice::Both | Choice::Latency => "it stayed both consistent and available in these runs",
         Choice::Neither => "it was neither linearizable nor fully available",
-        Choice::Busy if manner == Manner::Sim => {
+        Choice::Busy if manner == Mode::Sim => {
             "too few requests were served before the first fault to classify it"
         }
         Choice::Busy => "this machine was too busy to classify it",
@@ -173,9 +173,9 @@ fn partition_sentence(standing: &Standing, manner: Manner) -> String {
     )
 }
 
-fn convergence_clause(standing: &Standing) -> String {
-    let (name, cost) = (&standing.name, &standing.cost);
-    let runs = standing.runs.len() as u64;
+fn convergence_clause(summary: &StoreSummary) -> String {
+    let (name, cost) = (&summary.name, &summary.cost);
+    let runs = summary.runs.len() as u64;
     match (&cost.convergence, cost.not_converged) {
         (Some(took), 0) if runs == 1 => format!("{name} in {}", span(took.max_ns)),
         (Some(took), 0) => {
@@ -196,7 +196,7 @@ pub fn writes(k: Option<Bounds<u32>>) -> String {
 }
 
 /// Formats availability as `99.8 %`, or `–` if there were no requests.
-pub fn percent(share: &Share) -> String {
+pub fn percent(share: &RequestStats) -> String {
     match share.availability {
         None => "–".into(),
         // Round down, so that only full availability prints as 100 %.
@@ -213,10 +213,10 @@ mod tests {
 
     #[test]
     fn a_simulated_run_does_not_blame_the_machine() {
-        let mut standing = Standing::new(&candidate(), WorkloadName::default());
-        standing.reading.partition = Choice::Busy;
-        assert!(partition_sentence(&standing, Manner::Live).contains("machine was too busy"));
-        let simulated = partition_sentence(&standing, Manner::Sim);
+        let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
+        summary.reading.partition = Choice::Busy;
+        assert!(partition_sentence(&summary, Mode::Live).contains("machine was too busy"));
+        let simulated = partition_sentence(&summary, Mode::Sim);
         assert!(simulated.contains("too few requests were served before the first fault"));
         assert!(!simulated.contains("machine"), "{simulated}");
     }

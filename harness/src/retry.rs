@@ -14,7 +14,7 @@ use rashomon_nemesis::Node;
 use crate::operation::{Answer, Outcome};
 
 /// Delay before trying the next node, to avoid flooding the cluster during an election.
-pub const PAUSE: Duration = Duration::from_millis(50);
+pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The result of sending an operation to one node.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,9 +37,9 @@ pub enum Attempt {
 /// The client's next action after an attempt.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next {
-    /// Retry immediately at [`Pursuit::node`].
+    /// Retry immediately at [`RetryState::node`].
     Ask,
-    /// Retry at [`Pursuit::node`] after a [`PAUSE`].
+    /// Retry at [`RetryState::node`] after a [`RETRY_DELAY`].
     AskLater,
     /// The operation is complete.
     End(Answer),
@@ -47,7 +47,7 @@ pub enum Next {
 
 /// The retry state of one operation in progress.
 #[derive(Clone, Debug)]
-pub struct Pursuit {
+pub struct RetryState {
     /// The node to send the next attempt to.
     pub node: Node,
     nodes: u16,
@@ -62,10 +62,10 @@ pub struct Pursuit {
     indeterminate_error: Option<String>,
 }
 
-impl Pursuit {
+impl RetryState {
     /// Starts an operation at the client's `home` node, in a cluster of `nodes` nodes.
     pub fn new(home: Node, nodes: u16, is_read: bool) -> Self {
-        Pursuit {
+        RetryState {
             node: home,
             nodes,
             reachable: nodes,
@@ -77,21 +77,21 @@ impl Pursuit {
     }
 
     /// Allows leader hints to name nodes up to number `reachable`, beyond the initial cluster.
-    pub fn reaching(self, reachable: u16) -> Self {
-        Pursuit { reachable, ..self }
+    pub fn with_max_node(self, reachable: u16) -> Self {
+        RetryState { reachable, ..self }
     }
 
     /// Sets whether indeterminate writes are retried. Pass `false` if the store does not
     /// deduplicate retries and would apply them twice.
-    pub fn repeating(self, repeats: bool) -> Self {
-        Pursuit { repeats, ..self }
+    pub fn retry_indeterminate_writes(self, repeats: bool) -> Self {
+        RetryState { repeats, ..self }
     }
 
     /// Treats a rejection as the outcome of its own attempt only, so that a write with an earlier indeterminate
     /// attempt stays indeterminate. Use it unless the store is known to answer every retry with the stored
     /// outcome of the first attempt.
     pub fn rejections_per_attempt(self) -> Self {
-        Pursuit { rejections_are_final: false, ..self }
+        RetryState { rejections_are_final: false, ..self }
     }
 
     /// Decides the next action after `attempt`. `left` is the time remaining until the operation
@@ -123,7 +123,7 @@ impl Pursuit {
             }
             Attempt::Unsure(why) => self.indeterminate_error.insert(why).clone(),
         };
-        if left <= PAUSE {
+        if left <= RETRY_DELAY {
             let outcome = match self.indeterminate_error.take() {
                 Some(why) if !self.is_read => Outcome::Info(why),
                 _ => Outcome::Fail(reason),
@@ -156,48 +156,48 @@ mod tests {
 
     #[test]
     fn leader_hint_is_followed_at_once_and_other_nodes_after_a_pause() {
-        let mut pursuit = Pursuit::new(Node(2), 3, false);
-        assert_eq!(pursuit.after(elsewhere(Some(1)), AMPLE_TIME), Next::Ask);
-        assert_eq!(pursuit.node, Node(1));
+        let mut retry = RetryState::new(Node(2), 3, false);
+        assert_eq!(retry.after(elsewhere(Some(1)), AMPLE_TIME), Next::Ask);
+        assert_eq!(retry.node, Node(1));
         assert_eq!(
-            pursuit.after(elsewhere(Some(1)), AMPLE_TIME),
+            retry.after(elsewhere(Some(1)), AMPLE_TIME),
             Next::AskLater,
             "the hint names the same node"
         );
-        assert_eq!(pursuit.node, Node(2));
-        assert_eq!(pursuit.after(elsewhere(Some(8)), AMPLE_TIME), Next::AskLater, "there is no n8");
-        assert_eq!(pursuit.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
-        assert_eq!(pursuit.node, Node(1));
+        assert_eq!(retry.node, Node(2));
+        assert_eq!(retry.after(elsewhere(Some(8)), AMPLE_TIME), Next::AskLater, "there is no n8");
+        assert_eq!(retry.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
+        assert_eq!(retry.node, Node(1));
     }
 
     #[test]
     fn added_node_is_reached_through_a_leader_hint() {
-        let mut pursuit = Pursuit::new(Node(2), 3, false).reaching(9);
-        assert_eq!(pursuit.after(elsewhere(Some(8)), AMPLE_TIME), Next::Ask);
-        assert_eq!(pursuit.node, Node(8));
-        assert_eq!(pursuit.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
-        assert!(pursuit.node <= Node(3), "falls back to the initial nodes");
+        let mut retry = RetryState::new(Node(2), 3, false).with_max_node(9);
+        assert_eq!(retry.after(elsewhere(Some(8)), AMPLE_TIME), Next::Ask);
+        assert_eq!(retry.node, Node(8));
+        assert_eq!(retry.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
+        assert!(retry.node <= Node(3), "falls back to the initial nodes");
     }
 
     #[test]
     fn indeterminate_write_stays_indeterminate_when_no_node_accepts_it() {
-        let mut write = Pursuit::new(Node(1), 3, false);
+        let mut write = RetryState::new(Node(1), 3, false);
         assert_eq!(write.after(Attempt::Unsure("timeout".into()), AMPLE_TIME), Next::AskLater);
         let end = final_outcome(write.after(elsewhere(Some(3)), Duration::ZERO));
         assert_eq!(end, Outcome::Info("timeout".into()));
 
-        let mut sure = Pursuit::new(Node(1), 3, false);
-        let end = final_outcome(sure.after(elsewhere(None), PAUSE));
+        let mut sure = RetryState::new(Node(1), 3, false);
+        let end = final_outcome(sure.after(elsewhere(None), RETRY_DELAY));
         assert_eq!(end, Outcome::Fail("not-leader".into()));
     }
 
     #[test]
     fn a_rejected_retry_does_not_settle_an_indeterminate_write() {
-        let reject = |mut pursuit: Pursuit, first: Attempt| {
-            assert_eq!(pursuit.after(first, AMPLE_TIME), Next::AskLater);
-            final_outcome(pursuit.after(Attempt::Refused("full".into()), AMPLE_TIME))
+        let reject = |mut retry: RetryState, first: Attempt| {
+            assert_eq!(retry.after(first, AMPLE_TIME), Next::AskLater);
+            final_outcome(retry.after(Attempt::Refused("full".into()), AMPLE_TIME))
         };
-        let new = |is_read| Pursuit::new(Node(1), 3, is_read);
+        let new = |is_read| RetryState::new(Node(1), 3, is_read);
         let timeout = || Attempt::Unsure("timeout".into());
         let info = Outcome::Info("timeout; the retry was rejected: full".into());
         assert_eq!(reject(new(false).rejections_per_attempt(), timeout()), info);
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn write_is_not_retried_without_deduplication() {
-        let mut write = Pursuit::new(Node(1), 3, false).repeating(false);
+        let mut write = RetryState::new(Node(1), 3, false).retry_indeterminate_writes(false);
         assert_eq!(
             write.after(elsewhere(None), AMPLE_TIME),
             Next::AskLater,
@@ -217,14 +217,14 @@ mod tests {
         );
         let end = final_outcome(write.after(Attempt::Unsure("timeout".into()), AMPLE_TIME));
         assert_eq!(end, Outcome::Info("timeout".into()));
-        let mut read = Pursuit::new(Node(1), 3, true).repeating(false);
+        let mut read = RetryState::new(Node(1), 3, true).retry_indeterminate_writes(false);
         assert_eq!(read.after(Attempt::Unsure("timeout".into()), AMPLE_TIME), Next::AskLater);
     }
 
     #[test]
     fn timed_out_read_fails() {
-        let mut read = Pursuit::new(Node(1), 3, true);
-        let end = final_outcome(read.after(Attempt::Unsure("timeout".into()), PAUSE));
+        let mut read = RetryState::new(Node(1), 3, true);
+        let end = final_outcome(read.after(Attempt::Unsure("timeout".into()), RETRY_DELAY));
         assert_eq!(end, Outcome::Fail("timeout".into()));
     }
 }

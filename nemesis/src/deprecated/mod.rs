@@ -1,11 +1,15 @@
 //! Names from release 0.1.0 (commit 92e839f). See `docs/upgrading.md`.
 
+pub(crate) mod renamed;
+
 use std::collections::BTreeSet;
 
 use crate::{
     Action, CleanupJournal, Fault, FaultKind, FaultKinds, FileFault, Injector, JournalEntry,
     JournalError, Links, Mixture, Node, NodeFault, NodeSet, Shutdown,
 };
+
+pub use renamed::root::*;
 
 // These are re-exports, which cannot warn. Deprecated type aliases would break `use Trouble::*`,
 // `Packages(set)` and `impl Wires`.

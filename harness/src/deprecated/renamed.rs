@@ -1,0 +1,325 @@
+//! Former names of renamed items. Each module here is re-exported where its items used to be.
+
+use std::time::Duration;
+
+use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::{Node, Schedule, Step};
+
+use crate::cause::Cause;
+use crate::comparison::hierarchy::{GuaranteeSummary, Hierarchy};
+use crate::comparison::plan::SharedPlan;
+use crate::comparison::tradeoff::Tradeoff;
+use crate::guarantees::{Kept, Row};
+use crate::results::Results;
+use crate::retry::RetryState;
+use crate::run::{Run, Verbosity};
+use crate::script::Script;
+use crate::workload::WorkloadName;
+
+pub(crate) mod root {
+    #[doc(hidden)]
+    #[deprecated(note = "use `retry`")]
+    pub mod pursuit {
+        pub use crate::retry::*;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `RetryState`")]
+        pub type Pursuit = crate::retry::RetryState;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `RETRY_DELAY`")]
+        pub const PAUSE: std::time::Duration = crate::retry::RETRY_DELAY;
+    }
+}
+
+pub(crate) mod run {
+    #[doc(hidden)]
+    #[deprecated(note = "use `Verbosity`")]
+    pub use crate::run::Verbosity as Loudness;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `PROGRESS_TIMEOUT`")]
+    pub const PATIENCE: std::time::Duration = crate::run::PROGRESS_TIMEOUT;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `fault_log`")]
+    pub mod chronicle {
+        pub use crate::run::fault_log::*;
+
+        use std::fmt::Display;
+
+        use rashomon_nemesis::Resolved;
+
+        use crate::run::recorder::Entry;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `fault_log::injected`")]
+        pub fn struck(id: u64, resolved: &Resolved) -> Entry {
+            crate::run::fault_log::injected(id, resolved)
+        }
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `fault_log::random_fault`")]
+        pub fn mishap(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
+            crate::run::fault_log::random_fault(id, kind, node, sentence)
+        }
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `fault_log::new_leader`")]
+        pub fn leads(node: &str, term: u64) -> Entry {
+            crate::run::fault_log::new_leader(node, term)
+        }
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `fault_log::memory_sample`")]
+        pub fn has_memory(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
+            crate::run::fault_log::memory_sample(bytes)
+        }
+    }
+}
+
+pub(crate) mod run_dir {
+    use std::path::Path;
+
+    use crate::run::run_dir::RunDir;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `runs_needing_cleanup`")]
+    pub fn left_below(parent: &Path) -> Vec<RunDir> {
+        crate::run::run_dir::runs_needing_cleanup(parent)
+    }
+}
+
+pub(crate) mod operation {
+    use rashomon_checker::history::Value;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `observes_state`")]
+    pub fn tells(f: &str, value: impl FnOnce() -> Value) -> bool {
+        crate::operation::observes_state(f, value)
+    }
+}
+
+pub(crate) mod cause_nodes {
+    use crate::cause::nodes::Condition;
+    use crate::run::fault_log::FaultSpan;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `affected_nodes`")]
+    pub fn concerned<'n>(
+        fault: &FaultSpan,
+        nodes: &'n [String],
+    ) -> Vec<(&'n String, Condition, String)> {
+        crate::cause::nodes::affected_nodes(fault, nodes)
+    }
+}
+
+pub(crate) mod judge {
+    use std::path::Path;
+
+    use crate::judge::JudgeError;
+    use crate::plan::Plan;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `has_certain_violation`")]
+    pub fn is_broken_already(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
+        crate::judge::has_certain_violation(plan, history)
+    }
+}
+
+pub(crate) mod results {
+    #[doc(hidden)]
+    #[deprecated(note = "use `DeliveryStatus`")]
+    pub use crate::results::DeliveryStatus as MessageFate;
+}
+
+pub(crate) mod campaign {
+    #[doc(hidden)]
+    #[deprecated(note = "use `InconclusiveRuns`")]
+    pub type Doubt = crate::campaign::InconclusiveRuns;
+}
+
+pub(crate) mod workload {
+    #[doc(hidden)]
+    #[deprecated(note = "use `MAELSTROM_ONLY`")]
+    pub use crate::workload::MAELSTROM_ONLY as OF_MAELSTROM;
+}
+
+pub(crate) mod comparison {
+    #[doc(hidden)]
+    #[deprecated(note = "use `hierarchy`")]
+    pub mod ladder {
+        pub use crate::comparison::hierarchy::*;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `Hierarchy`")]
+        pub use crate::comparison::hierarchy::Hierarchy as Ladder;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `GuaranteeSummary`")]
+        pub type Rung = crate::comparison::hierarchy::GuaranteeSummary;
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `tradeoff`")]
+    pub mod reading {
+        pub use crate::comparison::tradeoff::*;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `Tradeoff`")]
+        pub type Reading = crate::comparison::tradeoff::Tradeoff;
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `summary`")]
+    pub mod standing {
+        pub use crate::comparison::summary::*;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `MeasuredRun`")]
+        pub type Round = crate::comparison::summary::MeasuredRun;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `StoreSummary`")]
+        pub type Standing = crate::comparison::summary::StoreSummary;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `RequestStats`")]
+        pub type Share = crate::comparison::summary::RequestStats;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `Staleness`")]
+        pub type Age = crate::comparison::summary::Staleness;
+
+        #[doc(hidden)]
+        #[deprecated(note = "use `Timeline`")]
+        pub type Pace = crate::comparison::summary::Timeline;
+    }
+}
+
+pub(crate) mod comparison_plan {
+    #[doc(hidden)]
+    #[deprecated(note = "use `Mode`")]
+    pub use crate::comparison::plan::Mode as Manner;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `SharedPlan`")]
+    pub type Common = crate::comparison::plan::SharedPlan;
+}
+
+#[doc(hidden)]
+impl RetryState {
+    #[deprecated(note = "use `RetryState::with_max_node`")]
+    pub fn reaching(self, reachable: u16) -> Self {
+        self.with_max_node(reachable)
+    }
+
+    #[deprecated(note = "use `RetryState::retry_indeterminate_writes`")]
+    pub fn repeating(self, repeats: bool) -> Self {
+        self.retry_indeterminate_writes(repeats)
+    }
+}
+
+#[doc(hidden)]
+impl Run {
+    #[deprecated(note = "use `Run::executed_steps`")]
+    pub fn struck(&self) -> &[Step] {
+        self.executed_steps()
+    }
+
+    #[deprecated(note = "use `Run::record_random_fault`")]
+    pub fn mishap(&mut self, now: u64, kind: &'static str, node: Node, sentence: &str) -> u64 {
+        self.record_random_fault(now, kind, node, sentence)
+    }
+
+    #[deprecated(note = "use `Run::invoked`")]
+    pub fn begun(&self) -> &[usize] {
+        self.invoked()
+    }
+
+    #[deprecated(note = "use `Run::is_resource_shortage`")]
+    pub fn starves(&self, fault: u64) -> bool {
+        self.is_resource_shortage(fault)
+    }
+
+    #[deprecated(note = "use `Run::unobserved_link_faults`")]
+    pub fn unproven(&self) -> impl Iterator<Item = u64> {
+        self.unobserved_link_faults()
+    }
+
+    #[deprecated(note = "use `Run::set_progress_timeout`")]
+    pub fn set_patience(&mut self, timeout: Duration) {
+        self.set_progress_timeout(timeout)
+    }
+
+    #[deprecated(note = "use `Run::set_verbosity`")]
+    pub fn set_loudness(&mut self, verbosity: Verbosity) {
+        self.set_verbosity(verbosity)
+    }
+}
+
+#[doc(hidden)]
+impl Results {
+    #[deprecated(note = "use `Results::first_violated`")]
+    pub fn broken(&self) -> Option<&Row> {
+        self.first_violated()
+    }
+}
+
+#[doc(hidden)]
+impl Cause {
+    #[deprecated(note = "use `Cause::explanation`")]
+    pub fn told(&self) -> String {
+        self.explanation()
+    }
+
+    #[deprecated(note = "use `Cause::add_invariant_violation`")]
+    pub fn add_inside(&mut self, what: &str, suspects: &[&str]) {
+        self.add_invariant_violation(what, suspects)
+    }
+}
+
+#[doc(hidden)]
+impl Script {
+    #[deprecated(note = "use `Script::generate`")]
+    pub fn draw(
+        workload: WorkloadName,
+        clients_and_rate: (u16, f64),
+        time_limit: Duration,
+        rng: &mut ChaCha8Rng,
+    ) -> Self {
+        Self::generate(workload, clients_and_rate, time_limit, rng)
+    }
+}
+
+#[doc(hidden)]
+impl Hierarchy {
+    #[deprecated(note = "use `Hierarchy::get`")]
+    pub fn rung(&self, name: &str) -> Option<&GuaranteeSummary> {
+        self.get(name)
+    }
+}
+
+#[doc(hidden)]
+impl GuaranteeSummary {
+    #[deprecated(note = "use `GuaranteeSummary::status`")]
+    pub fn kept(&self) -> Kept {
+        self.status()
+    }
+}
+
+#[doc(hidden)]
+impl SharedPlan {
+    #[deprecated(note = "use `SharedPlan::generate`")]
+    pub fn drawn(&self, seed: u64) -> (Script, Schedule) {
+        self.generate(seed)
+    }
+}
+
+#[doc(hidden)]
+impl Tradeoff {
+    #[deprecated(note = "use `Tradeoff::pacelc`")]
+    pub fn letters(self) -> String {
+        self.pacelc()
+    }
+}

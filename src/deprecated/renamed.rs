@@ -1,0 +1,47 @@
+//! Former names of renamed items. Each module here is re-exported where its items used to be.
+
+use crate::home::index::Index;
+
+pub(crate) mod index {
+    #[doc(hidden)]
+    #[deprecated(note = "use `Changes`")]
+    pub type News = crate::home::index::Changes;
+}
+
+pub(crate) mod zoo {
+    use rashomon_simulator::verdict::Seed;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `Outcome`")]
+    pub use crate::zoo::Outcome as Fate;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `SearchLimits`")]
+    pub type Effort = crate::zoo::SearchLimits;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `is_visible_to_clients`")]
+    pub fn is_seen(run: &Seed, guarantee: Option<&str>) -> bool {
+        crate::zoo::is_visible_to_clients(run, guarantee)
+    }
+}
+
+pub(crate) mod doctor {
+    use rashomon_harness::system::System;
+
+    use crate::doctor::Area;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `is_relevant`")]
+    pub fn concerns(system: &dyn System, area: Area) -> bool {
+        crate::doctor::is_relevant(system, area)
+    }
+}
+
+#[doc(hidden)]
+impl Index {
+    #[deprecated(note = "use `Index::may_have_changed`")]
+    pub fn is_stirred(&self) -> bool {
+        self.may_have_changed()
+    }
+}
