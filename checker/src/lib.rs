@@ -74,9 +74,9 @@
 //! the system, and the results that would have been legal:
 //!
 //! ```text
-//! not linearizable: process 2 did Read, which returned Entries([1]) (event 7), and no order of the 3
-//! operations around it explains that. The state could only have been Log([1, 2]), where it could have
-//! returned Entries([1, 2]).
+//! not linearizable: process 2 did Read, which returned Entries([1]) (event 7), but no order of the
+//! 3 operations involved allows that result. At that point the state must have been Log([1, 2]), so
+//! a linearizable store would have returned Entries([1, 2]).
 //!
 //! process 1  |- Append(1) -> Length(1) -|  |- Append(2) -> Length(2) -|
 //! process 2                                                              |= Read -> Entries([1]) =|  <- cannot be linearized
@@ -116,6 +116,7 @@
 
 pub mod collections;
 pub mod consistency;
+mod deprecated;
 pub mod explain;
 pub mod history;
 pub mod linearizability;
@@ -131,12 +132,14 @@ pub mod transactions;
 pub mod verdict;
 mod vocabulary;
 
+#[doc(hidden)]
+pub use deprecated::*;
 pub use explain::{Cause, Explanation};
 pub use history::History;
 pub use linearizability::{Bound, Options, Verdict, Witness, certify, check};
 pub use model::{Model, SequentialModel};
 pub use recorder::{Recorder, TypedHistory};
-pub use verdict::{Report, Spec, VerdictWord};
+pub use verdict::{Report, Spec, VerdictKind};
 
 #[cfg(test)]
 extern crate self as rashomon_checker;

@@ -3,6 +3,8 @@
 //! If a program exits, hangs or prints invalid output, the resulting [`ProgramError`] includes the
 //! end of its standard error.
 
+mod deprecated;
+
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::FileExt;
@@ -135,7 +137,7 @@ impl Program {
     ///
     /// # Errors
     /// If the program printed extra output, which would be mistaken for the next response.
-    pub fn expect_silence(&mut self) -> Result<(), ProgramError> {
+    pub fn expect_no_output(&mut self) -> Result<(), ProgramError> {
         if self.start == self.received.len() {
             return Ok(());
         }
@@ -146,7 +148,7 @@ impl Program {
     }
 
     /// Returns the error for a response `line` that does not have the `expected` form.
-    pub fn wrong_answer(&self, line: &str, expected: &str) -> ProgramError {
+    pub fn invalid_response(&self, line: &str, expected: &str) -> ProgramError {
         self.error(&format!("answered {:?}; expected {expected}", shortened(line)))
     }
 
@@ -235,7 +237,7 @@ mod tests {
         let (mut program, line) = (start("cat"), "x".repeat(1_000));
         (0..1_000).for_each(|_| program.send(&line));
         assert!((0..1_000).all(|_| program.receive().unwrap() == line));
-        assert_eq!(program.expect_silence(), Ok(()));
+        assert_eq!(program.expect_no_output(), Ok(()));
     }
 
     #[test]

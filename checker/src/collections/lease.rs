@@ -308,7 +308,7 @@ mod tests {
             (log(&[(0, 1, "renew", "ok", "-1")]), "in milliseconds"),
             ("0 :invoke :grant 5\n0 :ok :grant 5\n".to_owned(), "need a `time`"),
         ] {
-            let error = Collection::Lease.judge(&history(&log)).unwrap_err().to_string();
+            let error = Collection::Lease.check(&history(&log)).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
         }
     }

@@ -10,6 +10,7 @@
 //! but is not a violation for an at-least-once queue.
 
 mod bank;
+mod deprecated;
 mod echo;
 mod integer;
 mod lease;
@@ -29,7 +30,7 @@ use rustc_hash::FxBuildHasher;
 use crate::consistency::{Finding, Guarantee, Violation};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::Budget;
-use crate::model::Uses;
+use crate::model::FunctionUsage;
 use crate::vocabulary;
 
 /// A check of a whole collection, with its options.
@@ -146,25 +147,25 @@ impl Collection {
     /// Returns the collection that the operations of `history` unambiguously belong to. Returns
     /// `None` if a model also supports them, as with sets, because the model is the stronger check.
     pub fn suggest(history: &History) -> Option<Collection> {
-        let uses = Uses::of(history);
-        let has_only = |name: &str| uses.has_only(Collection::operations(name));
-        if has_only("bank") && uses.has(&["transfer"]) {
+        let usage = FunctionUsage::of(history);
+        let has_only = |name: &str| usage.has_only(Collection::operations(name));
+        if has_only("bank") && usage.has(&["transfer"]) {
             Some(Collection::Bank { total: None, negative: false })
-        } else if has_only("set-full") && uses.has(&["broadcast"]) {
+        } else if has_only("set-full") && usage.has(&["broadcast"]) {
             Some(Collection::SetFull { linearizable: false })
-        } else if has_only("total-queue") && uses.has(&["drain"]) {
+        } else if has_only("total-queue") && usage.has(&["drain"]) {
             Some(Collection::TotalQueue { once: false })
         } else if has_only("unique-ids") {
             Some(Collection::UniqueIds)
         } else if has_only("echo") {
             Some(Collection::Echo)
         } else if has_only("log")
-            && (uses.has(log::SENDS) && uses.has(log::POLLS) || log::has_transactions(history))
+            && (usage.has(log::SENDS) && usage.has(log::POLLS) || log::has_transactions(history))
         {
             Some(Collection::Log)
-        } else if has_only("watch") && uses.has(&["watch"]) {
+        } else if has_only("watch") && usage.has(&["watch"]) {
             Some(Collection::Watch)
-        } else if has_only("lease-ttl") && uses.has(&["grant"]) {
+        } else if has_only("lease-ttl") && usage.has(&["grant"]) {
             Some(Collection::Lease)
         } else {
             None
@@ -182,13 +183,13 @@ impl Collection {
     ///
     /// # Errors
     /// Returns a [`CollectionError`] for the first event that is invalid for this collection.
-    pub fn judge(&self, history: &History) -> Result<Vec<Property>, CollectionError> {
-        self.judge_within(history, &Budget::unlimited())
+    pub fn check(&self, history: &History) -> Result<Vec<Property>, CollectionError> {
+        self.check_within(history, &Budget::unlimited())
     }
 
-    /// Like [`judge`](Self::judge), but a property is unknown if deciding it exceeds `budget`. Only `log` and `watch`
+    /// Like [`check`](Self::check), but a property is unknown if deciding it exceeds `budget`. Only `log` and `watch`
     /// have properties that take more than sorting and a few passes.
-    pub(crate) fn judge_within(
+    pub(crate) fn check_within(
         &self,
         history: &History,
         budget: &Budget,
@@ -407,7 +408,7 @@ mod tests {
 
     pub(super) fn properties(collection: &str, log: &str) -> Vec<Property> {
         let collection: Collection = collection.parse().expect("a collection");
-        collection.judge(&history(log)).unwrap_or_else(|error| panic!("{error}\n{log}"))
+        collection.check(&history(log)).unwrap_or_else(|error| panic!("{error}\n{log}"))
     }
 
     /// Returns the message of the violated property `name`.
@@ -468,7 +469,7 @@ mod tests {
     #[test]
     fn unsupported_operation_is_named_in_the_error() {
         let log = "0 :invoke :read nil\n0 :ok :read {1 5}\n0 :invoke :deposit 7\n";
-        let error = Collection::Bank { total: None, negative: false }.judge(&history(log));
+        let error = Collection::Bank { total: None, negative: false }.check(&history(log));
         let error = error.unwrap_err().to_string();
         assert_eq!(error, "line 3: bank has no operation `deposit`, only read, transfer");
     }

@@ -367,7 +367,7 @@ mod tests {
             (("{:key :a :range_end :c}", ALL.1), "\"range_end\""),
             ((ALL.0, "{:changes [[2 :a 1]] :revision 2}"), "\"changes\""),
         ] {
-            let error = Collection::Watch.judge(&history(&watches(&[watch]))).unwrap_err();
+            let error = Collection::Watch.check(&history(&watches(&[watch]))).unwrap_err();
             assert!(error.to_string().contains(name), "{error}");
         }
         let harmless =

@@ -1,4 +1,31 @@
-//! Names from release 0.1.0 (commit 92e839f). See `docs/upgrading.md`.
+//! Earlier names of renamed items. See `docs/upgrading.md`.
+
+use super::{Guarantee, Options, Row};
+use crate::History;
 
 // A type alias could warn, but would break `use Promise::*`.
 pub use super::Guarantee as Promise;
+
+#[doc(hidden)]
+#[deprecated(note = "use `UnknownGuarantee`")]
+pub use super::UnknownGuarantee as UnknownPromise;
+
+#[doc(hidden)]
+#[deprecated(note = "use `check`")]
+pub fn judge(history: &History, guarantees: &[Guarantee], options: &Options) -> Vec<Row> {
+    super::check(history, guarantees, options)
+}
+
+impl Guarantee {
+    #[doc(hidden)]
+    #[deprecated(note = "use `hierarchy`")]
+    pub fn rungs() -> &'static [Guarantee] {
+        Self::hierarchy()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `outside_hierarchy`")]
+    pub fn beside() -> &'static [Guarantee] {
+        Self::outside_hierarchy()
+    }
+}

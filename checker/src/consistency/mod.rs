@@ -130,12 +130,12 @@ impl Guarantee {
     ];
 
     /// Returns the consistency models of the hierarchy, strongest first.
-    pub fn rungs() -> &'static [Guarantee] {
+    pub fn hierarchy() -> &'static [Guarantee] {
         &Self::ALL[..MODEL_COUNT]
     }
 
     /// Returns the guarantees that are not part of the hierarchy.
-    pub fn beside() -> &'static [Guarantee] {
+    pub fn outside_hierarchy() -> &'static [Guarantee] {
         &Self::ALL[MODEL_COUNT..]
     }
 
@@ -198,17 +198,17 @@ impl fmt::Display for Guarantee {
 /// The error returned when parsing an unknown guarantee name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown guarantee `{0}`; expected one of {list}", list = Guarantee::ALL.map(Guarantee::as_str).join(", "))]
-pub struct UnknownPromise(String);
+pub struct UnknownGuarantee(String);
 
 impl FromStr for Guarantee {
-    type Err = UnknownPromise;
+    type Err = UnknownGuarantee;
 
     /// Parses the name of a guarantee, or of an equivalent collection property such as
     /// `no-lost-messages`.
-    fn from_str(name: &str) -> Result<Self, UnknownPromise> {
+    fn from_str(name: &str) -> Result<Self, UnknownGuarantee> {
         let found = Guarantee::ALL.into_iter().find(|guarantee| guarantee.as_str() == name);
         let found = found.or_else(|| Guarantee::of_property(name));
-        found.ok_or_else(|| UnknownPromise(name.to_owned()))
+        found.ok_or_else(|| UnknownGuarantee(name.to_owned()))
     }
 }
 
@@ -331,12 +331,12 @@ pub struct Row {
 }
 
 /// Checks `history` against each of `guarantees`, and returns one row for each, in the same order.
-pub fn judge(history: &History, guarantees: &[Guarantee], options: &Options) -> Vec<Row> {
-    judge_within(history, guarantees, options, &Budget::unlimited())
+pub fn check(history: &History, guarantees: &[Guarantee], options: &Options) -> Vec<Row> {
+    check_within(history, guarantees, options, &Budget::unlimited())
 }
 
-/// Like [`judge`], but a guarantee is unknown if deciding it exceeds `budget`.
-pub(crate) fn judge_within(
+/// Like [`check`], but a guarantee is unknown if deciding it exceeds `budget`.
+pub(crate) fn check_within(
     history: &History,
     guarantees: &[Guarantee],
     options: &Options,

@@ -94,7 +94,7 @@ pub(super) fn check(
             checker.versions.order_by_clock(objects, clocks);
         }
         SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => {
-            checker.order_final_value_last()
+            checker.order_final_value_last();
         }
     }
     if checker.versions.is_cyclic() {

@@ -259,7 +259,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
             self.budget.spend(self.calls.len() / CALLS_PER_STEP);
             for (count, observer) in stuck.into_iter().chain(observers).enumerate() {
                 self.budget.spend(1 + self.calls.len() / CALLS_PER_STEP);
-                if count.is_multiple_of(BUDGET_CHECK_INTERVAL) && self.budget.is_over() {
+                if count.is_multiple_of(BUDGET_CHECK_INTERVAL) && self.budget.is_exhausted() {
                     return None;
                 }
                 if !removed[observer] && self.must_remove(observer, &removed, &separators) {
@@ -335,7 +335,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         }
         loop {
             let is_minimal = self.drop_chunks();
-            if !is_minimal && self.budget.is_over() || !self.cut() {
+            if !is_minimal && self.budget.is_exhausted() || !self.cut() {
                 return is_minimal;
             }
         }
@@ -349,7 +349,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
             let mut dropped = false;
             let mut rest: Vec<usize> = self.kept().collect();
             while !rest.is_empty() {
-                if self.budget.is_over() {
+                if self.budget.is_exhausted() {
                     return false;
                 }
                 let later = rest.split_off(size.min(rest.len()));
@@ -390,7 +390,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     /// known, and uses that state as the starting state. Returns `true` on success.
     fn start_late(&mut self, latest: u32) -> bool {
         let budget = self.budget;
-        self.cut_points(latest).into_iter().take_while(|_| !budget.is_over()).any(|rank| {
+        self.cut_points(latest).into_iter().take_while(|_| !budget.is_exhausted()).any(|rank| {
             let calls = self.kept_calls(&self.removed);
             let Some(base) = self.base(rank, &calls) else { return false };
             let before = base.order.iter().map(|&index| calls[index as usize].id).collect();

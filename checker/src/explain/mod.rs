@@ -6,6 +6,7 @@
 //! running out of time here never affects the verdict.
 
 mod cause;
+mod deprecated;
 pub mod diagram;
 mod graph;
 mod kv;
@@ -29,8 +30,10 @@ use crate::linearizability::{Budget, Limit, Outcome, Problem, decide_fully};
 use crate::model::{Call, Part, Specification};
 
 pub use cause::{Case, Cause, Evidence, Finding, Role};
+#[doc(hidden)]
+pub use deprecated::*;
 pub use graph::{ConflictGraph, Node, Relation, precedence};
-pub use order::{Other, Step};
+pub use order::{Alternative, Step};
 pub use record::OperationRecord;
 
 use record::shortened;

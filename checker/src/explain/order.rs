@@ -20,12 +20,12 @@ pub struct Step {
     /// The state after this step.
     pub state: String,
     /// Other operations that real-time order would allow next.
-    pub others: Vec<Other>,
+    pub others: Vec<Alternative>,
 }
 
 /// An operation that real-time order allows next, but that was not chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Other {
+pub struct Alternative {
     /// ID of the operation.
     pub operation: OpId,
     /// Maximum number of completed operations that can be linearized if this operation comes next,
@@ -85,7 +85,7 @@ impl<S: Specification> Search<'_, S> {
         loop {
             let next = self.next(remaining, &state)?;
             let best = best(&next);
-            let other = |next: &Next<S::State>| Other {
+            let other = |next: &Next<S::State>| Alternative {
                 operation: self.calls[next.index].id,
                 reaches: next.then.as_ref().map(|(_, reach)| placed + reach.returned),
             };

@@ -217,7 +217,7 @@ pub enum Warning {
 impl Warning {
     /// Returns the warning's message. For skipped lines it also quotes `first_skipped`, the first
     /// such line.
-    pub(crate) fn quoting(&self, first_skipped: &str) -> String {
+    pub(crate) fn message_with_excerpt(&self, first_skipped: &str) -> String {
         match self {
             Warning::Skipped { .. } if !first_skipped.is_empty() => {
                 format!("{self}: {first_skipped:?}")

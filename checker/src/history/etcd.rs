@@ -153,7 +153,7 @@ mod tests {
             let recording = read_bytes(text.as_bytes(), "watch.json", None).expect("watches");
             let history = History::from_events(&recording.events).expect("a history");
             let collection = Collection::suggest(&history).expect("a collection");
-            let rows = collection.judge(&history).expect("watches");
+            let rows = collection.check(&history).expect("watches");
             let violated = rows.iter().filter(|row| matches!(row.finding, Finding::Violated(_)));
             violated.map(|row| row.name).collect()
         };

@@ -25,8 +25,8 @@ impl ValueId {
     /// The id of [`Value::Nil`] in every history.
     pub const NIL: ValueId = ValueId(0);
     /// Placeholder for a value that does not occur in the history, such as a model's initial value.
-    pub(crate) const FOREIGN: ValueId = ValueId(u32::MAX);
-    /// Id of the integer 0. Positive integers follow, up to [`ValueId::FOREIGN`].
+    pub(crate) const NOT_INTERNED: ValueId = ValueId(u32::MAX);
+    /// Id of the integer 0. Positive integers follow, up to [`ValueId::NOT_INTERNED`].
     const ZERO: u32 = 1 << 31;
 
     /// Returns the inline id of `int`, or `None` if it is out of range.
@@ -39,7 +39,7 @@ impl ValueId {
     /// Returns the integer that this id encodes inline, if any.
     #[inline]
     fn int(self) -> Option<i64> {
-        let is_int = self.0 >= Self::ZERO && self != Self::FOREIGN;
+        let is_int = self.0 >= Self::ZERO && self != Self::NOT_INTERNED;
         is_int.then(|| i64::from(self.0 - Self::ZERO))
     }
 }
@@ -152,7 +152,7 @@ impl ValueTable {
         self.data.get_index_of(&datum).map(|index| ValueId(index as u32))
     }
 
-    /// Returns the value of `id`, or [`Value::Nil`] for [`ValueId::FOREIGN`].
+    /// Returns the value of `id`, or [`Value::Nil`] for [`ValueId::NOT_INTERNED`].
     pub(crate) fn get(&self, id: ValueId) -> Value {
         if let Some(int) = id.int() {
             return Value::Int(int);
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(table.items(id).map(|items| items[0]), Some(zero));
         assert_eq!(table.find(&Value::Int(-7)), None);
         assert_eq!(table.intern(&Value::Nil), ValueId::NIL);
-        assert_eq!(table.get(ValueId::FOREIGN), Value::Nil);
+        assert_eq!(table.get(ValueId::NOT_INTERNED), Value::Nil);
     }
 
     #[test]
@@ -254,7 +254,7 @@ mod tests {
         for (int, id) in ints.into_iter().zip(ids) {
             assert_eq!(table.get(id), Value::Int(int));
             assert_eq!(ids.iter().filter(|other| **other == id).count(), 1);
-            assert_ne!(id, ValueId::FOREIGN);
+            assert_ne!(id, ValueId::NOT_INTERNED);
         }
         // The first three integers are inline. The table holds the others, plus nil.
         assert_eq!(table.len(), ints.len() - 3 + 1);

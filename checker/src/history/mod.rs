@@ -58,6 +58,6 @@ pub use read::{
 pub(crate) use read::{Part, read_part};
 pub use rotated::Rotated;
 pub use share::Share;
-pub(crate) use unused::needs_attention;
+pub(crate) use unused::needs_general_parser;
 pub use value::Value;
 pub use write::Writer;

@@ -59,7 +59,7 @@ pub struct Place {
 impl Place {
     /// Returns the line number. For an event not read from a file, this is the line it would be
     /// written to.
-    pub(crate) fn any_line(self) -> u32 {
+    pub(crate) fn effective_line(self) -> u32 {
         if self.line == 0 { self.event + 1 } else { self.line }
     }
 }

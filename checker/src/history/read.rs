@@ -249,7 +249,7 @@ pub(crate) fn read_part(
     assembled.unused.check().map_err(|problem| with_file_name(&name, problem))?;
     let Assembled { output, warnings, damage, notes, first_skipped, clients, origin, .. } =
         assembled;
-    let warnings = warnings.iter().map(|warning| warning.quoting(&first_skipped));
+    let warnings = warnings.iter().map(|warning| warning.message_with_excerpt(&first_skipped));
     let warnings = warnings.chain(damage).chain(notes).collect();
     Ok(Part { events: output, format, warnings, clients, origin })
 }

@@ -36,7 +36,7 @@ fn resembled(name: &str) -> Option<Field> {
 
 /// Returns whether a fast parser that does not handle the field `name` must fall back to the
 /// general parser.
-pub(crate) fn needs_attention(name: &str) -> bool {
+pub(crate) fn needs_general_parser(name: &str) -> bool {
     match Field::of_event(name) {
         Some(field) => field.name() != name,
         None => resembled(name).is_some(),

@@ -147,7 +147,7 @@ impl Budget {
     }
 
     /// Returns `true` if all steps are used up or the deadline has passed.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         let is_late = || self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
         self.steps.load(Ordering::Relaxed) >= self.max_steps() || is_late()
     }
@@ -271,7 +271,7 @@ impl Meter<'_> {
     pub(crate) fn step(&mut self) -> Result<(), Resource> {
         if self.until_check == 0 {
             self.budget.spend(std::mem::take(&mut self.steps) as usize);
-            if self.budget.is_over() {
+            if self.budget.is_exhausted() {
                 return Err(self.budget.exhausted());
             }
             self.until_check = self.budget.steps_until_check();

@@ -67,14 +67,14 @@ impl CasRegister {
     }
 
     /// Returns a compare-and-set register whose initial value is `nil`, with the id
-    /// [`ValueId::FOREIGN`].
+    /// [`ValueId::NOT_INTERNED`].
     pub(crate) fn plain() -> Self {
-        let (initial, initial_value) = (ValueId::FOREIGN, Value::Nil);
+        let (initial, initial_value) = (ValueId::NOT_INTERNED, Value::Nil);
         CasRegister { initial, initial_value, nil: NilRead::Absent, has_cas: true }
     }
 
     pub(super) fn new(history: &History, initial: &Value, nil: NilRead, has_cas: bool) -> Self {
-        let id = history.values().find(initial).unwrap_or(ValueId::FOREIGN);
+        let id = history.values().find(initial).unwrap_or(ValueId::NOT_INTERNED);
         CasRegister { initial: id, initial_value: initial.clone(), nil, has_cas }
     }
 }
@@ -272,7 +272,7 @@ impl Specification for CasRegister {
 
     fn describe(&self, history: &History, state: &ValueId) -> String {
         match *state {
-            ValueId::FOREIGN => self.initial_value.to_string(),
+            ValueId::NOT_INTERNED => self.initial_value.to_string(),
             value => history.values().get(value).to_string(),
         }
     }

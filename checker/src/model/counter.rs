@@ -49,12 +49,12 @@ pub struct Sum {
     /// Current sum. No history of 64-bit amounts that fits in memory can overflow it.
     pub sum: i128,
     /// Whether additions return the old or the new sum; `None` until one has returned a sum.
-    pub tells: Option<Tells>,
+    pub tells: Option<ReturnedSum>,
 }
 
 /// The sum that an addition returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Tells {
+pub enum ReturnedSum {
     /// The sum before the addition, as with `fetch_add`.
     Before,
     /// The sum after the addition, as with Redis's `INCR`.
@@ -134,8 +134,8 @@ impl Specification for Counter {
             Add(amount) => Some(Sum { sum: sum + amount, tells }),
             AddAndTell { amount, told } => {
                 let convention = match told {
-                    told if told == sum => Tells::Before,
-                    told if told == sum + amount => Tells::After,
+                    told if told == sum => ReturnedSum::Before,
+                    told if told == sum + amount => ReturnedSum::After,
                     _ => return None,
                 };
                 let agrees = tells.is_none_or(|tells| tells == convention);
@@ -173,8 +173,8 @@ impl Specification for Counter {
         let legal = states.iter().flat_map(|&Sum { sum, tells }| match *operation {
             Read(_) => vec![sum],
             AddAndTell { amount, .. } => match tells {
-                Some(Tells::Before) => vec![sum],
-                Some(Tells::After) => vec![sum + amount],
+                Some(ReturnedSum::Before) => vec![sum],
+                Some(ReturnedSum::After) => vec![sum + amount],
                 None => vec![sum, sum + amount],
             },
             Add(_) => Vec::new(),

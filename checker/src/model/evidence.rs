@@ -62,7 +62,7 @@ impl Kinds {
 
 /// The kinds of arguments and results seen for each function of a history.
 #[derive(Debug)]
-pub(crate) struct Uses<'h> {
+pub(crate) struct FunctionUsage<'h> {
     functions: Vec<FunctionUse<'h>>,
 }
 
@@ -75,7 +75,7 @@ struct FunctionUse<'h> {
     results: Kinds,
 }
 
-impl<'h> Uses<'h> {
+impl<'h> FunctionUsage<'h> {
     pub(crate) fn of(history: &'h History) -> Self {
         let none = |f| FunctionUse { f, arguments: Kinds::default(), results: Kinds::default() };
         let mut functions: Vec<FunctionUse<'_>> = history.functions().map(none).collect();
@@ -87,7 +87,7 @@ impl<'h> Uses<'h> {
                 function.results = function.results.or(result);
             }
         }
-        Uses { functions }
+        FunctionUsage { functions }
     }
 
     fn named<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = &'a FunctionUse<'h>> {
@@ -216,8 +216,8 @@ impl Model {
     /// Infers the model, with default options, from the history's function names, arguments and
     /// results. Returns `None` if no model clearly fits.
     pub fn suggest(history: &History) -> Option<Model> {
-        let uses = Uses::of(history);
-        SUGGESTED.into_iter().find(|model| uses.fits_model(model))?.parse().ok()
+        let usage = FunctionUsage::of(history);
+        SUGGESTED.into_iter().find(|model| usage.fits_model(model))?.parse().ok()
     }
 
     /// Returns the names of the models that support all functions in `history`, regardless of
@@ -362,7 +362,7 @@ mod tests {
                 let arguments = match *f {
                     "cas" => "[1 2]",
                     "txn" => "[[:r :x nil]]",
-                    f if Uses::of(&history(&[[f, "1", "1"]]))
+                    f if FunctionUsage::of(&history(&[[f, "1", "1"]]))
                         .has(&["acquire", "release", "renew"]) =>
                     {
                         "nil"

@@ -12,6 +12,7 @@
 mod cas_register;
 mod container;
 mod counter;
+mod deprecated;
 mod etcd;
 mod evidence;
 mod fencing_token;
@@ -45,8 +46,10 @@ use crate::vocabulary::{COLLECTIONS, collection_operations};
 pub(crate) use cas_register::Decoder as RegisterDecoder;
 pub use cas_register::{CasRegister, RegisterOperation};
 pub use container::{Container, ContainerOperation, Discipline};
-pub use counter::{Counter, CounterOperation, Sum, Tells};
-pub(crate) use evidence::Uses;
+pub use counter::{Counter, CounterOperation, ReturnedSum, Sum};
+#[doc(hidden)]
+pub use deprecated::*;
+pub(crate) use evidence::FunctionUsage;
 pub use fencing_token::{Acquired, FencingToken};
 pub use grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
 pub use kv::{Content, Kv, KvOperation};

@@ -105,7 +105,7 @@ impl MultiRegister {
                 .map_or(Value::Nil, |(_, value)| value.clone())
         };
         let initial_values: Vec<Value> = registers.iter().map(initial_value).collect();
-        let id = |value: &Value| history.values().find(value).unwrap_or(ValueId::FOREIGN);
+        let id = |value: &Value| history.values().find(value).unwrap_or(ValueId::NOT_INTERNED);
         MultiRegister {
             initial: initial_values.iter().map(id).collect(),
             initial_values,
@@ -205,7 +205,7 @@ impl Specification for MultiRegister {
         let register = |(number, &value): (usize, &ValueId)| {
             let name = history.values().get(self.registers[number]);
             match value {
-                ValueId::FOREIGN => format!("{name} {}", self.initial_values[number]),
+                ValueId::NOT_INTERNED => format!("{name} {}", self.initial_values[number]),
                 value => format!("{name} {}", history.values().get(value)),
             }
         };

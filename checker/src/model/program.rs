@@ -58,7 +58,7 @@ impl ModelProgram {
     ///
     /// # Errors
     /// If the program does not return a valid initial state.
-    pub fn try_out(&self) -> Result<(), ProgramError> {
+    pub fn validate(&self) -> Result<(), ProgramError> {
         self.start().map(drop)
     }
 
@@ -67,7 +67,7 @@ impl ModelProgram {
         program.send(r#"{"type":"init"}"#);
         let line = program.receive()?;
         let init = serde_json::from_str(&line)
-            .map_err(|_| program.wrong_answer(&line, EXPECTED_INIT_RESPONSE))?;
+            .map_err(|_| program.invalid_response(&line, EXPECTED_INIT_RESPONSE))?;
         Ok((program, init))
     }
 }
@@ -150,13 +150,13 @@ impl Transitions {
                 "returned more states than fit the memory limit; keep states small, or use more keys",
             ));
         }
-        self.program.expect_silence()
+        self.program.expect_no_output()
     }
 
     fn receive(&mut self, state: u32, step: u32) -> Result<Box<[u32]>, ProgramError> {
         let line = self.program.receive()?;
         let Ok(StepResponse { states }) = serde_json::from_str(&line) else {
-            return Err(self.program.wrong_answer(&line, EXPECTED_STEP_RESPONSE));
+            return Err(self.program.invalid_response(&line, EXPECTED_STEP_RESPONSE));
         };
         self.memory_left = self.memory_left.saturating_sub(TRANSITION_SIZE);
         let mut after = Vec::with_capacity(states.len());
@@ -167,9 +167,10 @@ impl Transitions {
             after.push(number as u32);
         }
         if self.steps[step as usize].1 && after.iter().any(|it| *it != state) {
-            return Err(self
-                .program
-                .wrong_answer(&line, r#"the same state, because "reads" lists the operation"#));
+            return Err(self.program.invalid_response(
+                &line,
+                r#"the same state, because "reads" lists the operation"#,
+            ));
         }
         Ok(after.into())
     }

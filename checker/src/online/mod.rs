@@ -11,6 +11,7 @@
 //! indeterminate operation is pending.
 
 mod cut;
+mod deprecated;
 #[cfg(test)]
 mod tests;
 
@@ -100,7 +101,7 @@ const CHECK_INTERVAL: usize = 8_192;
 
 impl Online {
     /// Returns whether histories of `model` can be checked online.
-    pub fn can_judge(model: &Model) -> bool {
+    pub fn supports(model: &Model) -> bool {
         matches!(model, Model::Register { .. } | Model::CasRegister { .. })
     }
 
@@ -110,7 +111,7 @@ impl Online {
     ///
     /// [`OnlineError::Model`] if `model` is not a register model.
     pub fn new(model: Model, options: Options) -> Result<Self, OnlineError> {
-        if !Self::can_judge(&model) {
+        if !Self::supports(&model) {
             return Err(OnlineError::Model(model.to_string()));
         }
         Ok(Online {
@@ -154,7 +155,7 @@ impl Online {
             self.changed.push(index);
         }
         self.unchecked_events += 1;
-        if self.unchecked_events < CHECK_INTERVAL { Ok(None) } else { self.look() }
+        if self.unchecked_events < CHECK_INTERVAL { Ok(None) } else { self.check() }
     }
 
     /// Checks the new events. Pending operations are treated as indeterminate.
@@ -162,7 +163,7 @@ impl Online {
     /// # Errors
     ///
     /// See [`Self::add`].
-    pub fn look(&mut self) -> Result<Option<Violation>, OnlineError> {
+    pub fn check(&mut self) -> Result<Option<Violation>, OnlineError> {
         self.check_changed(false)
     }
 
@@ -191,7 +192,7 @@ impl Online {
     }
 
     /// Returns the number of events retained in memory.
-    pub fn kept(&self) -> usize {
+    pub fn retained_events(&self) -> usize {
         self.objects.values().map(|object| object.events.len()).sum()
     }
 

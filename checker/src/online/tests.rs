@@ -143,7 +143,7 @@ fn online_verdict_matches_offline_verdict() {
         for event in &world.events {
             found = found.or(online.add(event).expect("a history"));
             if world.rng.random_range(0..check_period) == 0 {
-                found = found.or(online.look().expect("a history"));
+                found = found.or(online.check().expect("a history"));
             }
         }
         let found = found.or(online.finish().expect("a history"));
@@ -168,8 +168,8 @@ fn memory_does_not_grow_with_the_number_of_operations() {
         for event in world.events.drain(..) {
             assert_eq!(online.add(&event), Ok(None));
         }
-        assert_eq!(online.look(), Ok(None));
-        max_kept = max_kept.max(online.kept());
+        assert_eq!(online.check(), Ok(None));
+        max_kept = max_kept.max(online.retained_events());
     }
     assert!(online.operations() > 10_000, "{} operations", online.operations());
     assert!(max_kept < 3_000, "{max_kept} events were kept");

@@ -47,7 +47,7 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
         // This message remains set if the model panics.
         finished.failure = Some("the check of finished keys panicked".to_owned());
         (finished.tested, finished.is_tested) =
-            match finished.combine(history.judge(start, &Default::default())) {
+            match finished.combine(history.check_and_verify(start, &Default::default())) {
                 Ok(tested) => (tested, true),
                 Err(Failure::Untested(tested)) => (tested, false),
                 Err(failure) => {

@@ -13,25 +13,25 @@ use crate::history::{Event, EventType, History, Outcome, Process, Value};
 
 /// An operation in terms of the history format: the function (such as `read` or `write`), the key
 /// and the value. The value is the result if there is one, and otherwise the argument.
-pub type Words = (&'static str, Option<Value>, Value);
+pub type UntypedOp = (&'static str, Option<Value>, Value);
 
 impl<Op, Ret> TypedHistory<Op, Ret> {
     /// Converts to an untyped [`History`] for the [built-in models](crate::Model) and the other
     /// [guarantees](consistency).
     ///
-    /// `words` is called for each operation without its result, and again with the result if there
+    /// `convert` is called for each operation without its result, and again with the result if there
     /// is one. If the first call returns `None`, the operation is omitted.
-    pub fn in_words(&self, words: impl Fn(&Op, Option<&Ret>) -> Option<Words>) -> History {
+    pub fn to_untyped(&self, convert: impl Fn(&Op, Option<&Ret>) -> Option<UntypedOp>) -> History {
         let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {
             let process = Process::Client(operation.process());
-            let mut push = |index: u32, kind, (f, key, value): Words| {
+            let mut push = |index: u32, kind, (f, key, value): UntypedOp| {
                 let event = event(index, process.clone(), kind, &Arc::from(f), value);
                 events.push(Event { key, ..event });
             };
-            let Some(invocation) = words(op, None) else { continue };
+            let Some(invocation) = convert(op, None) else { continue };
             let completion =
-                ret.as_ref().and_then(|ret| words(op, Some(ret))).unwrap_or(invocation.clone());
+                ret.as_ref().and_then(|ret| convert(op, Some(ret))).unwrap_or(invocation.clone());
             push(operation.call_place().event, EventType::Invoke, invocation);
             if let Some(completed_at) = operation.return_place() {
                 let kind = match operation.outcome() {
@@ -48,7 +48,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
 
     /// Returns a message for the first guarantee that is violated, undecided or untested.
     fn first_failure(&self, guarantees: &[Guarantee], history: &History) -> Option<String> {
-        let rows = consistency::judge(history, guarantees, &consistency::Options::default());
+        let rows = consistency::check(history, guarantees, &consistency::Options::default());
         rows.into_iter().find_map(|row| match row.finding {
             Finding::Held { tested: 0 } => Some(format!("no operation tested {}", row.promise)),
             Finding::Held { .. } => None,
@@ -61,8 +61,8 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
 }
 
 impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
-    /// Asserts that the history satisfies `guarantees`. `words` describes the operations, as in
-    /// [`TypedHistory::in_words`].
+    /// Asserts that the history satisfies `guarantees`. `convert` describes the operations, as in
+    /// [`TypedHistory::to_untyped`].
     ///
     /// ```
     /// use rashomon_checker::consistency::Guarantee;
@@ -89,10 +89,10 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
     pub fn assert_guarantees(
         &self,
         guarantees: &[Guarantee],
-        words: impl Fn(&Op, Option<&Ret>) -> Option<Words>,
+        convert: impl Fn(&Op, Option<&Ret>) -> Option<UntypedOp>,
     ) {
         let history = self.history();
-        if let Some(why) = history.first_failure(guarantees, &history.in_words(words)) {
+        if let Some(why) = history.first_failure(guarantees, &history.to_untyped(convert)) {
             panic!("{why}{}", self.reproduction_hints(&history));
         }
     }

@@ -8,6 +8,7 @@
 //! Here an operation that is never completed is *indeterminate*, as is one whose future is dropped.
 
 pub(crate) mod debug_text;
+mod deprecated;
 mod evidence;
 mod finished;
 mod guarantees;
@@ -26,8 +27,10 @@ use serde::Serialize;
 use crate::model::SequentialModel;
 use finished::Finished;
 
+#[doc(hidden)]
+pub use deprecated::*;
 pub use evidence::Tested;
-pub use guarantees::Words;
+pub use guarantees::UntypedOp;
 pub use json::TypedError;
 pub use typed::{Failure, TypedHistory};
 
@@ -151,7 +154,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
         let mut log = lock(&self.log);
         let history = TypedHistory::of(&log.operations);
         log.finished.assert_sound::<M>(&history);
-        match log.finished.combine(history.judge(start, &Default::default())) {
+        match log.finished.combine(history.check_and_verify(start, &Default::default())) {
             Ok(tested) => tested,
             Err(failure) => panic!("{failure}{}", self.reproduction_hints(&history)),
         }

@@ -50,7 +50,7 @@ impl Display for Failure {
                 )
             }
             Failure::Undecided(bound) => {
-                write!(f, "not known to be linearizable: {bound}; raise the limits in `Options`")
+                write!(f, "linearizability is {bound} (the limits are set in `Options`)")
             }
             Failure::Untested(Tested { answered: 0, unknown, .. }) => {
                 write!(
@@ -175,7 +175,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     ///
     /// If the verifier rejects the witness, which indicates a bug in this crate or a wrong hint in
     /// the model.
-    pub fn judge<M>(&self, start: &M, options: &Options) -> Result<Tested, Failure>
+    pub fn check_and_verify<M>(&self, start: &M, options: &Options) -> Result<Tested, Failure>
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
@@ -190,7 +190,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         if is_observed { Ok(tested) } else { Err(Failure::Untested(tested)) }
     }
 
-    /// Asserts that [`judge`](Self::judge) succeeds with the default options.
+    /// Asserts that [`check_and_verify`](Self::check_and_verify) succeeds with the default options.
     ///
     /// # Panics
     ///
@@ -201,7 +201,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
         // Panic outside a closure, so that `track_caller` reports the caller's line.
-        match self.judge(start, &Options::default()) {
+        match self.check_and_verify(start, &Options::default()) {
             Ok(tested) => tested,
             Err(failure) => panic!("{failure}"),
         }

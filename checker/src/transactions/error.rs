@@ -14,14 +14,14 @@ pub enum TransactionsError {
         /// The file name, as given by the caller.
         file: String,
         /// The problem. It is included in this error's message, so it is not also its `source`.
-        refusal: Refusal,
+        refusal: InvalidHistory,
     },
 }
 
 /// The reason why operations cannot be checked as transactions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Refusal {
+pub enum InvalidHistory {
     /// The history contains no transactions.
     #[error("the history contains no transactions; was anything recorded?")]
     Empty,

@@ -90,7 +90,8 @@ impl<'a> Facts<'a> {
         facts
     }
 
-    /// Detects list reads that contain appends which the same transaction made only later.
+    /// Records the first read of a version that is no older than the reader's own later write to
+    /// the same key.
     fn find_future_reads(&mut self) {
         let mut own = vec![(NONE, NONE); self.known.len()];
         for txn in 0..self.nodes() as u32 {
@@ -101,12 +102,30 @@ impl<'a> Facts<'a> {
                 let key = self.key[*read as usize];
                 let (writer, version) = own[key as usize];
                 if writer == txn && version <= *read && self.known[key as usize] > 1 {
-                    let (txn, datum) = (self.txns[txn as usize], 0);
-                    let kind = Anomaly::FutureRead;
-                    self.flaws.push(Flaw { kind, txn, other: NONE, key, datum, is_missing: false });
+                    self.flaws.push(self.future_read(txn, *read));
+                    return;
                 }
             }
         }
+    }
+
+    /// Returns the flaw for a read of `version` by `node`, whose own write is no newer.
+    fn future_read(&self, node: u32, version: u32) -> Flaw {
+        let history = self.history;
+        let (txn, key) = (self.txns[node as usize], self.key[version as usize]);
+        let writes = history.ops_of(txn).iter().filter(|op| op.key == key && op.kind.is_write());
+        let own: Vec<Datum> = writes.map(|op| op.datum).collect();
+        // A list read contains the reader's own element. A versioned register read returns only the
+        // newer write of another transaction.
+        let (other, datum) =
+            match history.lists[key as usize].elements.iter().find(|it| own.contains(it)) {
+                Some(element) => (NONE, *element),
+                None => {
+                    let writer = self.txns[self.writer[version as usize] as usize];
+                    (writer, own.last().copied().unwrap_or_default())
+                }
+            };
+        Flaw { kind: Anomaly::FutureRead, txn, other, key, datum, is_missing: false }
     }
 
     /// Returns whether every version that was read has a known position in the version order.

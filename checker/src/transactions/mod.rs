@@ -24,6 +24,7 @@
 mod anomaly;
 mod causal;
 mod check;
+mod deprecated;
 mod elle;
 mod error;
 mod execute;
@@ -54,9 +55,11 @@ mod written;
 pub use anomaly::Anomaly;
 pub use check::check;
 pub(crate) use check::{Decided, check_within};
+#[doc(hidden)]
+pub use deprecated::*;
 pub(crate) use elle::ElleAnswer;
 pub use elle::ElleLevel;
-pub use error::{Refusal, TransactionsError};
+pub use error::{InvalidHistory, TransactionsError};
 pub use history::{History, MicroOp, Transaction};
 pub use level::{Isolation, Level, Order, UnknownLevel};
 pub use read::{operation_at, read_bytes, read_file, scan_file};

@@ -7,7 +7,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::error::Refusal;
+use super::error::InvalidHistory;
 use super::history::{Datum, History, Op, OpKind};
 use crate::history::{Outcome, Value};
 
@@ -43,8 +43,8 @@ impl PredicateRead {
 ///
 /// # Errors
 ///
-/// Returns [`Refusal::UnknownPredicate`] for an unsupported predicate.
-pub(super) fn resolve(history: &mut History) -> Result<(), Refusal> {
+/// Returns [`InvalidHistory::UnknownPredicate`] for an unsupported predicate.
+pub(super) fn resolve(history: &mut History) -> Result<(), InvalidHistory> {
     let nil = history.data.datum(&Value::Nil);
     let needs_rewrite =
         |op: &Op| op.kind == OpKind::ReadPredicate || op.kind == OpKind::Write && op.datum == nil;
@@ -133,7 +133,7 @@ impl Versions {
         own: Option<Datum>,
         read: Option<Datum>,
         matches: impl Fn(&Value) -> Option<bool>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), InvalidHistory> {
         let line = history.txns[txn as usize].line;
         let initial = history.initial.get(&key).copied();
         if let Some(datum) = read {
@@ -147,7 +147,7 @@ impl Versions {
         }
         let does_not_match = |datum: Datum| {
             let matches = matches(&history.data.value(datum));
-            matches.map(|matches| !matches).ok_or(Refusal::UnknownPredicate { line })
+            matches.map(|matches| !matches).ok_or(InvalidHistory::UnknownPredicate { line })
         };
         if let Some(own) = own {
             if !does_not_match(own)? {

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use super::error::{Refusal, TransactionsError};
+use super::error::{InvalidHistory, TransactionsError};
 use super::history::{History, Op, OpKind};
 use super::predicate::PredicateRead;
 use super::recorder::{Recorder, int};
@@ -95,7 +95,7 @@ pub fn read_bytes(bytes: &[u8], name: &str) -> Result<History, TransactionsError
 
 fn with_file_name(
     name: &str,
-    read: Result<History, Refusal>,
+    read: Result<History, InvalidHistory>,
 ) -> Result<History, TransactionsError> {
     read.map_err(|refusal| TransactionsError::Refused { file: name.to_owned(), refusal })
 }
@@ -105,9 +105,9 @@ impl History {
     ///
     /// # Errors
     ///
-    /// Returns [`Refusal`] if an operation is not a transaction, a completion does not repeat the
+    /// Returns [`InvalidHistory`] if an operation is not a transaction, a completion does not repeat the
     /// operations of its invocation, or a value is written twice.
-    pub fn from_operations(history: &history::History) -> Result<Self, Refusal> {
+    pub fn from_operations(history: &history::History) -> Result<Self, InvalidHistory> {
         convert(history)
     }
 
@@ -130,7 +130,7 @@ impl History {
 /// Returns the operation of `history` that corresponds to the transaction whose
 /// [`Transaction::line`](super::Transaction::line) is `line`.
 pub fn operation_at(history: &history::History, line: u32) -> Option<OpId> {
-    let has_line = |place: Place| place.any_line() == line;
+    let has_line = |place: Place| place.effective_line() == line;
     let matches_line = |operation: &history::Operation<'_>| {
         operation.return_place().map_or_else(|| has_line(operation.call_place()), has_line)
     };
@@ -143,7 +143,7 @@ enum Event {
     End,
 }
 
-fn convert(history: &history::History) -> Result<History, Refusal> {
+fn convert(history: &history::History) -> Result<History, InvalidHistory> {
     let mut events = Vec::with_capacity(2 * history.len());
     for operation in history.operations() {
         events.push((operation.call_place().event, Event::Call, operation.id()));
@@ -174,15 +174,15 @@ fn convert(history: &history::History) -> Result<History, Refusal> {
         }
         if !record_operations(history, value, is_ok, &mut recorder) {
             let value = history.values().get(value);
-            return Err(Refusal::NotATransaction { place, value });
+            return Err(InvalidHistory::NotATransaction { place, value });
         }
         let process = operation.process();
         match event {
             // The loader has already checked that invocations and completions are paired.
-            Event::Call => recorder.invoke(process, time, place.any_line()).unwrap_or(()),
+            Event::Call => recorder.invoke(process, time, place.effective_line()).unwrap_or(()),
             Event::End => {
                 recorder
-                    .complete(process, operation.outcome(), time, place.any_line())
+                    .complete(process, operation.outcome(), time, place.effective_line())
                     .unwrap_or(Ok(()))?;
             }
         }
@@ -278,7 +278,7 @@ fn is_text(bytes: &[u8]) -> bool {
 
 /// Reads lines of `r(key,value,session,transaction)`. The operations of a transaction need not be
 /// adjacent. A session's transactions are ordered by their first lines.
-fn read_text(bytes: &[u8]) -> Result<History, Refusal> {
+fn read_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
     struct ParsedTxn {
         session: u64,
         line: u32,
@@ -294,7 +294,7 @@ fn read_text(bytes: &[u8]) -> Result<History, Refusal> {
             continue;
         }
         let syntax_error =
-            || Refusal::NotText { line, found: String::from_utf8_lossy(text).into_owned() };
+            || InvalidHistory::NotText { line, found: String::from_utf8_lossy(text).into_owned() };
         let (f, [key, value, session, txn]) = parse_operation(text).ok_or_else(syntax_error)?;
         let key = recorder.int_key(key);
         let kind = match (f, value) {

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::error::Refusal;
+use super::error::InvalidHistory;
 use super::history::{Datum, History, List, NEVER, Op, OpKind, Txn};
 use super::written::WriteIndex;
 use super::{predicate, sets, versions};
@@ -198,7 +198,7 @@ impl Recorder {
         outcome: Outcome,
         time: Option<u64>,
         line: u32,
-    ) -> Option<Result<(), Refusal>> {
+    ) -> Option<Result<(), InvalidHistory>> {
         let id = self.session(process);
         let event = self.next_event(time);
         let session = &mut self.sessions[id as usize];
@@ -215,7 +215,7 @@ impl Recorder {
             };
             let same_length = session.invoked.len() == self.ops.len();
             if !same_length || !session.invoked.iter().zip(&self.ops).all(agree) {
-                return Some(Err(Refusal::OtherShape { line, since: session.line }));
+                return Some(Err(InvalidHistory::OtherShape { line, since: session.line }));
             }
         } else {
             std::mem::swap(&mut self.ops, &mut session.invoked);
@@ -239,7 +239,7 @@ impl Recorder {
     }
 
     /// Returns the history, after all events have been recorded.
-    pub(super) fn finish(mut self, has_real_time: bool) -> Result<History, Refusal> {
+    pub(super) fn finish(mut self, has_real_time: bool) -> Result<History, InvalidHistory> {
         for id in 0..self.sessions.len() as u32 {
             if self.sessions[id as usize].is_pending {
                 self.abandon_pending(id);
@@ -254,7 +254,7 @@ impl Recorder {
             (list.text, list.ends) = (Vec::new(), Vec::new());
         }
         if history.is_empty() {
-            return Err(Refusal::Empty);
+            return Err(InvalidHistory::Empty);
         }
         sets::resolve(&mut history);
         predicate::resolve(&mut history)?;

@@ -6,7 +6,7 @@
 
 use super::history::{Datum, OpKind};
 use super::recorder::{Recorder, int, is_separator};
-use crate::history::{Outcome, Value, needs_attention};
+use crate::history::{Outcome, Value, needs_general_parser};
 
 /// Scans a history in chunks of complete lines.
 #[derive(Debug, Default)]
@@ -174,7 +174,7 @@ impl<'a> Line<'a> {
                         self.skip_value()?;
                     }
                 }
-                _ if needs_attention(str::from_utf8(name).ok()?) => return None,
+                _ if needs_general_parser(str::from_utf8(name).ok()?) => return None,
                 _ => self.skip_value()?,
             }
         }

@@ -151,10 +151,22 @@ impl Violation {
             Anomaly::Internal => {
                 format!("{reader} wrote {value} to {key}, but its own later read did not return it")
             }
+            Anomaly::FutureRead if reader != writer => {
+                format!(
+                    "{reader} read {writer}'s write to {key}, which is newer than its own later \
+                     write of {value}"
+                )
+            }
             Anomaly::FutureRead => {
                 format!("{reader} read {value} in {key} before writing that value itself")
             }
             Anomaly::DuplicateElement => format!("{reader} read {value} in {key} twice"),
+            Anomaly::DirtyWrite if reader == writer => {
+                format!(
+                    "the writes of {writer} to {key} are out of order or incomplete, at its write \
+                     of {value}"
+                )
+            }
             Anomaly::DirtyWrite => {
                 format!(
                     "the writes of {writer} and {reader} to {key} are interleaved, at {reader}'s \
@@ -568,7 +580,7 @@ fn classify(isolation: Isolation, hops: &[Hop], facts: &Facts<'_>) -> Anomaly {
 impl fmt::Display for Violation {
     /// Prints the transactions of the cycle, with the evidence for each dependency between them.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}: breaks {}", self.anomaly, self.level)?;
+        writeln!(f, "{}: violates {}", self.anomaly, self.level)?;
         let row = |f: &mut fmt::Formatter<'_>, position: usize| {
             let txn = &self.transactions[position];
             let place = if txn.line == 0 { String::new() } else { format!("line {}, ", txn.line) };

@@ -1,6 +1,6 @@
 //! An index of all writes by key and value.
 
-use super::error::Refusal;
+use super::error::InvalidHistory;
 use super::history::{Datum, History, OpKind};
 use super::table::Table;
 use crate::history::Outcome;
@@ -45,8 +45,8 @@ impl WriteIndex {
     ///
     /// # Errors
     ///
-    /// Returns [`Refusal::WrittenTwice`] if a value does not identify a unique write.
-    pub(super) fn new(history: &History) -> Result<Self, Refusal> {
+    /// Returns [`InvalidHistory::WrittenTwice`] if a value does not identify a unique write.
+    pub(super) fn new(history: &History) -> Result<Self, InvalidHistory> {
         let keys = history.keys.len();
         let mut found: Vec<(u32, Write)> = Vec::new();
         // For each key, the index in `found` of its last write, which may be from an earlier
@@ -88,7 +88,7 @@ impl WriteIndex {
                 let mut lines =
                     [twice[0].txn, twice[1].txn].map(|txn| history.txns[txn as usize].line);
                 lines.sort_unstable();
-                return Err(Refusal::WrittenTwice {
+                return Err(InvalidHistory::WrittenTwice {
                     line: lines[1],
                     since: lines[0],
                     key: history.keys.get(key).clone(),

@@ -1,6 +1,6 @@
 //! Warnings for a VALID verdict that depends on how the history was interpreted.
 
-use super::guarantees::{Kept, Row};
+use super::guarantees::{Row, Status};
 use crate::history::{History, Operation, Outcome, ValueId};
 use crate::linearizability::{Limit, Options, Verdict, check};
 use crate::model::{Model, NilRead};
@@ -53,12 +53,12 @@ fn nil_reads(operation: Operation<'_>) -> usize {
 
 /// Marks the session and real-time levels that held as unknown, for a history without invocations.
 pub(super) fn mark_ordered_levels_unknown(rows: &mut [Row]) {
-    for row in rows.iter_mut().filter(|row| row.verdict == Kept::Held) {
+    for row in rows.iter_mut().filter(|row| row.verdict == Status::Held) {
         if let Ok(level) = row.guarantee.parse::<Level>()
             && level.order != Order::Free
         {
             let unordered = Level::new(level.isolation, Order::Free);
-            (row.verdict, row.tested) = (Kept::Unknown, None);
+            (row.verdict, row.tested) = (Status::Unknown, None);
             row.why = Some(format!(
                 "without invocations the order of transactions cannot be checked; try -c {unordered}"
             ));

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use super::guarantees::{Judgement, Kept, LINEARIZABLE, Row, collection_rows_within};
+use super::guarantees::{GuaranteeCheck, LINEARIZABLE, Row, Status, collection_rows_within};
 use super::subject::{Subject, Transactions};
 use super::{
-    CheckError, Counterexample, Extra, Findings, JudgeError, Outcomes, Report, Spec, VerdictWord,
-    caveats, detect, durability, hints, isolation,
+    CheckError, Counterexample, EvaluationError, Extra, Findings, Outcomes, Report, Spec,
+    VerdictKind, caveats, detect, durability, hints, isolation,
 };
 use crate::history::{Event, EventType, Format, History, Loaded, Process};
 use crate::linearizability::{self, Budget, Examined, Resource, Verdict};
@@ -19,7 +19,11 @@ impl Spec {
     ///
     /// # Errors
     /// If the operations do not match `subject`.
-    pub fn check_as(&self, subject: &Subject, history: &History) -> Result<Report, JudgeError> {
+    pub fn check_as(
+        &self,
+        subject: &Subject,
+        history: &History,
+    ) -> Result<Report, EvaluationError> {
         self.decide(Some(subject), history, None, &self.budget())
     }
 
@@ -141,7 +145,7 @@ impl Spec {
         history: &History,
         clock: Option<Instant>,
         budget: &Budget,
-    ) -> Result<Report, JudgeError> {
+    ) -> Result<Report, EvaluationError> {
         let mut report = Report::new(subject.cloned(), history.len());
         report.memory.history = history.bytes();
         match subject {
@@ -188,9 +192,9 @@ impl Spec {
         report: &mut Report,
         history: &transactions::History,
         budget: &Budget,
-    ) -> Result<(), JudgeError> {
+    ) -> Result<(), EvaluationError> {
         let (required, others) = self.all_levels();
-        let (checked, notes) = isolation::judge_within(
+        let (checked, notes) = isolation::check_within(
             history,
             (&required, &others),
             &self.elle_levels,
@@ -207,7 +211,7 @@ impl Spec {
         if let Some((verified, took)) = checked.verified {
             verified?;
             let is_proved = self.elle_levels.iter().all(|level| level.has_witness());
-            if is_proved && report.guarantees.iter().all(|row| row.verdict == Kept::Held) {
+            if is_proved && report.guarantees.iter().all(|row| row.verdict == Status::Held) {
                 report.certified = Some(true);
                 report.milliseconds.certify = Some(milliseconds(took));
             }
@@ -223,14 +227,14 @@ impl Spec {
         model: Option<&Model>,
         clock: Option<Instant>,
         budget: &Budget,
-    ) -> Result<(), JudgeError> {
+    ) -> Result<(), EvaluationError> {
         let required = self.required();
         let searched = model.filter(|_| required.linearizable || self.extra != Extra::Nothing);
         let verdict = searched.map(|model| self.search(report, history, model, clock));
         let verdict = verdict.transpose()?;
         let options = &Spec::consistency(model, required.clocks);
         let all = self.extra == Extra::Everything;
-        let mut rows = Judgement { guarantees: &required, all, options }.rows_within(
+        let mut rows = GuaranteeCheck { guarantees: &required, all, options }.rows_within(
             history,
             verdict.as_ref(),
             &budget.extended(),
@@ -244,7 +248,10 @@ impl Spec {
             }
             Some(Verdict::Unknown(bound)) => report.bound = Some(bound),
             None if required.linearizable => {
-                rows.insert(0, Row { tested: Some(0), ..Row::new(LINEARIZABLE, true, Kept::Held) });
+                rows.insert(
+                    0,
+                    Row { tested: Some(0), ..Row::new(LINEARIZABLE, true, Status::Held) },
+                );
             }
             Some(Verdict::Invalid(_)) | None => {}
         }
@@ -259,7 +266,7 @@ impl Spec {
         history: &History,
         model: &Model,
         clock: Option<Instant>,
-    ) -> Result<Verdict, JudgeError> {
+    ) -> Result<Verdict, EvaluationError> {
         let Examined { verdict, parts, engines, memory } =
             linearizability::examine(history, model, &self.limits)?;
         (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
@@ -282,13 +289,14 @@ impl Spec {
 impl Report {
     /// Attaches the checked history to the report, with warnings about its `file`.
     fn add_source(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
-        self.warnings = warnings.iter().map(|it| it.quoting(&history.first_skipped)).collect();
+        self.warnings =
+            warnings.iter().map(|it| it.message_with_excerpt(&history.first_skipped)).collect();
         self.warnings.extend_from_slice(&history.file_warnings);
         if history.lacks_invocations {
             caveats::mark_ordered_levels_unknown(&mut self.guarantees);
             self.conclude();
         }
-        if self.verdict() == VerdictWord::Valid {
+        if self.verdict() == VerdictKind::Valid {
             self.warnings.extend(caveats::coarse_clock(&history));
         }
         (self.file, self.format, self.history) = (file, format.to_string(), history);

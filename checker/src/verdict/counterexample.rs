@@ -112,7 +112,7 @@ impl OperationLine {
 
     /// Returns the line number that messages use for this operation: that of its completion, or
     /// else of its invocation.
-    pub fn told_line(&self) -> u32 {
+    pub fn display_line(&self) -> u32 {
         if self.end_line > 0 { self.end_line } else { self.line }
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn row(
     }
     let marker = history.named_events().iter().find(|event| &*event.f == FINAL_READS)?;
     let finals = history.operations().filter(|operation| operation.follows(marker));
-    let lines = finals.filter_map(|it| Some(it.return_place()?.any_line())).collect();
+    let lines = finals.filter_map(|it| Some(it.return_place()?.effective_line())).collect();
     let finding = check(history, transactions, &lines, given.clocks == Clocks::PERFECT);
     Some(Row::of(Guarantee::NoLostWrites.as_str(), true, finding, history))
 }
@@ -121,13 +121,13 @@ fn writers<'a>(
 
 #[cfg(test)]
 mod tests {
-    use crate::verdict::guarantees::Kept::{self, Held, Unknown, Violated};
+    use crate::verdict::guarantees::Status::{self, Held, Unknown, Violated};
     use crate::verdict::subject::{Subject, Transactions};
-    use crate::{Spec, VerdictWord};
+    use crate::{Spec, VerdictKind};
 
     /// Checks transactions that ran one after another. `END` starts the final reads, and `?` makes a transaction
     /// indeterminate. Returns the result of `no-lost-writes`.
-    fn check(guarantees: &str, transactions: &[&str]) -> Option<Kept> {
+    fn check(guarantees: &str, transactions: &[&str]) -> Option<Status> {
         let mut text = String::new();
         for (process, transaction) in transactions.iter().enumerate() {
             if *transaction == "END" {
@@ -147,7 +147,7 @@ mod tests {
         let report = spec.check_reader(text.as_bytes(), "test").unwrap();
         let row = report.guarantees.iter().find(|row| row.guarantee == "no-lost-writes")?;
         if row.verdict == Violated {
-            assert_eq!((report.verdict(), row.operations.len()), (VerdictWord::Violation, 2));
+            assert_eq!((report.verdict(), row.operations.len()), (VerdictKind::Violation, 2));
         }
         Some(row.verdict)
     }

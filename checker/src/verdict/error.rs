@@ -8,7 +8,7 @@ use crate::collections::CollectionError;
 use crate::history::{HistoryError, LoadError, Problem, ReadError};
 use crate::linearizability::{CertificateError, Engine};
 use crate::model::ModelError;
-use crate::transactions::{Contradiction, Refusal};
+use crate::transactions::{Contradiction, InvalidHistory};
 
 /// An error that prevented a history from being checked.
 #[derive(Debug, thiserror::Error)]
@@ -23,7 +23,7 @@ pub enum CheckError {
         /// The history's name.
         file: String,
         /// The underlying error.
-        error: Box<JudgeError>,
+        error: Box<EvaluationError>,
     },
     /// An operation belongs to a process with a name instead of a number.
     #[error(
@@ -83,7 +83,7 @@ pub enum CheckError {
         /// The history's name.
         file: String,
         /// The verifier's error.
-        error: Box<JudgeError>,
+        error: Box<EvaluationError>,
     },
     /// A growing history could not be read or checked.
     #[cfg(feature = "stream")]
@@ -100,10 +100,10 @@ pub enum CheckError {
 }
 
 impl CheckError {
-    pub(super) fn of(file: String, error: JudgeError) -> Self {
+    pub(super) fn of(file: String, error: EvaluationError) -> Self {
         let error = Box::new(error);
         match *error {
-            JudgeError::Certificate(_) | JudgeError::Contradiction(_) => {
+            EvaluationError::Certificate(_) | EvaluationError::Contradiction(_) => {
                 CheckError::Rejected { file, error }
             }
             _ => CheckError::Operations { file, error },
@@ -120,7 +120,7 @@ impl CheckError {
                 )
             }
             CheckError::Operations { error, .. } => {
-                let JudgeError::Model(ModelError::UnknownFunction { f, .. }) = &**error else {
+                let EvaluationError::Model(ModelError::UnknownFunction { f, .. }) = &**error else {
                     return None;
                 };
                 functions::similar(f).map(|similar| format!("did you mean `{similar}`?"))
@@ -133,7 +133,7 @@ impl CheckError {
 /// An error that prevented a history from being checked against a known model, such as that of a
 /// run's workload.
 #[derive(Debug, thiserror::Error)]
-pub enum JudgeError {
+pub enum EvaluationError {
     /// The history file cannot be read.
     #[error("the run's history cannot be read")]
     Read(#[from] LoadError),
@@ -160,7 +160,7 @@ pub enum JudgeError {
     Collection(#[from] CollectionError),
     /// The operations are not valid transactions.
     #[error("the run's operations are not valid transactions")]
-    Transactions(#[from] Refusal),
+    Transactions(#[from] InvalidHistory),
     /// The verifier rejected an order of transactions. This is a bug in the checker.
     #[error("the verifier rejected the order of transactions that the checker found")]
     Contradiction(#[from] Contradiction),

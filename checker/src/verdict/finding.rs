@@ -8,13 +8,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::guarantees::{self, Kept, Row};
+use super::guarantees::{self, Row, Status};
 use crate::history::{Event, Process, Value};
 
 /// The overall verdict on a history or run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum VerdictWord {
+pub enum VerdictKind {
     /// The guarantees were exercised, and they held.
     Valid,
     /// There is proof that the system is incorrect.
@@ -23,21 +23,21 @@ pub enum VerdictWord {
     Unknown,
 }
 
-impl VerdictWord {
+impl VerdictKind {
     /// Returns the verdict in capitals, as the terminal shows it.
     pub fn as_str(self) -> &'static str {
         match self {
-            VerdictWord::Valid => "VALID",
-            VerdictWord::Violation => "VIOLATION",
-            VerdictWord::Unknown => "UNKNOWN",
+            VerdictKind::Valid => "VALID",
+            VerdictKind::Violation => "VIOLATION",
+            VerdictKind::Unknown => "UNKNOWN",
         }
     }
 
     /// Combines two verdicts: a violation outranks unknown, which outranks valid.
     #[must_use]
-    pub fn worst(self, other: VerdictWord) -> VerdictWord {
+    pub fn worst(self, other: VerdictKind) -> VerdictKind {
         match (self, other) {
-            (VerdictWord::Valid, _) | (_, VerdictWord::Violation) => other,
+            (VerdictKind::Valid, _) | (_, VerdictKind::Violation) => other,
             _ => self,
         }
     }
@@ -119,8 +119,8 @@ impl FindingKind {
     }
 
     /// Returns the verdict that a finding of this kind forces unless it is waived.
-    pub fn verdict(self) -> VerdictWord {
-        if self <= FindingKind::Invariant { VerdictWord::Violation } else { VerdictWord::Unknown }
+    pub fn verdict(self) -> VerdictKind {
+        if self <= FindingKind::Invariant { VerdictKind::Violation } else { VerdictKind::Unknown }
     }
 
     /// Whether the run or check was complete, but tested too little.
@@ -190,7 +190,7 @@ impl Finding {
     pub fn is_certain_violation(&self) -> bool {
         let is_provisional = self.kind == FindingKind::Guarantee
             && self.name.as_deref().is_some_and(guarantees::needs_final_state);
-        self.kind.verdict() == VerdictWord::Violation && !self.waived && !is_provisional
+        self.kind.verdict() == VerdictKind::Violation && !self.waived && !is_provisional
     }
 
     /// Returns the value of the history event that records this finding.
@@ -249,8 +249,8 @@ impl Finding {
             return Some(Finding { name: name.map(str::to_owned), waived, ..finding });
         }
         let kind = match row.verdict {
-            Kept::Violated if row.given => FindingKind::Guarantee,
-            Kept::Unknown if row.given => FindingKind::Undecided,
+            Status::Violated if row.given => FindingKind::Guarantee,
+            Status::Unknown if row.given => FindingKind::Undecided,
             _ => return None,
         };
         let message = guarantees::sentence(row);
@@ -264,7 +264,7 @@ impl Finding {
         let waived = if self.waived { WAIVED } else { "" };
         let name = self.name.as_ref().map_or(String::new(), |name| format!(":{name}"));
         let guarantee = format!("{waived}{}{name}", self.kind).into();
-        let row = Row { guarantee, ..Row::new("", false, Kept::Unknown) };
+        let row = Row { guarantee, ..Row::new("", false, Status::Unknown) };
         let lines = [&self.message].into_iter().chain(&self.details);
         Row { why: Some(lines.map(String::as_str).collect::<Vec<_>>().join("\n")), ..row }
     }
@@ -347,8 +347,8 @@ impl Findings {
     }
 
     /// Computes the verdict. Nothing masks a violation, and any other finding rules out valid.
-    pub fn verdict(&self) -> VerdictWord {
-        self.decisive().map_or(VerdictWord::Valid, |finding| finding.kind.verdict())
+    pub fn verdict(&self) -> VerdictKind {
+        self.decisive().map_or(VerdictKind::Valid, |finding| finding.kind.verdict())
     }
 
     /// Whether the verdict is unknown only because too little was tested.
@@ -421,7 +421,7 @@ mod tests {
             for finding in [plain, Finding { waived: true, ..full }] {
                 assert_eq!(Finding::of_event(&event(finding.to_value())).as_ref(), Some(&finding));
                 let row = finding.to_row();
-                assert!(row.is_finding() && !row.given && row.verdict != Kept::Violated);
+                assert!(row.is_finding() && !row.given && row.verdict != Status::Violated);
                 assert_eq!(Finding::of_row(&row), Some(finding));
             }
         }
@@ -429,7 +429,7 @@ mod tests {
 
     #[test]
     fn the_verdict_is_the_worst_of_all_findings_that_are_not_waived() {
-        assert_eq!(Findings::default().verdict(), VerdictWord::Valid);
+        assert_eq!(Findings::default().verdict(), VerdictKind::Valid);
         for one in FindingKind::all() {
             for other in FindingKind::all().filter(|other| *other != one) {
                 let mut both: Findings =
@@ -438,7 +438,7 @@ mod tests {
                 both.waive(one);
                 assert_eq!(both.verdict(), other.verdict());
                 both.waive(other);
-                assert_eq!((both.verdict(), both.iter().count()), (VerdictWord::Valid, 2));
+                assert_eq!((both.verdict(), both.iter().count()), (VerdictKind::Valid, 2));
             }
         }
     }
@@ -447,7 +447,7 @@ mod tests {
     fn a_finding_of_a_newer_release_is_not_ignored() {
         let value = Value::map([(Value::text("kind"), Value::text("bad-weather"))]);
         let findings = Findings::of_events(&[event(value)]);
-        assert_eq!(findings.verdict(), VerdictWord::Unknown);
+        assert_eq!(findings.verdict(), VerdictKind::Unknown);
         assert!(findings.decisive().unwrap().message.contains("bad-weather"));
     }
 }

@@ -4,6 +4,8 @@
 //! reported for information only. For example, an eventually consistent store does not claim
 //! linearizability, so its report includes a counterexample without failing the test.
 
+mod deprecated;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -17,6 +19,9 @@ use crate::linearizability::{Budget, Verdict};
 use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
 
 use super::OperationLine;
+
+#[doc(hidden)]
+pub use deprecated::*;
 
 /// The name of the linearizability guarantee.
 pub const LINEARIZABLE: &str = "linearizable";
@@ -44,7 +49,7 @@ pub struct Guarantees {
 impl Guarantees {
     /// Returns linearizability, which implies all other guarantees.
     pub fn linearizable() -> Self {
-        Guarantees { linearizable: true, ..Guarantees::these([], Clocks::PERFECT) }
+        Guarantees { linearizable: true, ..Guarantees::only([], Clocks::PERFECT) }
     }
 
     /// Returns linearizability for single operations, and the level `isolation` for transactions.
@@ -53,7 +58,7 @@ impl Guarantees {
     }
 
     /// Returns only the guarantees in `others`, without linearizability.
-    pub fn these(others: impl IntoIterator<Item = Guarantee>, clocks: Clocks) -> Self {
+    pub fn only(others: impl IntoIterator<Item = Guarantee>, clocks: Clocks) -> Self {
         let others = others.into_iter().collect();
         Guarantees { linearizable: false, others, isolation: None, clocks }
     }
@@ -65,18 +70,18 @@ impl Guarantees {
 
     /// Returns the guarantees of any durable replicated store: eventually every write is present,
     /// and all replicas agree. Only these remain if followers serve reads from their local state.
-    pub fn lasting() -> Self {
-        let lasting = [
+    pub fn eventual() -> Self {
+        let eventual = [
             Guarantee::Convergence,
             Guarantee::NoLostWrites,
             Guarantee::NoResurrection,
             Guarantee::NoValuesFromNowhere,
         ];
-        Guarantees::these(lasting, Clocks::PERFECT)
+        Guarantees::only(eventual, Clocks::PERFECT)
     }
 
     /// Returns `true` if no guarantee is claimed.
-    pub fn is_nothing(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         !self.linearizable && self.others.is_empty() && self.isolation.is_none()
     }
 
@@ -114,7 +119,7 @@ impl FromStr for Guarantees {
         let clocks =
             CLOCKS.iter().find_map(|(clocks, suffix)| Some((*clocks, text.strip_suffix(suffix)?)));
         let (clocks, names) = clocks.unwrap_or((Clocks::PERFECT, text));
-        let mut guarantees = Guarantees::these([], clocks);
+        let mut guarantees = Guarantees::only([], clocks);
         if names == "all" {
             return Ok(Guarantees {
                 linearizable: true,
@@ -168,7 +173,7 @@ impl TryFrom<String> for Guarantees {
 /// The result of checking one guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kept {
+pub enum Status {
     /// No violation was found.
     Held,
     /// The guarantee was violated.
@@ -177,13 +182,13 @@ pub enum Kept {
     Unknown,
 }
 
-impl Kept {
+impl Status {
     /// Returns the name used in reports and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
-            Kept::Held => "held",
-            Kept::Violated => "violated",
-            Kept::Unknown => "unknown",
+            Status::Held => "held",
+            Status::Violated => "violated",
+            Status::Unknown => "unknown",
         }
     }
 }
@@ -196,7 +201,7 @@ pub struct Row {
     /// Whether the system claims the guarantee. Only claimed guarantees affect the verdict.
     pub given: bool,
     /// Whether the guarantee held.
-    pub verdict: Kept,
+    pub verdict: Status,
     /// Number of times that the history exercised the guarantee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tested: Option<u64>,
@@ -211,7 +216,7 @@ pub struct Row {
     pub anomaly: Option<Anomaly>,
     /// The cycle of ordering constraints that proves the violation, if there is one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub cycle: Vec<Before>,
+    pub cycle: Vec<OrderConstraint>,
     /// The transactions that violate an isolation level, and the dependencies between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Box<transactions::Violation>>,
@@ -219,7 +224,7 @@ pub struct Row {
 
 /// An ordering constraint between two operations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Before {
+pub struct OrderConstraint {
     /// The operation that must come first.
     pub from: OperationLine,
     /// The operation that must come second.
@@ -230,7 +235,7 @@ pub struct Before {
 
 impl Row {
     /// Creates a row with a result but no details.
-    pub fn new(guarantee: &'static str, given: bool, verdict: Kept) -> Self {
+    pub fn new(guarantee: &'static str, given: bool, verdict: Status) -> Self {
         let (tested, why, anomaly) = (None, None, None);
         let (operations, cycle) = (Vec::new(), Vec::new());
         let guarantee = guarantee.into();
@@ -241,18 +246,18 @@ impl Row {
     /// Creates a row from `finding`, including the operations that prove a violation.
     pub fn of(guarantee: &'static str, given: bool, finding: Finding, history: &History) -> Self {
         let line = |id: &OpId| OperationLine::of(history, *id);
-        let row = Row::new(guarantee, given, Kept::Held);
+        let row = Row::new(guarantee, given, Status::Held);
         match finding {
             Finding::Held { tested } => Row { tested: Some(tested), ..row },
-            Finding::Unknown { why } => Row { verdict: Kept::Unknown, why: Some(why), ..row },
+            Finding::Unknown { why } => Row { verdict: Status::Unknown, why: Some(why), ..row },
             Finding::Violated(violation) => {
-                let before = |edge: &Edge| Before {
+                let before = |edge: &Edge| OrderConstraint {
                     from: line(&edge.from),
                     to: line(&edge.to),
                     reason: edge.reason,
                 };
                 Row {
-                    verdict: Kept::Violated,
+                    verdict: Status::Violated,
                     operations: violation.proof.iter().map(line).collect(),
                     cycle: violation.cycle.iter().map(before).collect(),
                     anomaly: violation.anomaly,
@@ -266,12 +271,12 @@ impl Row {
     /// Returns the result as text. Appends `(not guaranteed)` if an unclaimed guarantee did not
     /// hold.
     pub fn outcome(&self) -> String {
-        let is_unclaimed = !self.given && self.verdict != Kept::Held;
+        let is_unclaimed = !self.given && self.verdict != Status::Held;
         format!("{}{}", self.verdict.as_str(), if is_unclaimed { " (not guaranteed)" } else { "" })
     }
 
     /// Returns a one-line summary, such as `held, tested 512 times`, or the result with its reason.
-    pub fn remark(&self) -> String {
+    pub fn summary(&self) -> String {
         let outcome = self.outcome();
         match (&self.why, self.tested) {
             (Some(why), _) => format!("{outcome}: {why}"),
@@ -285,7 +290,7 @@ impl Row {
 
 /// Settings for checking a history against guarantees.
 #[derive(Clone, Copy, Debug)]
-pub struct Judgement<'a> {
+pub struct GuaranteeCheck<'a> {
     /// The guarantees that the system claims.
     pub guarantees: &'a Guarantees,
     /// Whether to check the unclaimed guarantees too.
@@ -294,7 +299,7 @@ pub struct Judgement<'a> {
     pub options: &'a Options,
 }
 
-impl Judgement<'_> {
+impl GuaranteeCheck<'_> {
     /// Returns a row for `linearizability`, if it is given, and one for each claimed guarantee.
     /// With `all`, returns a row for every guarantee, unless the history is linearizable, which
     /// implies them all.
@@ -313,11 +318,11 @@ impl Judgement<'_> {
         let strongest = linearizability
             .map(|verdict| linearizability_row(given.linearizable, history, verdict));
         let mut rows: Vec<Row> = strongest.into_iter().collect();
-        let all = self.all && rows.iter().all(|row| row.verdict != Kept::Held);
+        let all = self.all && rows.iter().all(|row| row.verdict != Status::Held);
         let is_requested = |guarantee: &Guarantee| all || given.others.contains(guarantee);
         let requested: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_requested).collect();
         for consistency::Row { promise: guarantee, finding } in
-            consistency::judge_within(history, &requested, self.options, budget)
+            consistency::check_within(history, &requested, self.options, budget)
         {
             let is_given = given.others.contains(&guarantee);
             rows.push(Row::of(guarantee.as_str(), is_given, finding, history));
@@ -367,9 +372,9 @@ pub(super) fn collection_rows_within(
     let is_bank = matches!(collection, Collection::Bank { .. });
     let is_given = |property: &Property| {
         let follows = property.guarantee().map(|guarantee| given.others.contains(&guarantee));
-        is_isolated || follows.unwrap_or(!is_bank && !given.is_nothing())
+        is_isolated || follows.unwrap_or(!is_bank && !given.is_empty())
     };
-    let properties = collection.judge_within(history, budget)?.into_iter();
+    let properties = collection.check_within(history, budget)?.into_iter();
     let row = |property: Property| {
         let is_given = property.is_required && is_given(&property);
         Row::of(property.name, is_given, property.finding, history)
@@ -383,8 +388,8 @@ fn given(rows: &[Row]) -> impl Iterator<Item = &Row> {
 }
 
 /// Returns the first claimed guarantee that was violated.
-pub fn broken(rows: &[Row]) -> Option<&Row> {
-    given(rows).find(|row| row.verdict == Kept::Violated)
+pub fn first_violated(rows: &[Row]) -> Option<&Row> {
+    given(rows).find(|row| row.verdict == Status::Violated)
 }
 
 /// Guarantees that can be checked only at the end of a history. Until then, a missing write may
@@ -406,18 +411,18 @@ pub(super) fn needs_final_state(guarantee: &str) -> bool {
 }
 
 /// Returns the first claimed guarantee with a violation that no later events can undo.
-pub fn broken_for_good(rows: &[Row]) -> Option<&Row> {
-    given(rows).find(|row| row.verdict == Kept::Violated && !needs_final_state(&row.guarantee))
+pub fn first_certain_violation(rows: &[Row]) -> Option<&Row> {
+    given(rows).find(|row| row.verdict == Status::Violated && !needs_final_state(&row.guarantee))
 }
 
 /// Marks as undecided the violations that an incomplete run cannot prove, because a missing write
 /// may just have been late.
 pub(super) fn mark_final_state_undecided(rows: &mut [Row]) {
     for row in rows {
-        if row.verdict == Kept::Violated && needs_final_state(&row.guarantee) {
+        if row.verdict == Status::Violated && needs_final_state(&row.guarantee) {
             let why = Some("the run ended before the final reads were complete".to_owned());
             let guarantee = row.guarantee.clone();
-            *row = Row { guarantee, why, ..Row::new("", row.given, Kept::Unknown) };
+            *row = Row { guarantee, why, ..Row::new("", row.given, Status::Unknown) };
         }
     }
 }
@@ -426,10 +431,10 @@ pub(super) fn mark_final_state_undecided(rows: &mut [Row]) {
 pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
     let severity = |row: &Row| match (row.verdict, row.why.as_deref()) {
         // Ignore keys without final reads, as long as some other key has them.
-        (Kept::Unknown, Some(consistency::NOT_READ | consistency::NOT_READ_TWICE)) => 0,
-        (Kept::Held, _) => 1,
-        (Kept::Unknown, _) => 2,
-        (Kept::Violated, _) => 3,
+        (Status::Unknown, Some(consistency::NOT_READ | consistency::NOT_READ_TWICE)) => 0,
+        (Status::Held, _) => 1,
+        (Status::Unknown, _) => 2,
+        (Status::Violated, _) => 3,
     };
     for other in others {
         match rows.iter_mut().find(|row| row.guarantee == other.guarantee) {
@@ -442,7 +447,7 @@ pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
 
 /// Returns the first claimed guarantee that could not be decided.
 pub fn undecided(rows: &[Row]) -> Option<&Row> {
-    given(rows).find(|row| row.verdict == Kept::Unknown)
+    given(rows).find(|row| row.verdict == Status::Unknown)
 }
 
 /// Returns `true` if there are claimed guarantees, and the history exercised none of them.
@@ -480,7 +485,7 @@ pub fn sentence(row: &Row) -> String {
     let why = row.why.as_deref().unwrap_or_default();
     match (&*row.guarantee, row.verdict) {
         (LINEARIZABLE, _) => why.to_owned(),
-        (guarantee, Kept::Violated) => format!("{guarantee} is violated: {why}"),
+        (guarantee, Status::Violated) => format!("{guarantee} is violated: {why}"),
         (guarantee, _) => format!("{guarantee}: {why}"),
     }
 }
@@ -491,11 +496,11 @@ mod tests {
 
     #[test]
     fn remark_includes_the_test_count() {
-        let remark = |tested| {
-            Row { tested: Some(tested), ..Row::new(LINEARIZABLE, true, Kept::Held) }.remark()
+        let summary = |tested| {
+            Row { tested: Some(tested), ..Row::new(LINEARIZABLE, true, Status::Held) }.summary()
         };
         assert_eq!(
-            [0, 1, 2].map(remark),
+            [0, 1, 2].map(summary),
             ["never tested", "held, tested once", "held, tested 2 times"]
         );
     }

@@ -87,7 +87,7 @@ fn better_initial(
     let (limit, explanation_limit) = (Limit::Steps(100_000), Limit::Steps(0));
     let options =
         Options { limit, explanation_limit, memory: budget.memory(), ..Options::default() };
-    let within_budget = candidates.into_iter().take_while(|_| !budget.is_over());
+    let within_budget = candidates.into_iter().take_while(|_| !budget.is_exhausted());
     within_budget.filter(|value| !value.is_nil()).find(|value| {
         let mut other = model.clone();
         if let Model::Register { initial, .. } | Model::CasRegister { initial, .. } = &mut other {

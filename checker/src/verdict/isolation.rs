@@ -1,5 +1,7 @@
 //! Checks transactions against isolation levels, and reports the results as guarantee rows.
 
+mod deprecated;
+
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -7,16 +9,19 @@ use serde::{Deserialize, Serialize};
 use crate::history::{self, Outcome};
 use crate::linearizability::{Budget, Limit};
 use crate::transactions::{
-    self, Answer, Contradiction, Decided, ElleAnswer, ElleLevel, History, Isolation, Level,
-    MicroOp, Options, Order, Refusal, Report, Violation, Witness,
+    self, Answer, Contradiction, Decided, ElleAnswer, ElleLevel, History, InvalidHistory,
+    Isolation, Level, MicroOp, Options, Order, Report, Violation, Witness,
 };
 
 use super::OperationLine;
-use super::guarantees::{Kept, Row};
+use super::guarantees::{Row, Status};
+
+#[doc(hidden)]
+pub use deprecated::*;
 
 /// The result of checking a history of transactions.
 #[derive(Debug)]
-pub struct Judged {
+pub struct IsolationResult {
     /// One row for each requested level.
     pub rows: Vec<Row>,
     /// The results for all levels up to the strongest requested one.
@@ -40,7 +45,7 @@ pub struct LevelOrder {
     pub lines: Vec<u32>,
 }
 
-impl Judged {
+impl IsolationResult {
     /// Returns the orders that prove the strongest levels which hold.
     pub(super) fn orders(&self) -> Vec<LevelOrder> {
         let line = |position: &u32| self.lines[*position as usize];
@@ -72,7 +77,7 @@ impl Judged {
 ///
 /// # Errors
 /// Lists the known names if this is none of them.
-pub fn forbidding(anomaly: &str) -> Result<Level, String> {
+pub fn weakest_level_forbidding(anomaly: &str) -> Result<Level, String> {
     if let Some(level) = anomaly.strip_suffix("-cycle-exists").and_then(|it| it.parse().ok()) {
         return Ok(level);
     }
@@ -104,13 +109,13 @@ pub fn forbidding(anomaly: &str) -> Result<Level, String> {
 ///
 /// # Errors
 /// If an operation is not a transaction, or if two transactions write the same value.
-pub fn judge(
+pub fn check(
     history: &history::History,
     (given, others): (&[Level], &[Level]),
     certify: bool,
-) -> Result<Judged, Refusal> {
+) -> Result<IsolationResult, InvalidHistory> {
     let transactions = History::from_operations(history)?;
-    let mut checked = judge_transactions(&transactions, (given, others), certify);
+    let mut checked = check_transactions(&transactions, (given, others), certify);
     add_operations(&mut checked.rows, history);
     Ok(checked)
 }
@@ -128,25 +133,25 @@ pub(super) fn add_operations(rows: &mut [Row], history: &history::History) {
     }
 }
 
-/// Like [`judge`], for a history that is already in the form of transactions.
-pub fn judge_transactions(
+/// Like [`check`], for a history that is already in the form of transactions.
+pub fn check_transactions(
     history: &History,
     (given, others): (&[Level], &[Level]),
     certify: bool,
-) -> Judged {
+) -> IsolationResult {
     let budget = Budget::new(Limit::Steps(u64::MAX), Options::default().memory);
-    judge_within(history, (given, others), &[], certify, &budget).0
+    check_within(history, (given, others), &[], certify, &budget).0
 }
 
-/// Like [`judge_transactions`], within `budget`, with the `elle` levels required too. Also returns notes for the
+/// Like [`check_transactions`], within `budget`, with the `elle` levels required too. Also returns notes for the
 /// reader of the result.
-pub(super) fn judge_within(
+pub(super) fn check_within(
     history: &History,
     (given, others): (&[Level], &[Level]),
     elle: &[ElleLevel],
     certify: bool,
     budget: &Budget,
-) -> (Judged, Vec<String>) {
+) -> (IsolationResult, Vec<String>) {
     let requested = || given.iter().chain(others);
     // Levels that are checked only for information get a part of the time.
     let required: Vec<Level> =
@@ -178,12 +183,12 @@ pub(super) fn judge_within(
         let row =
             |verdict| Row { guarantee: level.to_string().into(), ..Row::new("", true, verdict) };
         match level.decide(history, &decided, &budget.extended()) {
-            ElleAnswer::Valid => Row { tested: Some(tested as u64), ..row(Kept::Held) },
-            ElleAnswer::Unknown(why) => Row { why: Some(why), ..row(Kept::Unknown) },
+            ElleAnswer::Valid => Row { tested: Some(tested as u64), ..row(Status::Held) },
+            ElleAnswer::Unknown(why) => Row { why: Some(why), ..row(Status::Unknown) },
             ElleAnswer::Violated(violation) => Row {
                 why: Some(violation.anomaly.to_string()),
                 transactions: Some(violation),
-                ..row(Kept::Violated)
+                ..row(Status::Violated)
             },
         }
     }));
@@ -193,7 +198,16 @@ pub(super) fn judge_within(
     if !late.is_empty() {
         notes.push(format!("undecided within --time-limit: {}", late.join(", ")));
     }
-    (Judged { rows, report: decided.report, lines, transactions: history.len(), verified }, notes)
+    (
+        IsolationResult {
+            rows,
+            report: decided.report,
+            lines,
+            transactions: history.len(),
+            verified,
+        },
+        notes,
+    )
 }
 
 /// Returns the best-known isolation levels, weakest first. Reports list them in addition to the
@@ -210,12 +224,12 @@ fn row(level: Level, given: bool, decided: &Decided, transactions: usize) -> Row
     let report = &decided.report;
     let row = |verdict| Row { guarantee: level.to_string().into(), ..Row::new("", given, verdict) };
     match report.answer(level) {
-        Answer::Valid => Row { tested: Some(transactions as u64), ..row(Kept::Held) },
-        Answer::Unknown(_) => Row { why: decided.why_unknown(level), ..row(Kept::Unknown) },
+        Answer::Valid => Row { tested: Some(transactions as u64), ..row(Status::Held) },
+        Answer::Unknown(_) => Row { why: decided.why_unknown(level), ..row(Status::Unknown) },
         Answer::Violation(_) => {
             let violation = report.violation(level);
             let why = violation.map(|violation| violation.anomaly.to_string());
-            Row { why, transactions: violation.map(boxed), ..row(Kept::Violated) }
+            Row { why, transactions: violation.map(boxed), ..row(Status::Violated) }
         }
     }
 }
@@ -230,7 +244,7 @@ mod tests {
 
     #[test]
     fn anomalies_map_to_the_weakest_level_that_forbids_them() {
-        let level = |name: &str| forbidding(name).map(|level| level.to_string());
+        let level = |name: &str| weakest_level_forbidding(name).map(|level| level.to_string());
         assert_eq!(level("G1c").as_deref(), Ok("read-committed"));
         assert_eq!(level("G0-realtime").as_deref(), Ok("strict-read-uncommitted"));
         assert_eq!(level("G2-item-process").as_deref(), Ok("session-repeatable-read"));

@@ -6,11 +6,11 @@
 //! # let directory = tempfile::tempdir()?;
 //! # let path = directory.path().join("history.log");
 //! # std::fs::write(&path, "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 2\n")?;
-//! use rashomon_checker::{Spec, VerdictWord};
+//! use rashomon_checker::{Spec, VerdictKind};
 //!
 //! let report = Spec::new().check_file(&path)?;
 //! println!("{}: {}", report.verdict().as_str(), report.why());
-//! assert_eq!(report.verdict(), VerdictWord::Violation);
+//! assert_eq!(report.verdict(), VerdictKind::Violation);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
@@ -23,6 +23,7 @@
 mod caveats;
 mod check;
 mod counterexample;
+mod deprecated;
 mod detect;
 mod durability;
 mod error;
@@ -43,9 +44,11 @@ pub mod subject;
 mod visibility;
 
 pub use counterexample::{Counterexample, OperationLine};
+#[doc(hidden)]
+pub use deprecated::*;
 pub use detect::{ModelChoice, ignores_nil_reads};
-pub use error::{CheckError, JudgeError};
-pub use finding::{Finding, FindingKind, Findings, VerdictWord};
+pub use error::{CheckError, EvaluationError};
+pub use finding::{Finding, FindingKind, Findings, VerdictKind};
 pub use outcomes::{OutcomeCounter, Outcomes};
 pub use report::{Memory, Milliseconds, Report};
 pub use spec::{Extra, Spec};

@@ -55,7 +55,7 @@ impl Counts {
 impl Outcomes {
     /// Minimum number of attempts before a function that never succeeded is reported. In a short
     /// run under faults, fewer attempts may all fail by chance.
-    pub const OFTEN: u64 = 20;
+    pub const MIN_ATTEMPTS: u64 = 20;
 
     /// Counts the operations of a history.
     pub fn of(history: &History) -> Self {
@@ -91,18 +91,18 @@ impl Outcomes {
     ///
     /// Jepsen's `crash` and `debug-topic-partitions` are exempt: they are not expected to succeed.
     pub fn always_failed(&self) -> impl Iterator<Item = Finding> {
-        let failed = self.0.iter().filter(|(_, it)| it.ok == 0 && it.tried >= Self::OFTEN);
+        let failed = self.0.iter().filter(|(_, it)| it.ok == 0 && it.tried >= Self::MIN_ATTEMPTS);
         let failed = failed.filter(|(f, _)| !["crash", "debug-topic-partitions"].contains(&&***f));
         failed.map(|(f, counts)| {
-            let remark = most_common_error([counts]);
-            let message = format!("no {f} succeeded in {} attempts{remark}", counts.tried);
+            let error_clause = most_common_error([counts]);
+            let message = format!("no {f} succeeded in {} attempts{error_clause}", counts.tried);
             Finding::new(FindingKind::AlwaysFailed, message).named(&**f)
         })
     }
 
     /// Names the most common error of the functions that never succeeded, as a clause to append to a message.
     /// Empty if there is none.
-    pub fn remark(&self) -> String {
+    pub fn error_clause(&self) -> String {
         most_common_error(self.0.values())
     }
 }

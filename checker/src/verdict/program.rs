@@ -1,7 +1,7 @@
 //! Checks a history against a model that an external program implements.
 
 use super::guarantees::linearizability_row;
-use super::{Counterexample, Findings, JudgeError, Outcomes, Report, Spec};
+use super::{Counterexample, EvaluationError, Findings, Outcomes, Report, Spec};
 use crate::history::History;
 use crate::linearizability::{Examined, Verdict};
 use crate::model::{ModelError, ModelProgram, ProgramCheck};
@@ -15,7 +15,7 @@ impl Spec {
         &self,
         program: &ModelProgram,
         history: &History,
-    ) -> Result<Report, JudgeError> {
+    ) -> Result<Report, EvaluationError> {
         let check = ProgramCheck::start(program, history, self.limits.memory);
         let check = check.map_err(ModelError::from)?;
         let Examined { verdict, parts, engines, memory } = check.examine(&self.limits);

@@ -6,10 +6,10 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 
-use super::guarantees::{self, Kept, LINEARIZABLE, Row};
+use super::guarantees::{self, LINEARIZABLE, Row, Status};
 use super::isolation::LevelOrder;
 use super::subject::Subject;
-use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, VerdictWord};
+use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, VerdictKind};
 use crate::history::History;
 use crate::linearizability::{Bound, Engine, Witness};
 
@@ -29,7 +29,7 @@ pub struct Report {
     /// The number of those objects that each engine checked.
     pub engines: BTreeMap<Engine, usize>,
     // These three are derived from `findings`, and only `conclude` sets them.
-    verdict: VerdictWord,
+    verdict: VerdictKind,
     why: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     untested: bool,
@@ -119,7 +119,7 @@ impl Report {
             operations,
             keys: 0,
             engines: BTreeMap::new(),
-            verdict: VerdictWord::Unknown,
+            verdict: VerdictKind::Unknown,
             why: String::new(),
             untested: false,
             findings: Findings::default(),
@@ -156,7 +156,7 @@ impl Report {
     }
 
     /// Returns the verdict, which follows from the [findings](Self::findings).
-    pub fn verdict(&self) -> VerdictWord {
+    pub fn verdict(&self) -> VerdictKind {
         self.verdict
     }
 
@@ -228,7 +228,11 @@ impl Report {
     /// was reached.
     fn merge_priority(&self) -> (Reverse<u32>, bool, bool) {
         let place = self.counterexample.as_ref().map_or(u32::MAX, |it| it.explanation.place.event);
-        (Reverse(place), guarantees::broken(&self.guarantees).is_some(), self.bound.is_some())
+        (
+            Reverse(place),
+            guarantees::first_violated(&self.guarantees).is_some(),
+            self.bound.is_some(),
+        )
     }
 
     /// Adds the history's outcome counts and recorded findings, and computes the verdict.
@@ -260,8 +264,9 @@ impl Report {
             0 => Some("nothing was tested: there are no operations".to_owned()),
             _ => guarantees::why_unexercised(&self.guarantees, &self.model),
         };
-        findings
-            .extend(unexercised.map(|why| Finding::new(NotExercised, why + &outcomes.remark())));
+        findings.extend(
+            unexercised.map(|why| Finding::new(NotExercised, why + &outcomes.error_clause())),
+        );
         self.waived.iter().for_each(|kind| findings.waive(*kind));
         let is_linearizable = |row: &Row| row.given && row.guarantee == LINEARIZABLE;
         self.why = match findings.decisive() {
@@ -284,10 +289,10 @@ impl Report {
             let row = |verdict| Row::new(LINEARIZABLE, true, verdict);
             let why = Some(self.why.clone());
             self.guarantees.push(match (self.verdict, &self.bound) {
-                (VerdictWord::Violation, _) => Row { why, ..row(Kept::Violated) },
-                (_, Some(_)) => Row { why, ..row(Kept::Unknown) },
-                _ if self.untested => Row { tested: Some(0), ..row(Kept::Held) },
-                _ => Row { tested: Some(self.operations as u64), ..row(Kept::Held) },
+                (VerdictKind::Violation, _) => Row { why, ..row(Status::Violated) },
+                (_, Some(_)) => Row { why, ..row(Status::Unknown) },
+                _ if self.untested => Row { tested: Some(0), ..row(Status::Held) },
+                _ => Row { tested: Some(self.operations as u64), ..row(Status::Held) },
             });
         }
     }

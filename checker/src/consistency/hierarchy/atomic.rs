@@ -38,7 +38,7 @@ pub(super) fn intervals(trace: &Trace) -> Vec<Vec<Interval>> {
     let mut keys: Vec<Vec<Interval>> = vec![Vec::new(); trace.objects()];
     for (number, node) in (0u32..).zip(&trace.nodes) {
         let value = |source| match source {
-            Source::Initial => ValueId::FOREIGN,
+            Source::Initial => ValueId::NOT_INTERNED,
             Source::Of(write) => ValueId(write),
         };
         let operation = match (node.access, trace.cas_write(number)) {
@@ -82,7 +82,7 @@ pub(super) fn is_linearizable(intervals: &[Interval], budget: &Budget) -> Option
     }
     let specification = CasRegister::plain();
     let problem =
-        Problem { specification: &specification, start: &ValueId::FOREIGN, calls: &calls };
+        Problem { specification: &specification, start: &ValueId::NOT_INTERNED, calls: &calls };
     match decide_register(&problem, budget)? {
         Outcome::Linearizable(_) => Some(true),
         Outcome::Violation { .. } => Some(false),

@@ -225,8 +225,9 @@ struct Names(Vec<NameId>);
 
 impl Names {
     fn take(cursor: &mut Cursor<'_>, tables: &mut Tables) -> Result<Self, DecodeError> {
-        let mut names = Vec::with_capacity(cursor.count()?);
-        for _ in 0..names.capacity() {
+        let count = cursor.count()?;
+        let mut names = Vec::with_capacity(count);
+        for _ in 0..count {
             let length = cursor.number()?;
             names.push(tables.names.intern(&Arc::from(cursor.text(length)?)));
         }

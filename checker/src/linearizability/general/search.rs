@@ -17,7 +17,7 @@ pub(super) fn decide(
     guide: Option<&Guide>,
     budget: &Budget,
 ) -> Outcome<u32> {
-    if budget.is_over() {
+    if budget.is_exhausted() {
         return Outcome::Exhausted { resource: budget.exhausted(), reached: None };
     }
     let mut search = Search::new(metadata, states, budget);
@@ -36,7 +36,7 @@ pub(super) fn ends(
     rank: u32,
     budget: &Budget,
 ) -> Result<Vec<Reachable<u32>>, Resource> {
-    if budget.is_over() {
+    if budget.is_exhausted() {
         return Err(budget.exhausted());
     }
     let mut search = Search::new(metadata, states, budget);

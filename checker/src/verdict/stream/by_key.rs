@@ -15,11 +15,11 @@ use crate::linearizability::Options;
 use crate::model::Model;
 use indexmap::IndexMap;
 
-use super::Found;
+use super::StreamResult;
 use super::key_file::{Block, KeyFile};
 use crate::verdict::guarantees::{self, Guarantees, Row};
 use crate::verdict::subject::Subject;
-use crate::verdict::{Finding, JudgeError, Report, Spec};
+use crate::verdict::{EvaluationError, Finding, Report, Spec};
 
 /// Number of old events that may be rechecked per new event, and per call to `add`. This throttles
 /// the rechecking of long keys, which leaves CPU time for the clients.
@@ -43,7 +43,7 @@ pub struct ByKey {
     common: Vec<Event>,
     operations: u64,
     /// The first key with a certain violation.
-    broken: Option<(usize, Finding)>,
+    violated: Option<(usize, Finding)>,
 }
 
 #[derive(Debug, Default)]
@@ -55,9 +55,10 @@ struct Key {
 impl ByKey {
     /// Returns `true` if this checker supports `model`, and `guarantees` hold for a history exactly
     /// when they hold for each key.
-    pub fn can_judge(model: &Model, guarantees: &Guarantees) -> bool {
+    pub fn supports(model: &Model, guarantees: &Guarantees) -> bool {
         use Model::{CasRegister, Counter, GrowOnlySet, Kv, Register};
-        let is_local = |it: &Guarantee| it.is_local() || Guarantee::beside().contains(it);
+        let is_local =
+            |it: &Guarantee| it.is_local() || Guarantee::outside_hierarchy().contains(it);
         matches!(model, Register { .. } | CasRegister { .. } | Kv | GrowOnlySet | Counter)
             && guarantees.others.iter().all(is_local)
             && (guarantees.linearizable || !guarantees.others.is_empty())
@@ -73,7 +74,7 @@ impl ByKey {
         guarantees: Guarantees,
         limits: Options,
         directory: &Path,
-    ) -> Result<Self, JudgeError> {
+    ) -> Result<Self, EvaluationError> {
         Ok(ByKey {
             subject: Subject::Object(model),
             spec: Spec::new().guarantees(guarantees).limits(limits).certify(true),
@@ -84,7 +85,7 @@ impl ByKey {
             credit: 0,
             common: Vec::new(),
             operations: 0,
-            broken: None,
+            violated: None,
         })
     }
 
@@ -94,20 +95,20 @@ impl ByKey {
     }
 
     /// Returns `true` if a violation was found that no later events can undo.
-    pub fn is_broken(&self) -> bool {
-        self.broken.is_some()
+    pub fn has_violation(&self) -> bool {
+        self.violated.is_some()
     }
 
     /// Returns a violation that no later events can undo, if one was found.
     pub fn violation(&self) -> Option<&Finding> {
-        self.broken.as_ref().map(|(_, finding)| finding)
+        self.violated.as_ref().map(|(_, finding)| finding)
     }
 
     /// Adds `events`, which may be empty, and rechecks keys that have changed.
     ///
     /// # Errors
     /// If the events are not a valid history for the model, or the disk is full.
-    pub fn add(&mut self, events: &[Event]) -> Result<(), JudgeError> {
+    pub fn add(&mut self, events: &[Event]) -> Result<(), EvaluationError> {
         for (index, events) in self.group_by_key(events) {
             let key = &mut self.keys[index];
             key.last = Some(self.file.append(key.last, &events)?);
@@ -117,13 +118,13 @@ impl ByKey {
         }
         self.credit = self.credit.min(0) + CREDIT_PER_POLL + CREDIT_PER_EVENT * events.len() as i64;
         while self.credit > 0
-            && !self.is_broken()
+            && !self.has_violation()
             && let Some(index) = self.changed.pop_front()
         {
             self.keys[index].has_changed = false;
             let (events, report) = self.check_key(index)?;
             self.credit -= events.len() as i64;
-            self.broken = report.certain_violation().map(|finding| (index, finding.clone()));
+            self.violated = report.certain_violation().map(|finding| (index, finding.clone()));
         }
         Ok(())
     }
@@ -160,21 +161,22 @@ impl ByKey {
     ///
     /// # Errors
     /// As [`Self::add`].
-    pub fn finish(&mut self) -> Result<Found, JudgeError> {
+    pub fn finish(&mut self) -> Result<StreamResult, EvaluationError> {
         let mut rows: Vec<Row> = Vec::new();
-        let (broken, count) = (self.broken.as_ref().map(|(index, _)| *index), self.keys.len());
-        for index in broken.into_iter().chain((0..count).filter(|index| Some(*index) != broken)) {
+        let (violated, count) = (self.violated.as_ref().map(|(index, _)| *index), self.keys.len());
+        for index in violated.into_iter().chain((0..count).filter(|index| Some(*index) != violated))
+        {
             let (events, report) = self.check_key(index)?;
-            if guarantees::broken(&report.guarantees).is_some() {
-                return Ok(Found::Violation(events));
+            if guarantees::first_violated(&report.guarantees).is_some() {
+                return Ok(StreamResult::Violation(events));
             }
             guarantees::merge(&mut rows, report.guarantees);
         }
-        Ok(Found::Rows(rows))
+        Ok(StreamResult::Rows(rows))
     }
 
     /// Reads all events of a key, and checks them.
-    fn check_key(&mut self, index: usize) -> Result<(Vec<Event>, Report), JudgeError> {
+    fn check_key(&mut self, index: usize) -> Result<(Vec<Event>, Report), EvaluationError> {
         let mut events = self.file.read(self.keys[index].last)?;
         for common in &self.common {
             events.insert(events.partition_point(|it| it.line < common.line), common.clone());

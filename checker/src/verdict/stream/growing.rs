@@ -12,12 +12,12 @@ use crate::linearizability::Options;
 use crate::model::Model;
 use crate::online::{Online, OnlineError, Violation};
 use crate::verdict::check::is_named_client;
-use crate::verdict::guarantees::{Guarantees, Kept, LINEARIZABLE, Row};
-use crate::verdict::{Finding, FindingKind, JudgeError};
+use crate::verdict::guarantees::{Guarantees, LINEARIZABLE, Row, Status};
+use crate::verdict::{EvaluationError, Finding, FindingKind};
 
 /// The result of checking a growing history.
 #[derive(Debug)]
-pub enum Found {
+pub enum StreamResult {
     /// No violation was found: each guarantee held or is undecided.
     Rows(Vec<Row>),
     /// A violation was found. Holds the events of the affected key.
@@ -46,7 +46,7 @@ pub enum GrowingError {
     NamedClient(String, u32),
     /// A key in the named file cannot be checked.
     #[error("cannot check {0}")]
-    Key(String, #[source] Box<JudgeError>),
+    Key(String, #[source] Box<EvaluationError>),
     /// The online register checker rejected the events.
     #[error("{file}: {source}")]
     Online {
@@ -67,7 +67,7 @@ fn reread_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingE
     let (mut tail, mut all) = (Tail::open(path)?, Vec::new());
     let is_of_key =
         |event: &Event| matches!(event.process, Process::Client(_)) && event.key == violation.key;
-    while let Some(events) = tail.more()? {
+    while let Some(events) = tail.poll()? {
         all.extend(events.into_iter().filter(is_of_key));
     }
     all.extend(tail.last().into_iter().filter(is_of_key));
@@ -104,7 +104,7 @@ fn by_key(
 }
 
 impl Growing {
-    /// Starts checking `tail`. [`ByKey::can_judge`] must accept `model` and `guarantees`.
+    /// Starts checking `tail`. [`ByKey::supports`] must accept `model` and `guarantees`.
     ///
     /// # Errors
     /// If a temporary file cannot be created.
@@ -137,10 +137,10 @@ impl Growing {
     }
 
     /// Returns `true` if a violation was found that no later events can undo.
-    pub fn is_broken(&self) -> bool {
+    pub fn has_violation(&self) -> bool {
         match &self.checker {
             Checker::Registers(_, violation, _) => violation.is_some(),
-            Checker::Keys(keys) => keys.is_broken(),
+            Checker::Keys(keys) => keys.has_violation(),
         }
     }
 
@@ -163,7 +163,7 @@ impl Growing {
 
     /// Returns `true` if a violation would lack the early events of its key, because the input
     /// cannot be reread.
-    pub fn forgets(&self) -> bool {
+    pub fn discards_events(&self) -> bool {
         matches!(self.checker, Checker::Registers(..)) && self.tail.path.is_none()
     }
 
@@ -171,8 +171,8 @@ impl Growing {
     ///
     /// # Errors
     /// If the file cannot be read, or contains anything other than valid events for the model.
-    pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
-        let read = self.tail.more()?;
+    pub fn poll(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
+        let read = self.tail.poll()?;
         let ready = self.reorder_buffer.pass(read.as_deref().unwrap_or_default());
         self.add(&ready)?;
         Ok(read)
@@ -181,7 +181,7 @@ impl Growing {
     /// Checks a final line that lacks a newline. Call this after writing has ended.
     ///
     /// # Errors
-    /// As [`Self::more`].
+    /// As [`Self::poll`].
     pub fn last(&mut self) -> Result<(), GrowingError> {
         self.last_events().map(drop)
     }
@@ -204,7 +204,7 @@ impl Growing {
         {
             let mut keys = by_key(&self.tail, self.settings.clone())?;
             let mut reread = Tail::open(path)?;
-            while let Some(mut earlier) = reread.more()? {
+            while let Some(mut earlier) = reread.poll()? {
                 earlier.retain(|event| event.line < events[0].line);
                 keys.add(&earlier).map_err(|why| GrowingError::Key(file.clone(), why.into()))?;
             }
@@ -214,7 +214,7 @@ impl Growing {
             Checker::Registers(_, Some(_), _) => {}
             Checker::Registers(online, violation, _) => {
                 let found = events.iter().find_map(|event| online.add(event).transpose());
-                let found = found.or_else(|| online.look().transpose()).transpose();
+                let found = found.or_else(|| online.check().transpose()).transpose();
                 *violation = found.map_err(|source| GrowingError::Online { file, source })?;
             }
             Checker::Keys(keys) => {
@@ -227,8 +227,8 @@ impl Growing {
     /// Returns the result. Call this after writing has ended.
     ///
     /// # Errors
-    /// As [`Self::more`].
-    pub fn finish(mut self) -> Result<Found, GrowingError> {
+    /// As [`Self::poll`].
+    pub fn finish(mut self) -> Result<StreamResult, GrowingError> {
         let held = self.reorder_buffer.flush();
         self.add(&held)?;
         let Tail { name: file, path, .. } = self.tail;
@@ -240,16 +240,18 @@ impl Growing {
         };
         let violation = if violation.is_some() { Ok(violation) } else { online.finish() };
         Ok(match (violation.map_err(|source| GrowingError::Online { file, source })?, path) {
-            (Some(violation), Some(path)) => Found::Violation(reread_key(&path, &violation)?),
-            (Some(violation), None) => Found::Violation(violation.events),
-            (None, _) => Found::Rows(vec![match online.undecided() {
+            (Some(violation), Some(path)) => {
+                StreamResult::Violation(reread_key(&path, &violation)?)
+            }
+            (Some(violation), None) => StreamResult::Violation(violation.events),
+            (None, _) => StreamResult::Rows(vec![match online.undecided() {
                 Some(bound) => Row {
                     why: Some(bound.to_string()),
-                    ..Row::new(LINEARIZABLE, true, Kept::Unknown)
+                    ..Row::new(LINEARIZABLE, true, Status::Unknown)
                 },
                 None => Row {
                     tested: Some(if online.is_tested() { online.operations() } else { 0 }),
-                    ..Row::new(LINEARIZABLE, true, Kept::Held)
+                    ..Row::new(LINEARIZABLE, true, Status::Held)
                 },
             }]),
         })

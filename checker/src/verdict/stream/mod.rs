@@ -15,6 +15,7 @@
 //! ```
 
 mod by_key;
+mod deprecated;
 mod growing;
 mod key_file;
 mod order;
@@ -28,7 +29,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 pub use by_key::ByKey;
-pub use growing::{Found, Growing, GrowingError};
+#[doc(hidden)]
+pub use deprecated::*;
+pub use growing::{Growing, GrowingError, StreamResult};
 pub use repeated::Repeated;
 pub use tail::Tail;
 
@@ -36,7 +39,7 @@ use order::MAX_HOLD;
 use spool::Spool;
 
 use super::subject::Subject;
-use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec, VerdictWord};
+use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec, VerdictKind};
 use crate::history::{
     Event, EventType, Format, History, LoadError, Loaded, Problem, ReadError, Value,
 };
@@ -136,7 +139,7 @@ impl Spec {
             && !self.has_model_program()
             && !self.has_levels()
             && self.visibility().is_none()
-            && ByKey::can_judge(&model, &required);
+            && ByKey::supports(&model, &required);
         is_suitable.then_some(model)
     }
 }
@@ -177,7 +180,7 @@ impl Source {
 impl Keys {
     /// Checks the next events. Returns `Err` if the history cannot be checked key by key.
     fn poll(&mut self, source: &Source) -> Result<Option<Vec<Event>>, ()> {
-        let events = self.growing.more().map_err(drop)?;
+        let events = self.growing.poll().map_err(drop)?;
         self.count(events.as_deref().unwrap_or_default(), source).map(|()| events)
     }
 
@@ -207,21 +210,21 @@ impl Keys {
         let ((operations, keys), outcomes) = (growing.size(), counter.outcomes().clone());
         // If there are no operations, let the whole-file reader report what is wrong.
         match growing.finish().ok().filter(|_| operations > 0)? {
-            Found::Rows(rows) => {
+            StreamResult::Rows(rows) => {
                 let subject = Subject::Object(model);
                 let mut report =
                     Report::of_rows(subject, operations as usize, rows, outcomes, recorded);
                 (report.file, report.format, report.keys) = (name, Format::Jsonl.to_string(), keys);
                 Some(report)
             }
-            Found::Violation(events) => {
+            StreamResult::Violation(events) => {
                 let history = History::from_events(&events).ok()?;
                 let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
                 let mut report = source.spec.check_loaded(name, loaded, began).ok()?;
                 report.add_history(outcomes, recorded);
                 // If later lines have resolved the violation, the other keys still need to be
                 // checked.
-                (report.verdict() == VerdictWord::Violation).then_some(report)
+                (report.verdict() == VerdictKind::Violation).then_some(report)
             }
         }
     }
@@ -242,7 +245,7 @@ impl WholeFile {
         if Instant::now() < self.next {
             return Ok(false);
         }
-        let checked = self.repeated.judge(|_| source.check());
+        let checked = self.repeated.check_if_grown(|_| source.check());
         self.next = Instant::now() + self.repeated.rest;
         let report = match checked {
             Some(Ok(report)) => report,

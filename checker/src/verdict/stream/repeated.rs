@@ -25,7 +25,7 @@ impl Repeated {
     }
 
     /// Calls `check` on the file if its size has changed since the last call.
-    pub fn judge<T: Send>(&mut self, check: impl FnOnce(&Path) -> T + Send) -> Option<T> {
+    pub fn check_if_grown<T: Send>(&mut self, check: impl FnOnce(&Path) -> T + Send) -> Option<T> {
         let size = Rotated::size(&self.path).unwrap_or(0);
         if mem::replace(&mut self.size, size) == size {
             return None;

@@ -149,7 +149,7 @@ impl Tail {
     ///
     /// # Errors
     /// If the input cannot be read, or contains a line that is not an event.
-    pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
+    pub fn poll(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let before = self.rest.len();
         let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.rest);
         let read = read.map_err(|source| GrowingError::File { file: self.name.clone(), source })?;
