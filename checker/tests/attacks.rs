@@ -1,5 +1,4 @@
-//! What the fuzzer tries with bytes that it finds, tried with some that are drawn: nonsense, and
-//! histories that were tampered with.
+//! Runs the assertions of the fuzz targets on seeded input: random bytes, and mutated histories.
 
 #[path = "support/attack.rs"]
 mod attack;
@@ -18,14 +17,14 @@ use rashomon_checker::history::{Event, Format, read_bytes};
 use attack::{attack_engines, attack_readers, attack_writers, small_history, written};
 use thorough::cases;
 
-fn noise(rng: &mut impl Rng, most: usize) -> Vec<u8> {
-    let mut bytes = vec![0; rng.random_range(0..most)];
+fn random_bytes(rng: &mut impl Rng, max_len: usize) -> Vec<u8> {
+    let mut bytes = vec![0; rng.random_range(0..max_len)];
     rng.fill(&mut bytes[..]);
     bytes
 }
 
-/// The same with some bytes changed, left out, put in or repeated.
-fn tampered(bytes: &[u8], rng: &mut impl Rng) -> Vec<u8> {
+/// Returns a copy of `bytes` with a few bytes changed, removed, inserted or repeated.
+fn mutated(bytes: &[u8], rng: &mut impl Rng) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for _ in 0..rng.random_range(1..4) {
         let at = rng.random_range(0..=bytes.len());
@@ -41,10 +40,10 @@ fn tampered(bytes: &[u8], rng: &mut impl Rng) -> Vec<u8> {
     bytes
 }
 
-/// The events of a small history.
-fn drawn(rng: &mut impl Rng) -> Vec<Event> {
+/// Returns the events of a small random history.
+fn random_events(rng: &mut impl Rng) -> Vec<Event> {
     loop {
-        let bytes = noise(rng, 200);
+        let bytes = random_bytes(rng, 200);
         if let Ok((_, events)) = small_history(&mut Unstructured::new(&bytes)) {
             return events;
         }
@@ -52,52 +51,54 @@ fn drawn(rng: &mut impl Rng) -> Vec<Event> {
 }
 
 #[test]
-fn no_bytes_confuse_a_reader() {
+fn readers_handle_random_and_mutated_input() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut histories = 0;
     const CASES: u64 = cases(3_000);
     for _ in 0..CASES {
-        attack_readers(&noise(&mut rng, 200));
+        attack_readers(&random_bytes(&mut rng, 200));
         let format = [Format::Jsonl, Format::Json, Format::Edn, Format::Rash];
         let format = format[rng.random_range(0..format.len())];
-        let bytes = tampered(&written(&drawn(&mut rng), format), &mut rng);
+        let bytes = mutated(&written(&random_events(&mut rng), format), &mut rng);
         attack_readers(&bytes);
         histories += u64::from(read_bytes(&bytes, "h", None).is_ok());
     }
     assert!(
         (CASES / 20..CASES - CASES / 20).contains(&histories),
-        "{histories} are still histories"
+        "{histories} mutated inputs are still valid histories"
     );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn no_change_of_a_recorded_history_confuses_a_reader() {
-    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
-    let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");
+fn readers_handle_mutated_recorded_histories() {
+    let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
+        return;
+    };
+    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
     let mut rng = ChaCha8Rng::seed_from_u64(2);
     for line in index.lines().skip(1) {
         let file = line.split('\t').next().expect("a file");
-        let bytes = std::fs::read(folder.join(file)).expect(file);
-        // Enough of it to hold each kind of line.
+        let bytes = std::fs::read(directory.join(file)).expect(file);
+        // The first 4,000 bytes are enough to contain every kind of line.
         let bytes = &bytes[..bytes.len().min(4_000)];
-        (0..3).for_each(|_| attack_readers(&tampered(bytes, &mut rng)));
+        (0..3).for_each(|_| attack_readers(&mutated(bytes, &mut rng)));
     }
 }
 
 #[test]
-fn no_bytes_make_events_that_are_read_otherwise_than_written() {
+fn random_events_round_trip() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
-    (0..cases(20_000)).for_each(|_| attack_writers(&noise(&mut rng, 400)));
+    (0..cases(20_000)).for_each(|_| attack_writers(&random_bytes(&mut rng, 400)));
 }
 
 #[test]
-fn no_bytes_make_a_history_that_engines_differ_on() {
+fn engines_agree_on_random_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let mut verdicts = [0, 0];
     const CASES: u64 = cases(20_000);
     for _ in 0..CASES {
-        if let Some(is_linearizable) = attack_engines(&noise(&mut rng, 120)) {
+        if let Some(is_linearizable) = attack_engines(&random_bytes(&mut rng, 120)) {
             verdicts[usize::from(is_linearizable)] += 1;
         }
     }

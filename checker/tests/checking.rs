@@ -1,5 +1,6 @@
-//! What a check does beside being right: it names the lines of bad input, keeps to its bounds, does
-//! not depend on the number of threads, and its certificates are worth something.
+//! Tests the properties of a check other than its verdict: errors name the line of invalid input,
+//! limits are respected, the result does not depend on the number of threads, and the verifier
+//! rejects invalid witnesses.
 
 mod support;
 
@@ -34,9 +35,9 @@ fn event(line: u32, process: u64, kind: EventType, f: &str, value: Value) -> Eve
 
 use EventType::{Fail, Info, Invoke, Ok as Done};
 
-/// Who answers may be another node than was asked: one that it sent the client to.
+/// After a redirect, the responding node differs from the node that received the request.
 #[test]
-fn who_answers_need_not_have_been_asked() {
+fn the_responding_node_may_differ_from_the_requested_one() {
     let at = |line, process, kind, node: Option<&str>| Event {
         node: node.map(Arc::from),
         ..event(line, process, kind, "read", Value::Nil)
@@ -55,9 +56,10 @@ fn who_answers_need_not_have_been_asked() {
     assert_eq!(nodes, [(n1, n2), (n1, n1), (n2, n2)]);
 }
 
-/// A history knows its size: a few dozen bytes an operation, and what its values own.
+/// A history reports its memory use: a few dozen bytes per operation, plus the heap data of its
+/// values.
 #[test]
-fn a_history_counts_its_bytes() {
+fn a_history_reports_its_memory_use() {
     let write = |of: &dyn Fn(u32) -> Value| {
         let operation = |number: u32| {
             [Invoke, Done].map(|kind| event(2 * number + 1, 0, kind, "write", of(number)))
@@ -71,9 +73,9 @@ fn a_history_counts_its_bytes() {
     assert!((1033..=1200).contains(&long), "{long} bytes an operation");
 }
 
-/// The end of a lease's term is a release that may take effect at any later time, or never.
+/// The expiry of a lease is modelled as a release that may take effect at any later time, or never.
 #[test]
-fn a_lease_may_be_free_once_its_holder_gave_up_and_not_before() {
+fn a_lease_can_be_granted_again_only_after_it_expires() {
     let model: Model = "lease".parse().expect("another name of the lock with an owner");
     let is_linearizable = |steps: &[(u64, EventType, &str)]| {
         let events: Vec<Event> = (1..)
@@ -88,21 +90,21 @@ fn a_lease_may_be_free_once_its_holder_gave_up_and_not_before() {
         }
     };
     let [held, renewed] = ["acquire", "renew"].map(|f| [(0, Invoke, f), (0, Done, f)]);
-    let over = [(0, Invoke, "release"), (0, Info, "release")];
+    let expired = [(0, Invoke, "release"), (0, Info, "release")];
     let next = [(1, Invoke, "acquire"), (1, Done, "acquire")];
-    // Granted to the next only after the term; or never again.
-    assert!(is_linearizable(&[held, renewed, over, next].concat()));
-    assert!(is_linearizable(&[held, renewed, over].concat()));
-    // Within the term, whether it was renewed or not.
-    assert!(!is_linearizable(&[held, next, over].concat()));
+    // Legal: the lease is granted to the next client after it expires, or is never granted again.
+    assert!(is_linearizable(&[held, renewed, expired, next].concat()));
+    assert!(is_linearizable(&[held, renewed, expired].concat()));
+    // Illegal: the lease is granted again before it expires, with or without a renewal.
+    assert!(!is_linearizable(&[held, next, expired].concat()));
     assert!(!is_linearizable(&[held, next, renewed].concat()));
-    // Granted to two after one term.
+    // Illegal: one expiry is followed by two grants.
     let third = [(2, Invoke, "acquire"), (2, Done, "acquire")];
-    assert!(!is_linearizable(&[held, over, next, third].concat()));
+    assert!(!is_linearizable(&[held, expired, next, third].concat()));
 }
 
 #[test]
-fn what_no_process_can_do_is_an_error_with_its_line() {
+fn an_impossible_event_sequence_is_an_error_with_its_line() {
     let build = |events: &[(u64, EventType, &str)]| {
         let lines = events.iter().zip(10..);
         let events: Vec<Event> =
@@ -133,7 +135,7 @@ fn what_no_process_can_do_is_an_error_with_its_line() {
 }
 
 #[test]
-fn an_operation_stays_on_its_key_and_does_not_end_before_it_begins() {
+fn a_completion_cannot_change_the_key_or_precede_its_invocation() {
     let mut events =
         [event(3, 1, Invoke, "read", Value::Nil), event(4, 1, Done, "read", Value::Nil)];
     events[0].key = Some(Value::from("x"));
@@ -160,13 +162,14 @@ fn failed_operations_and_named_events_stay_visible() {
     ];
     let history = History::from_events(&events).expect("a history");
     assert_eq!(history.named_events(), [faults]);
-    let told: Vec<_> = history.operations().map(|op| (op.outcome(), op.ret() == NEVER)).collect();
+    let outcomes: Vec<_> =
+        history.operations().map(|op| (op.outcome(), op.ret() == NEVER)).collect();
     use rashomon_checker::history::Outcome;
-    assert_eq!(told, [(Outcome::Fail, false), (Outcome::Info, true)]);
+    assert_eq!(outcomes, [(Outcome::Fail, false), (Outcome::Info, true)]);
 }
 
 #[test]
-fn what_a_model_cannot_read_is_an_error_with_its_line() {
+fn an_operation_that_the_model_cannot_decode_is_an_error_with_its_line() {
     let check = |name: &str, f: &str, input: Value, output: Value| {
         let events = [event(7, 1, Invoke, f, input), event(8, 1, Done, f, output)];
         let history = History::from_events(&events).expect("a history");
@@ -194,9 +197,9 @@ fn what_a_model_cannot_read_is_an_error_with_its_line() {
     assert!(matches!(error, ModelError::MalformedValue { .. }), "{error}");
 }
 
-/// Transactions that write different values at once, and a read that saw none of them: every order
-/// of every subset has to be ruled out.
-fn hard(key: &str, first_process: u64, count: u32, events: &mut Vec<Event>) {
+/// Appends `count` concurrent writes of different values, and a read of a value that none of them
+/// wrote. The search has to rule out every order of every subset.
+fn push_hard_key(key: &str, first_process: u64, count: u32, events: &mut Vec<Event>) {
     let txn = |f: &str, value: u32| {
         let value = if f == "read" { Value::Nil } else { Value::Int(value.into()) };
         Value::list([Value::list([Value::from(f), Value::from("x"), value])])
@@ -213,22 +216,24 @@ fn hard(key: &str, first_process: u64, count: u32, events: &mut Vec<Event>) {
         push(first_process + u64::from(number), Done, txn("write", number));
     }
     push(first_process, Invoke, txn("read", 0));
-    let nowhere = Value::list([Value::from("read"), Value::from("x"), Value::Int(-1)]);
-    push(first_process, Done, Value::list([nowhere]));
+    let unwritten_read = Value::list([Value::from("read"), Value::from("x"), Value::Int(-1)]);
+    push(first_process, Done, Value::list([unwritten_read]));
 }
 
-fn bounded(events: &[Event], options: &Options) -> Verdict {
+fn check_multi_register(events: &[Event], options: &Options) -> Verdict {
     let history = History::from_events(events).expect("a history");
     let model: Model = "multi-register".parse().expect("a model");
     check(&history, &model, options).expect("decodes")
 }
 
 #[test]
-fn a_bound_makes_an_unknown_that_says_where_and_what_to_do() {
+fn hitting_a_limit_reports_the_location_and_the_remedy() {
     let mut events = Vec::new();
-    hard("k", 0, 40, &mut events);
+    push_hard_key("k", 0, 40, &mut events);
     let little_memory = Options { memory: 1 << 20, ..Options::default() };
-    let Verdict::Unknown(bound) = bounded(&events, &little_memory) else { panic!("no bound") };
+    let Verdict::Unknown(bound) = check_multi_register(&events, &little_memory) else {
+        panic!("no bound")
+    };
     assert_eq!(bound.resource, Resource::Memory(1 << 20));
     assert_eq!((bound.key.as_deref(), bound.operations), (Some("k"), 41));
     assert!(bound.place.is_some() && bound.reached > 0, "{bound:?}");
@@ -236,25 +241,29 @@ fn a_bound_makes_an_unknown_that_says_where_and_what_to_do() {
     assert!(text.contains("1 MiB of memory") && text.contains("raise the memory limit"), "{text}");
 
     let little_time = Options::within(Duration::from_millis(50));
-    let Verdict::Unknown(bound) = bounded(&events, &little_time) else { panic!("no bound") };
+    let Verdict::Unknown(bound) = check_multi_register(&events, &little_time) else {
+        panic!("no bound")
+    };
     assert!(matches!(bound, Bound { resource: Resource::Time(_), undecided: 1, parts: 1, .. }));
     assert!(bound.to_string().contains("raise the time limit"), "{bound}");
 }
 
 #[test]
-fn a_violation_is_reported_whatever_other_keys_did() {
+fn a_violation_is_reported_even_if_another_key_is_undecided() {
     let mut events = Vec::new();
-    hard("hard", 0, 40, &mut events);
-    hard("easy", 100, 2, &mut events);
+    push_hard_key("hard", 0, 40, &mut events);
+    push_hard_key("easy", 100, 2, &mut events);
     let options = Options { memory: 1 << 20, ..Options::default() };
-    let Verdict::Invalid(explanation) = bounded(&events, &options) else { panic!("no violation") };
+    let Verdict::Invalid(explanation) = check_multi_register(&events, &options) else {
+        panic!("no violation")
+    };
     assert_eq!(explanation.key.as_deref(), Some("easy"));
 }
 
-/// A thousand concurrent writes of 1, two hundred compare-and-sets that never return, and a client
-/// that reads 1 and another value in turn, once more than compare-and-sets could make one: no order
-/// explains it, and there are more ways to try than anybody can.
-fn hostile() -> History {
+/// Returns a history that is not linearizable and whose search space is too large to exhaust. It
+/// has 1,000 concurrent writes of 1, 200 compare-and-sets that never return, and a client that
+/// alternately reads 1 and another value, once more than the compare-and-sets can explain.
+fn pathological_history() -> History {
     let mut events = Vec::new();
     let mut push = |process, kind, f: &str, value| {
         events.push(event(events.len() as u32 + 1, process, kind, f, value));
@@ -281,8 +290,8 @@ fn hostile() -> History {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_hostile_history_ends_within_its_bounds() {
-    let history = hostile();
+fn a_pathological_history_stays_within_the_limits() {
+    let history = pathological_history();
     let model: Model = "cas-register".parse().expect("a model");
     for engine in [None, Some(Engine::Lazy), Some(Engine::General)] {
         let memory = 16 << 20;
@@ -303,15 +312,15 @@ fn a_hostile_history_ends_within_its_bounds() {
 
 #[cfg(feature = "parallel")]
 #[test]
-fn the_number_of_threads_changes_nothing() {
+fn the_result_is_independent_of_the_number_of_threads() {
     let outcome = |threads: usize, seed: u64| {
         let workload = WORKLOADS[seed as usize % WORKLOADS.len()];
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut all = Vec::new();
         for key in 0..6 {
-            let mut deeds = support::deeds(workload, &mut rng, 6);
-            deeds.iter_mut().for_each(|deed| deed.key = Some(Value::Int(key)));
-            all.append(&mut deeds);
+            let mut operations = support::random_operations(workload, &mut rng, 6);
+            operations.iter_mut().for_each(|operation| operation.key = Some(Value::Int(key)));
+            all.append(&mut operations);
         }
         let events = support::events(&all, &mut rng);
         let history = History::from_events(&events).expect("a history");
@@ -328,13 +337,13 @@ fn the_number_of_threads_changes_nothing() {
     }
 }
 
-/// Whether an order explains a history, said as plainly as possible.
-struct Explains<'a> {
+/// Naive oracle for whether `order` is a valid witness for `history`.
+struct IsWitness<'a> {
     history: &'a History,
     order: &'a [OpId],
 }
 
-impl Visitor for Explains<'_> {
+impl Visitor for IsWitness<'_> {
     type Output = bool;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> bool {
@@ -351,24 +360,25 @@ impl Visitor for Explains<'_> {
         all.dedup();
         let is_legal = |part: &Part<S>| {
             let calls = || part.calls.iter();
-            let mine = self.order.iter().filter_map(|id| calls().find(|call| call.id == *id));
+            let own_calls = self.order.iter().filter_map(|id| calls().find(|call| call.id == *id));
             let step = |state: S::State, call: &_| {
                 let call: &rashomon_checker::model::Call<S::Operation> = call;
                 part.specification.step(&state, &call.operation)
             };
             let complete = calls().all(|call| call.ret == NEVER || self.order.contains(&call.id));
-            complete && mine.clone().try_fold(part.specification.init(), step).is_some()
+            complete && own_calls.clone().try_fold(part.specification.init(), step).is_some()
         };
         let known = parts.iter().map(|part| part.calls.len()).sum::<usize>();
         let belongs =
             |id: &OpId| parts.iter().any(|part| part.calls.iter().any(|call| call.id == *id));
-        let proper = all.len() == self.order.len() && all.len() <= known && all.iter().all(belongs);
-        proper && in_real_time && parts.iter().all(is_legal)
+        let is_well_formed =
+            all.len() == self.order.len() && all.len() <= known && all.iter().all(belongs);
+        is_well_formed && in_real_time && parts.iter().all(is_legal)
     }
 }
 
 #[test]
-fn the_verifier_accepts_exactly_the_orders_that_explain() {
+fn the_verifier_accepts_exactly_the_valid_witnesses() {
     let mut counts = [0, 0];
     for seed in 0..6_000 {
         let workload = WORKLOADS[seed as usize % WORKLOADS.len()];
@@ -388,7 +398,7 @@ fn the_verifier_accepts_exactly_the_orders_that_explain() {
             3 => order.extend(order.first().copied()),
             _ => {}
         }
-        let expected = model.decode(&history, Explains { history: &history, order: &order });
+        let expected = model.decode(&history, IsWitness { history: &history, order: &order });
         let accepted = certify(&history, &model, &Witness { order }).is_ok();
         assert_eq!(Ok(accepted), expected, "seed {seed} of {workload:?}");
         counts[usize::from(accepted)] += 1;

@@ -1,8 +1,9 @@
-//! Recorded histories of other projects, judged as their own tools judge them.
+//! Checks histories recorded by other projects, and compares the verdicts with those of their own
+//! tools.
 //!
-//! They are not part of this project; `RASHOMON_HISTORIES` names the folder, whose `index.tsv` has
-//! a row for each file: file, format, model, expected verdict, operations, and where known the
-//! 0-based event at which no order is left.
+//! The histories are not part of this repository. `RASHOMON_HISTORIES` names their directory, whose
+//! `index.tsv` has a row for each file: path, format, model, expected verdict, number of operations
+//! and, if known, the 0-based index of the first event that cannot be linearized.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -20,12 +21,12 @@ struct Row {
     first_bad: Option<u32>,
 }
 
-fn rows(folder: &Path) -> Vec<Row> {
-    let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");
+fn rows(directory: &Path) -> Vec<Row> {
+    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
     let row = |line: &str| {
         let column: Vec<&str> = line.split('\t').collect();
         Row {
-            file: folder.join(column[0]),
+            file: directory.join(column[0]),
             format: column[1].to_owned(),
             model: column[2].split(" (").next().expect("a model").to_owned(),
             expected: column[3].to_owned(),
@@ -36,8 +37,8 @@ fn rows(folder: &Path) -> Vec<Row> {
     index.lines().skip(1).filter(|line| !line.trim().is_empty()).map(row).collect()
 }
 
-/// Judges one file, and says in one line what came out.
-fn judge(row: &Row) -> String {
+/// Checks one file, and returns a one-line summary of the result.
+fn check_row(row: &Row) -> String {
     let name = row.file.file_name().and_then(|name| name.to_str()).expect("a file name");
     let recording = read_file(&row.file).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(recording.format.as_str(), row.format, "{name}");
@@ -49,8 +50,8 @@ fn judge(row: &Row) -> String {
     let start = Instant::now();
     let verdict =
         check(&history, &model, &options).unwrap_or_else(|error| panic!("{name}: {error}"));
-    let took = start.elapsed();
-    let said = match &verdict {
+    let elapsed = start.elapsed();
+    let summary = match &verdict {
         Verdict::Valid(witness) => {
             assert_eq!(row.expected, "valid", "{name}");
             certify(&history, &model, witness).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -67,15 +68,17 @@ fn judge(row: &Row) -> String {
         }
         Verdict::Unknown(bound) => format!("UNKNOWN: {bound}"),
     };
-    format!("{name}\t{took:?}\t{said}")
+    format!("{name}\t{elapsed:?}\t{summary}")
 }
 
 #[test]
-fn recorded_histories_are_judged_as_by_their_own_tools() {
-    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
-    let rows = rows(Path::new(&folder));
+fn recorded_histories_have_their_expected_verdicts() {
+    let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
+        return;
+    };
+    let rows = rows(Path::new(&directory));
     assert!(!rows.is_empty(), "the index has no rows");
     for row in &rows {
-        println!("{}", judge(row));
+        println!("{}", check_row(row));
     }
 }

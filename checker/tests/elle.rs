@@ -1,11 +1,11 @@
-//! The consistency models, anomalies and checkers that elle-cli names.
+//! Tests the consistency models, anomalies and checkers that elle-cli supports by name.
 
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::transactions::{ElleLevel, Level};
 use rashomon_checker::verdict::ModelChoice;
-use rashomon_checker::{Report, Spec, VerdictWord};
+use rashomon_checker::{Report, Spec, VerdictKind};
 
 /// Returns a history in which all `transactions` are concurrent, each in a session of its own.
 fn concurrent(transactions: &[impl AsRef<str>]) -> String {
@@ -79,12 +79,12 @@ fn each_model_allows_exactly_its_anomalies() {
         for name in names.split(' ') {
             for (anomaly, transactions) in ANOMALIES {
                 let is_allowed = allowed.split(' ').any(|it| it == anomaly);
-                let expected = if is_allowed { VerdictWord::Valid } else { VerdictWord::Violation };
+                let expected = if is_allowed { VerdictKind::Valid } else { VerdictKind::Violation };
                 let report = check(name, &concurrent(transactions));
                 assert_eq!(report.verdict(), expected, "{name}, {anomaly}: {}", report.proof);
             }
             let serial = concurrent(&["[:w :x 1]", "[:r :x 1] [:w :x 2]"]);
-            assert_eq!(check(name, &serial).verdict(), VerdictWord::Valid, "{name}");
+            assert_eq!(check(name, &serial).verdict(), VerdictKind::Valid, "{name}");
         }
     }
 }
@@ -92,9 +92,9 @@ fn each_model_allows_exactly_its_anomalies() {
 #[test]
 fn violations_are_named_and_the_method_is_stated() {
     for (level, anomaly, words) in [
-        ("cursor-stability", 5, "lost update: breaks"),
-        ("consistent-view", 6, "read skew (G-single): breaks"),
-        ("update-serializable", 8, "write skew (G2-item): breaks"),
+        ("cursor-stability", 5, "lost update: violates"),
+        ("consistent-view", 6, "read skew (G-single): violates"),
+        ("update-serializable", 8, "write skew (G2-item): violates"),
         ("monotonic-view", 8, "note: monotonic-view is checked as read-committed"),
     ] {
         let proof = check(level, &concurrent(ANOMALIES[anomaly].1)).proof;
@@ -106,24 +106,24 @@ fn violations_are_named_and_the_method_is_stated() {
 fn orders_and_models_of_single_objects() {
     let stale = concurrent(&["[:w :x 1]"]) + &concurrent(&["[:r :x nil]"]);
     let fresh = concurrent(&["[:w :x 1]"]) + &concurrent(&["[:r :x 1]"]);
-    assert_eq!(check("consistent-view", &stale).verdict(), VerdictWord::Valid);
+    assert_eq!(check("consistent-view", &stale).verdict(), VerdictKind::Valid);
     for name in ["strong-session-consistent-view", "strong-update-serializable"] {
-        assert_eq!(check(name, &fresh).verdict(), VerdictWord::Valid, "{name}");
-        assert_eq!(check(name, &stale).verdict(), VerdictWord::Violation, "{name}");
+        assert_eq!(check(name, &fresh).verdict(), VerdictKind::Valid, "{name}");
+        assert_eq!(check(name, &stale).verdict(), VerdictKind::Violation, "{name}");
     }
     let names = "linearizable sequential PRAM writes-follow-reads monotonic-reads monotonic-writes read-your-writes";
     for name in names.split(' ') {
-        assert_eq!(check(name, &fresh).verdict(), VerdictWord::Valid, "{name}");
-        assert_eq!(check(name, &stale).verdict(), VerdictWord::Unknown, "{name}");
+        assert_eq!(check(name, &fresh).verdict(), VerdictKind::Valid, "{name}");
+        assert_eq!(check(name, &stale).verdict(), VerdictKind::Unknown, "{name}");
         assert_eq!(
             check(name, &concurrent(ANOMALIES[0].1)).verdict(),
-            VerdictWord::Violation,
+            VerdictKind::Violation,
             "{name}"
         );
     }
 }
 
-/// Whether `edges` have a path from `from` to `to`.
+/// Returns whether `edges` contain a path from `from` to `to`.
 fn reaches(edges: &[(usize, usize)], from: usize, to: usize) -> bool {
     let mut reached = vec![from];
     for _ in 0..edges.len() {
@@ -136,7 +136,8 @@ fn reaches(edges: &[(usize, usize)], from: usize, to: usize) -> bool {
     reached.contains(&to)
 }
 
-/// Random lists whose last read shows the order of all appends, so that Adya's graph is known.
+/// Generates list histories whose last read reveals the order of all appends, so that Adya's
+/// dependency graph is known.
 #[test]
 fn verdicts_agree_with_adyas_definitions() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
@@ -197,7 +198,7 @@ fn verdicts_agree_with_adyas_definitions() {
             ("update-serializable", g1 || update),
         ];
         for (level, is_violated) in expected {
-            let verdict = if is_violated { VerdictWord::Violation } else { VerdictWord::Valid };
+            let verdict = if is_violated { VerdictKind::Violation } else { VerdictKind::Valid };
             assert_eq!(check(level, &history).verdict(), verdict, "{level}\n{history}");
         }
         distinct.insert(expected);
@@ -205,7 +206,7 @@ fn verdicts_agree_with_adyas_definitions() {
     assert_eq!(distinct.len(), 4, "the histories separate all three levels");
 }
 
-fn verdict(model: &str, history: &str) -> VerdictWord {
+fn verdict(model: &str, history: &str) -> VerdictKind {
     let spec = Spec::new().model(model.parse::<ModelChoice>().expect(model));
     spec.check_reader(history.as_bytes(), "history").expect(history).verdict()
 }
@@ -213,8 +214,8 @@ fn verdict(model: &str, history: &str) -> VerdictWord {
 #[test]
 fn long_fork_looks_for_long_forks_only() {
     let stale = concurrent(&["[:w :x 1]"]) + &concurrent(&["[:r :x nil]"]);
-    assert_eq!(verdict("long-fork", &stale), VerdictWord::Valid);
-    assert_eq!(verdict("long-fork", &concurrent(ANOMALIES[7].1)), VerdictWord::Violation);
+    assert_eq!(verdict("long-fork", &stale), VerdictKind::Valid);
+    assert_eq!(verdict("long-fork", &concurrent(ANOMALIES[7].1)), VerdictKind::Violation);
 }
 
 #[test]
@@ -222,10 +223,10 @@ fn comments_are_visible_in_real_time_order() {
     let ordered = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 2\n1 :info :write 2\n";
     let overlapping = "0 :invoke :write 1\n1 :invoke :write 2\n0 :ok :write 1\n1 :ok :write 2\n";
     for (writes, seen, expected) in [
-        (ordered, "#{1 2}", VerdictWord::Valid),
-        (ordered, "#{2}", VerdictWord::Violation),
-        (ordered, "#{}", VerdictWord::Unknown),
-        (overlapping, "#{2}", VerdictWord::Unknown),
+        (ordered, "#{1 2}", VerdictKind::Valid),
+        (ordered, "#{2}", VerdictKind::Violation),
+        (ordered, "#{}", VerdictKind::Unknown),
+        (overlapping, "#{2}", VerdictKind::Unknown),
     ] {
         let history = format!("2 :invoke :read nil\n{writes}2 :ok :read {seen}\n");
         assert_eq!(verdict("comments", &history), expected, "{history}");
@@ -235,9 +236,9 @@ fn comments_are_visible_in_real_time_order() {
 #[test]
 fn subkeys_are_visible_in_the_order_of_their_writes() {
     for (seen, expected) in [
-        (r#"[nil "0_1" "0_0"]"#, VerdictWord::Valid),
-        (r#"["0_2" nil "0_0"]"#, VerdictWord::Violation),
-        ("[nil nil nil]", VerdictWord::Unknown),
+        (r#"[nil "0_1" "0_0"]"#, VerdictKind::Valid),
+        (r#"["0_2" nil "0_0"]"#, VerdictKind::Violation),
+        ("[nil nil nil]", VerdictKind::Unknown),
     ] {
         let history = format!(
             "0 :invoke :write 0\n1 :invoke :read 0\n1 :ok :read [0 {seen}]\n0 :ok :write 0\n"

@@ -1,4 +1,5 @@
-//! Explanations of small violations: the cause, the proof, the sub-history, the sentence.
+//! Tests the explanations of small violations: the cause, the proof, the minimal counterexample and
+//! the sentence.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use rashomon_checker::linearizability::{Limit, Options, Verdict, check};
 use rashomon_checker::model::Model;
 use rashomon_checker::{History, linearizability};
 
-/// Events from lines of `process type function [key:]value`; values are JSON.
+/// Parses a history from lines of `process type function value`. Values are JSON.
 fn history(text: &str) -> History {
     let event = |(number, line): (usize, &str)| {
         let mut words = line.trim().splitn(4, ' ');
@@ -75,9 +76,10 @@ fn a_stale_read() {
     assert_eq!((explanation.place.line, explanation.place.event), (10, 9));
     assert_eq!(
         explanation.sentence(),
-        "process 2 read 1 (line 10), but that was stale: before it began, process 1 wrote 2 \
-         (line 6), and nothing since can have brought the old value back (the last time was when \
-         process 0 wrote 1 (line 2)). It could only have returned 2."
+        "process 2 read 1 (line 10), but that was stale: process 1 wrote 2 (line 6) before the \
+         read was invoked, and no operation could have restored the old value. The old value is \
+         from earlier, when process 0 wrote 1 (line 2). A linearizable store would have \
+         returned 2."
     );
 }
 
@@ -99,9 +101,9 @@ fn a_stale_read_shown_by_another_read() {
     assert_eq!(explanation.minimal.len(), 4);
 }
 
-/// What the page lets one step through.
+/// The HTML report lets the user step through this order.
 #[test]
-fn the_longest_order_tells_why_it_cannot_go_on() {
+fn the_longest_order_shows_why_it_cannot_be_extended() {
     let explanation = explain(
         "register",
         "0 invoke write 1
@@ -113,7 +115,7 @@ fn the_longest_order_tells_why_it_cannot_go_on() {
          2 invoke read
          2 ok read 2",
     );
-    let told = |step: &Step| {
+    let summarise = |step: &Step| {
         let others = step.others.iter().map(|it| (it.operation.0, it.reaches)).collect::<Vec<_>>();
         (step.operation.map(|id| id.0), step.state.clone(), others)
     };
@@ -124,7 +126,7 @@ fn the_longest_order_tells_why_it_cannot_go_on() {
         (Some(2), "1", vec![(3, None)]),
     ];
     let expected = expected.map(|(operation, state, others)| (operation, state.to_owned(), others));
-    assert_eq!(explanation.order.iter().map(told).collect::<Vec<_>>(), expected);
+    assert_eq!(explanation.order.iter().map(summarise).collect::<Vec<_>>(), expected);
 }
 
 #[test]
@@ -133,8 +135,8 @@ fn a_value_from_nowhere() {
     assert_eq!(explanation.cause, Cause::ValueFromNowhere);
     assert_eq!(
         explanation.sentence(),
-        "process 0 did cas [4 5] (line 2), but nobody had ever written the value it saw. \
-         The state could only have been nil."
+        "process 0 did cas [4 5] (line 2), but it saw a value that was never written. At that \
+         point the state must have been nil."
     );
 }
 
@@ -163,8 +165,8 @@ fn a_read_of_a_failed_write() {
     assert_eq!(explanation.cause, Cause::ReadOfFailedWrite);
     assert_eq!(
         explanation.sentence(),
-        "process 1 read 1 (line 4), but the value it saw was never written, the attempt had \
-         failed: process 0 wrote 1 (line 2). It could only have returned 0."
+        "process 1 read 1 (line 4), but it saw the value of a write that failed: process 0 \
+         wrote 1 (line 2). A linearizable store would have returned 0."
     );
 }
 
@@ -183,9 +185,9 @@ fn two_updates_of_one_value() {
     assert_eq!(roles(&explanation), [(0, Role::Made), (1, Role::Took), (2, Role::Unplaced)]);
     assert_eq!(
         explanation.sentence(),
-        "process 2 did cas [1 3] (line 6), but process 1 did cas [1 2] (line 5) and replaced the \
-         same value, and that value was made only when process 0 wrote 1 (line 2). \
-         The state could only have been 2."
+        "process 2 did cas [1 3] (line 6), but an update was lost: process 1 did cas [1 2] \
+         (line 5), replacing the same value. That value was written only when process 0 wrote 1 \
+         (line 2). At that point the state must have been 2."
     );
 }
 
@@ -220,9 +222,9 @@ fn two_values_that_each_come_first() {
     assert_eq!(explanation.minimal.len(), 4);
     assert_eq!(
         explanation.sentence(),
-        "process 2 read 1 (line 8), but process 0 wrote 1 (line 3), but process 3 read 2 (line 7) \
-         and process 1 wrote 2 (line 4): each of the two values would have to come first. \
-         It could only have returned 2."
+        "process 2 read 1 (line 8), but process 0 wrote 1 (line 3) and process 3 read 2 (line \
+         7) and process 1 wrote 2 (line 4), so each of the two values must have been written \
+         before the other. A linearizable store would have returned 2."
     );
 }
 
@@ -243,8 +245,9 @@ fn two_owners_of_a_lock() {
     assert_eq!(explanation.minimal.iter().map(|id| id.0).collect::<Vec<_>>(), [2, 3]);
     assert_eq!(
         explanation.sentence(),
-        "process 2 acquired the lock (line 8), but process 1 acquired the lock (line 6), and \
-         nobody can have released it between. The state could only have been held."
+        "process 2 acquired the lock (line 8), but process 1 acquired the lock (line 6), and no \
+         process could have released it in between. At that point the state must have been \
+         held."
     );
     let explanation = explain("mutex", "0 invoke release\n 0 ok release");
     assert_eq!(explanation.cause, Cause::NotHeld);
@@ -264,20 +267,20 @@ fn a_lost_append() {
     assert_eq!(explanation.cause, Cause::LostUpdate);
     assert_eq!(
         explanation.sentence(),
-        "process 2 got \"b\" (line 6), but before that began, process 0 appended \"a\" (line 2), \
-         and that is gone. It could only have returned \"ab\"."
+        "process 2 got \"b\" (line 6), but an update was lost: process 0 appended \"a\" (line \
+         2) before the read was invoked. A linearizable store would have returned \"ab\"."
     );
 }
 
 #[test]
-fn a_list_that_forgets_repeats_and_reorders() {
-    let forgets = "0 invoke append 1
+fn a_list_that_loses_repeats_or_reorders_elements() {
+    let loses = "0 invoke append 1
          0 ok append 1
          1 invoke get
          1 ok get [1]
          2 invoke get
          2 ok get []";
-    assert_eq!(explain("kv", forgets).cause, Cause::StaleRead);
+    assert_eq!(explain("kv", loses).cause, Cause::StaleRead);
     let repeats = "0 invoke append 1
          0 ok append 1
          1 invoke get
@@ -341,10 +344,10 @@ fn one_register_of_several() {
     assert_eq!((torn.cause, torn.minimal.len()), (Cause::NoOrder, 2));
 }
 
-/// A get that misses the last append of a long list: the sub-history would have to hold the whole
-/// list, so it begins where the list was certain.
+/// A get misses the last appends of a long list. A counterexample from the initial state would need
+/// every append, so it starts from a later state that is certain.
 #[test]
-fn a_long_past_is_told_as_a_state() {
+fn a_long_prefix_is_summarised_as_a_state() {
     let mut lines = String::new();
     for item in 0..60 {
         lines += &format!("0 invoke append {item}\n0 ok append {item}\n1 invoke get\n");
@@ -363,7 +366,7 @@ fn a_long_past_is_told_as_a_state() {
 }
 
 #[test]
-fn data_survives_json() {
+fn an_explanation_round_trips_through_json() {
     let explanation = explain("register", "0 invoke read\n 0 ok read 1");
     let json = serde_json::to_string(&explanation).expect("to JSON");
     assert_eq!(serde_json::from_str::<Explanation>(&json).expect("from JSON"), explanation);
@@ -371,7 +374,7 @@ fn data_survives_json() {
 }
 
 #[test]
-fn an_explanation_without_time_still_has_a_verdict() {
+fn a_violation_is_reported_without_an_explanation_budget() {
     let text = "0 invoke write 1\n 0 ok write 1\n 0 invoke read\n 0 ok read 2";
     let options = Options { explanation_limit: Limit::Steps(0), ..Options::default() };
     let model = Model::suggest(&history(text)).expect("a register");

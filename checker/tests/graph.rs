@@ -1,5 +1,5 @@
-//! The graph of what orders operations: every certain edge holds in every order that explains them,
-//! so that a cycle is a proof; and the drawing of it is well-formed.
+//! Tests the conflict graph. Every certain edge holds in every valid linearization, so a cycle
+//! proves a violation. Also checks that the Graphviz output is well-formed.
 
 #[path = "support/structures.rs"]
 mod structures;
@@ -25,10 +25,10 @@ use structures::{STRUCTURES, structure};
 use support::{WORKLOADS, history};
 use unique::{Unique, unique};
 
-/// Most operations of a history all of whose orders are tried.
+/// Maximum number of operations in a history whose orders are all enumerated.
 const OPERATIONS: usize = 5;
 
-/// For each object of a history, every order that explains it.
+/// Visitor that returns every valid linearization of each object in a history.
 struct Orders;
 
 impl Visitor for Orders {
@@ -68,7 +68,7 @@ fn extend<S: Specification>(
     }
 }
 
-/// Certain edges, and cycles, that were held to all orders.
+/// Numbers of the edges, cycles and violations that were compared with all linearizations.
 #[derive(Debug, Default)]
 struct Counts {
     edges: usize,
@@ -76,7 +76,7 @@ struct Counts {
     violations: usize,
 }
 
-fn hold(history: &History, model: &Model, context: &str, counts: &mut Counts) {
+fn check_edges(history: &History, model: &Model, context: &str, counts: &mut Counts) {
     let all: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
     let graph = ConflictGraph::of_operations(history, model, &all, &[]).expect(context);
     let orders = model.decode(history, Orders).expect(context);
@@ -90,10 +90,10 @@ fn hold(history: &History, model: &Model, context: &str, counts: &mut Counts) {
         let id = |node: NodeIndex| graph.graph[node].operation.id;
         let (from, to) = (id(edge.source()), id(edge.target()));
         for order in orders.iter().flatten().filter(|_| edge.weight().is_certain()) {
-            let place = |id| order.iter().position(|&other| other == id);
-            let holds = match (place(from), place(to), edge.weight()) {
+            let position = |id| order.iter().position(|&other| other == id);
+            let holds = match (position(from), position(to), edge.weight()) {
                 (Some(from), Some(to), _) => from < to,
-                // What was seen must have been made.
+                // If a read is linearized, the write that it observed must be too.
                 (None, Some(_), Relation::ReadsFrom) => false,
                 _ => true,
             };
@@ -110,18 +110,18 @@ fn certain_edges_hold_in_every_order() {
         for workload in WORKLOADS {
             let (history, mut rng) = history(workload, seed, OPERATIONS);
             let model: Model = workload.model(&mut rng).parse().expect("a model");
-            hold(&history, &model, &format!("seed {seed} of {workload:?}"), &mut counts);
+            check_edges(&history, &model, &format!("seed {seed} of {workload:?}"), &mut counts);
         }
         use Unique::{CasRegister, KvList, KvText, KvWhole, Register};
         for object in [Register, CasRegister, KvWhole, KvText, KvList] {
             let (history, mut rng) = unique(object, seed, OPERATIONS);
             let model: Model = object.model(&mut rng).parse().expect("a model");
-            hold(&history, &model, &format!("seed {seed} of {object:?}"), &mut counts);
+            check_edges(&history, &model, &format!("seed {seed} of {object:?}"), &mut counts);
         }
         for of in STRUCTURES {
             let (history, name) = structure(of, seed, OPERATIONS);
             let model: Model = name.parse().expect("a model");
-            hold(&history, &model, &format!("seed {seed} as {name}"), &mut counts);
+            check_edges(&history, &model, &format!("seed {seed} as {name}"), &mut counts);
         }
     }
     println!("{counts:?}");
@@ -132,7 +132,7 @@ fn certain_edges_hold_in_every_order() {
 }
 
 #[test]
-fn real_time_is_drawn_without_what_follows_and_nothing_is_lost() {
+fn the_precedence_graph_is_the_transitive_reduction_of_real_time() {
     for seed in 0..500 {
         let (history, _) = history(WORKLOADS[seed as usize % WORKLOADS.len()], seed, 9);
         let all: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
@@ -200,7 +200,7 @@ fn a_stale_read_is_a_cycle() {
     assert_eq!(roles, [Some(Role::Made), Some(Role::Newer), Some(Role::Unplaced)]);
 }
 
-/// A statement of Graphviz's language, as far as we write it: what it is of, and its attributes.
+/// Parses a statement in the subset of DOT that we write. Returns its nodes and its attributes.
 fn statement(line: &str) -> (Vec<usize>, Vec<(String, String)>) {
     let (nodes, attributes) = line.trim().split_once(" [ ").expect(line);
     let nodes = nodes.split(" -> ").map(|node| node.parse().expect(line)).collect();
@@ -227,7 +227,7 @@ fn statement(line: &str) -> (Vec<usize>, Vec<(String, String)>) {
 }
 
 #[test]
-fn the_drawing_is_well_formed() {
+fn the_dot_output_is_well_formed() {
     let (history, model) = (read(STALE), "register".parse().expect("a model"));
     let graph = ConflictGraph::of(&history, &model, &explain(&history, &model)).expect("decodes");
     let dot = graph.to_dot();
@@ -246,14 +246,14 @@ fn the_drawing_is_well_formed() {
 }
 
 #[test]
-fn verdicts_are_data_and_come_back() {
+fn verdicts_round_trip_through_json() {
     let model: Model = "register".parse().expect("a model");
-    let hasty = Options::within(std::time::Duration::ZERO);
+    let no_time = Options::within(std::time::Duration::ZERO);
     let good = STALE.lines().take(5).collect::<Vec<_>>().join("\n");
     for (text, options, word, field) in [
         (&*good, Options::default(), "valid", "order"),
         (STALE, Options::default(), "violation", "minimal"),
-        (STALE, hasty, "unknown", "resource"),
+        (STALE, no_time, "unknown", "resource"),
     ] {
         let examined = examine(&read(text), &model, &options).expect("decodes");
         let json = serde_json::to_value(&examined).expect("to JSON");

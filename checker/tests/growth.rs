@@ -19,7 +19,8 @@ use rashomon_checker::verdict::ModelChoice;
 use script::{Plant, Script};
 use workloads::Anomaly;
 
-/// Checks 1,000 transactions on registers with 500 bytes for each, and replays the orders from prefix consistency up.
+/// Checks 1,000 register transactions with 500 bytes of memory each, and verifies the witnesses for
+/// prefix consistency and stronger levels.
 fn check(plant: Plant, anomaly: Anomaly, crashes: bool, up_to: Isolation) -> Report {
     let mut script = Script::new(1_000, plant);
     script.crashes = crashes;

@@ -1,4 +1,5 @@
-//! The time and memory limits of a check, for transactions, collections and the weaker guarantees.
+//! Tests the time and memory limits of the checks for transactions, collections and weaker
+//! guarantees.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::transactions::{self, Answer, Level};
 use rashomon_checker::verdict::guarantees::Guarantees;
-use rashomon_checker::{Report, Spec, VerdictWord};
+use rashomon_checker::{Report, Spec, VerdictKind};
 
 fn operation(process: usize, f: &str, value: &str) -> String {
     let event = |kind| {
@@ -52,7 +53,7 @@ fn check(spec: Spec, limits: Options, history: &str) -> Report {
 }
 
 fn assert_undecided(report: &Report, flag: &str) {
-    assert_eq!(report.verdict(), VerdictWord::Unknown, "{}", report.why());
+    assert_eq!(report.verdict(), VerdictKind::Unknown, "{}", report.why());
     assert!(report.why().contains(flag), "{}", report.why());
 }
 
@@ -65,7 +66,7 @@ fn a_search_for_the_order_of_writes_stops_at_either_limit() {
     let spec = || Spec::new().levels(["serializable".parse::<Level>().unwrap()]);
     assert_undecided(&check(spec(), no_time(), &history), "--time-limit");
     assert_undecided(&check(spec(), no_memory(), &history), "--memory-limit");
-    assert_eq!(check(spec(), Options::default(), &history).verdict(), VerdictWord::Valid);
+    assert_eq!(check(spec(), Options::default(), &history).verdict(), VerdictKind::Valid);
 }
 
 #[test]
@@ -73,7 +74,7 @@ fn a_stale_read_is_found_without_time_or_memory() {
     let history = serial(2000).concat() + &operation(0, "txn", r#"[["r",0,null]]"#);
     for limits in [no_time(), no_memory()] {
         let report = check(Spec::new(), limits, &history);
-        assert_eq!(report.verdict(), VerdictWord::Violation);
+        assert_eq!(report.verdict(), VerdictKind::Violation);
         assert!(report.why().contains("stale read"), "{}", report.why());
         let violation = report.guarantees[0].transactions.as_ref().unwrap();
         assert!(violation.steps.len() <= 8, "{violation}");
@@ -89,16 +90,16 @@ fn a_stale_read_is_found_without_time_or_memory() {
 #[test]
 fn comparing_every_watch_with_every_change_stops_at_the_deadline() {
     let watch = |key: usize| {
-        let asked = format!("{{:process 0 :f :watch :key \"k{key}\"");
+        let request = format!("{{:process 0 :f :watch :key \"k{key}\"");
         let event = format!("[{} \"k{key}\" 1]", key + 1);
         format!(
-            "{asked} :type :invoke :value {{:revision 1}}}}\n\
-             {asked} :type :ok :value [{{:events [{event}]}} {{:revision 1000}}]}}\n"
+            "{request} :type :invoke :value {{:revision 1}}}}\n\
+             {request} :type :ok :value [{{:events [{event}]}} {{:revision 1000}}]}}\n"
         )
     };
     let history: String = (0..600).flat_map(|key| [watch(key), watch(key)]).collect();
     assert_undecided(&check(Spec::new(), no_time(), &history), "--time-limit");
-    assert_eq!(check(Spec::new(), Options::default(), &history).verdict(), VerdictWord::Valid);
+    assert_eq!(check(Spec::new(), Options::default(), &history).verdict(), VerdictKind::Valid);
 }
 
 /// Returns a sequentially consistent history of many sessions that is not linearizable.
@@ -121,19 +122,19 @@ fn guarantees_that_take_a_pass_for_each_session_stop_at_the_deadline() {
         assert_undecided(&check(guarantees(name), no_time(), &history), "--time-limit");
         assert_eq!(
             check(guarantees(name), Options::default(), &history).verdict(),
-            VerdictWord::Valid
+            VerdictKind::Valid
         );
     }
-    assert_eq!(check(guarantees("coherence"), no_time(), &history).verdict(), VerdictWord::Valid);
+    assert_eq!(check(guarantees("coherence"), no_time(), &history).verdict(), VerdictKind::Valid);
 }
 
 #[test]
-fn a_violation_found_before_the_deadline_stands() {
+fn a_violation_found_before_the_deadline_is_reported() {
     let history = operation(0, "write", "0") + &operation(0, "read", "null") + &many_sessions();
     for name in ["sequential", "causal", "causal-memory", "causal-convergence", "pram"] {
         assert_eq!(
             check(guarantees(name), no_time(), &history).verdict(),
-            VerdictWord::Violation,
+            VerdictKind::Violation,
             "{name}"
         );
     }

@@ -1,5 +1,5 @@
-//! The engine against the definition: tens of thousands of random small histories of every model,
-//! each decided by the engine and by trying every order.
+//! Compares the engines with a brute-force oracle on tens of thousands of small random histories of
+//! every model.
 
 #[path = "support/judge.rs"]
 mod judge;
@@ -24,37 +24,43 @@ use support::{WORKLOADS, Workload, history};
 use thorough::cases;
 use unique::{Unique, unique};
 
-/// Random histories per workload.
+/// Number of random histories per workload.
 const CASES: u64 = cases(15_000);
 
-/// Random histories for an engine that searches, per workload.
+/// Number of random histories per workload for each search engine.
 const SEARCHES: u64 = cases(100_000);
 
-/// Holds a check to the definition; says whether there is an order.
-fn judge(history: &History, model: &Model, options: &Options, context: &str) -> bool {
-    let truth = rule(history, model);
-    let decided = hold(history, model, options, &truth, context);
+/// Asserts that the check agrees with the oracle. Returns whether `history` is linearizable.
+fn compare(history: &History, model: &Model, options: &Options, context: &str) -> bool {
+    let expected = rule(history, model);
+    let decided = hold(history, model, options, &expected, context);
     let searches = [Some(Engine::Lazy), Some(Engine::General)];
     let must_decide = searches.contains(&options.engine);
-    assert!(decided.is_some() || !must_decide, "{context}: the engine can decide this");
-    truth.linearizable
+    assert!(
+        decided.is_some() || !must_decide,
+        "{context}: the engine should have decided this history"
+    );
+    expected.linearizable
 }
 
-fn agrees(workload: Workload) {
+fn check_workload(workload: Workload) {
     let mut verdicts = [0, 0];
     for seed in 0..CASES {
         let (history, mut rng) = history(workload, seed, brute::LIMIT);
         let name = workload.model(&mut rng);
         let model: Model = name.parse().expect(name);
         let context = format!("seed {seed} of {workload:?} as {name}");
-        let is_valid = judge(&history, &model, &Options::default(), &context);
+        let is_valid = compare(&history, &model, &Options::default(), &context);
         verdicts[usize::from(is_valid)] += 1;
     }
-    let least = CASES / 10;
-    assert!(verdicts.iter().all(|&count| count > least), "{workload:?} is one-sided: {verdicts:?}");
+    let min_count = CASES / 10;
+    assert!(
+        verdicts.iter().all(|&count| count > min_count),
+        "{workload:?} is one-sided: {verdicts:?}"
+    );
 }
 
-/// Histories whose values are unique, with the engine that is chosen and with each one alone.
+/// Checks histories with unique values, with automatic engine selection and with forced engines.
 #[test]
 fn unique_values() {
     use Unique::{CasRegister, KvList, KvText, KvWhole, Register};
@@ -67,29 +73,30 @@ fn unique_values() {
             let engine = engines[seed as usize % engines.len()];
             let options = Options { engine, ..Options::default() };
             let context = format!("seed {seed} of {object:?} as {name} with {engine:?}");
-            judge(&history, &model, &options, &context);
+            compare(&history, &model, &options, &context);
         }
     }
 }
 
-/// Histories of data structures, with the engine that is chosen and with the general one alone.
+/// Checks histories of data structures, with automatic engine selection and with the general
+/// engine.
 #[test]
 fn structures_of_all_kinds() {
     let engines = [None, Some(Engine::General)];
-    for of in STRUCTURES {
+    for kind in STRUCTURES {
         for seed in 0..CASES / 3 {
-            let (history, name) = structure(of, seed, brute::LIMIT);
+            let (history, name) = structure(kind, seed, brute::LIMIT);
             let model: Model = name.parse().expect(name);
             let engine = engines[seed as usize % engines.len()];
             let options = Options { engine, ..Options::default() };
-            judge(&history, &model, &options, &format!("seed {seed} as {name} with {engine:?}"));
+            compare(&history, &model, &options, &format!("seed {seed} as {name} with {engine:?}"));
         }
     }
 }
 
-/// A hundred thousand histories for an engine that searches, held to the verdict and to the first
-/// bad return.
-fn searches(workload: Workload, engine: Engine) {
+/// Compares a search engine's verdict, and the first operation that cannot be linearized, with the
+/// oracle.
+fn check_engine(workload: Workload, engine: Engine) {
     let explanation_limit = Limit::Steps(0);
     let options = Options { engine: Some(engine), explanation_limit, ..Options::default() };
     let mut verdicts = [0, 0];
@@ -98,44 +105,44 @@ fn searches(workload: Workload, engine: Engine) {
         let name = workload.model(&mut rng);
         let model: Model = name.parse().expect(name);
         let context = format!("seed {} of {workload:?} as {name} with {engine}", CASES + seed);
-        verdicts[usize::from(judge(&history, &model, &options, &context))] += 1;
+        verdicts[usize::from(compare(&history, &model, &options, &context))] += 1;
     }
     assert!(verdicts.iter().all(|&count| count > SEARCHES / 10), "one-sided: {verdicts:?}");
 }
 
 #[test]
 fn lazy_register() {
-    searches(Workload::Register, Engine::Lazy);
+    check_engine(Workload::Register, Engine::Lazy);
 }
 
 #[test]
 fn lazy_cas_register() {
-    searches(Workload::CasRegister, Engine::Lazy);
+    check_engine(Workload::CasRegister, Engine::Lazy);
 }
 
 #[test]
 fn lazy_kv() {
-    searches(Workload::KvWhole, Engine::Lazy);
+    check_engine(Workload::KvWhole, Engine::Lazy);
 }
 
 #[test]
 fn general_cas_register() {
-    searches(Workload::CasRegister, Engine::General);
+    check_engine(Workload::CasRegister, Engine::General);
 }
 
 #[test]
 fn general_multi_register() {
-    searches(Workload::MultiRegister, Engine::General);
+    check_engine(Workload::MultiRegister, Engine::General);
 }
 
 #[test]
 fn general_kv_text() {
-    searches(Workload::KvText, Engine::General);
+    check_engine(Workload::KvText, Engine::General);
 }
 
-/// Histories of some objects, decided as one.
+/// Checks histories of several keys without partitioning them.
 #[test]
-fn keys_together() {
+fn keys_without_partitioning() {
     let options = Options { partition: false, ..Options::default() };
     let mut verdicts = [0, 0];
     for seed in 0..SEARCHES / 2 {
@@ -143,16 +150,16 @@ fn keys_together() {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut all = Vec::new();
         for key in &["x", "y", "z"][seed as usize % 2..] {
-            let mut deeds = support::deeds(workload, &mut rng, brute::LIMIT);
-            deeds.iter_mut().for_each(|deed| deed.key = Some(Value::from(*key)));
-            all.append(&mut deeds);
+            let mut operations = support::random_operations(workload, &mut rng, brute::LIMIT);
+            operations.iter_mut().for_each(|operation| operation.key = Some(Value::from(*key)));
+            all.append(&mut operations);
         }
         let events = support::events(&all, &mut rng);
         let history = History::from_events(&events).expect("a history");
         let name = workload.model(&mut rng);
         let model: Model = name.parse().expect(name);
         let context = format!("seed {seed} of {workload:?} as {name}, keys together");
-        verdicts[usize::from(judge(&history, &model, &options, &context))] += 1;
+        verdicts[usize::from(compare(&history, &model, &options, &context))] += 1;
         let examined = examine(&history, &model, &options).expect("decodes");
         assert_eq!(examined.parts, 1, "{context}");
     }
@@ -161,41 +168,41 @@ fn keys_together() {
 
 #[test]
 fn register() {
-    agrees(Workload::Register);
+    check_workload(Workload::Register);
 }
 
 #[test]
 fn cas_register() {
-    agrees(Workload::CasRegister);
+    check_workload(Workload::CasRegister);
 }
 
 #[test]
 fn multi_register() {
-    agrees(Workload::MultiRegister);
+    check_workload(Workload::MultiRegister);
 }
 
 #[test]
 fn kv_whole() {
-    agrees(Workload::KvWhole);
+    check_workload(Workload::KvWhole);
 }
 
 #[test]
 fn kv_text() {
-    agrees(Workload::KvText);
+    check_workload(Workload::KvText);
 }
 
 #[test]
 fn kv_list() {
-    agrees(Workload::KvList);
+    check_workload(Workload::KvList);
 }
 
 #[test]
 fn mutex() {
-    agrees(Workload::Mutex);
+    check_workload(Workload::Mutex);
 }
 
 #[test]
-fn ranks_order_what_time_orders_and_nothing_else() {
+fn ranks_match_real_time_order() {
     for seed in 0..2_000 {
         let workload = WORKLOADS[seed as usize % WORKLOADS.len()];
         let (history, _) = history(workload, seed, brute::LIMIT);

@@ -1,4 +1,4 @@
-//! Typed histories: what the recorder makes of calls, and what models of one's own say of them.
+//! Tests the recorder, and the checks of its typed histories against user-defined models.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -36,14 +36,14 @@ impl SequentialModel for Register {
     }
 }
 
-/// The text of the panic, if there was one.
-fn panic_of<T>(f: impl FnOnce() -> T) -> Option<String> {
+/// Runs `f`, and returns its panic message if it panics.
+fn panic_message<T>(f: impl FnOnce() -> T) -> Option<String> {
     let panic = catch_unwind(AssertUnwindSafe(f)).err()?;
     panic.downcast_ref::<String>().cloned()
 }
 
-/// A client that reads an old value.
-fn stale(recorder: &Recorder<Op, i64>) {
+/// Records a history in which a client reads a stale value.
+fn record_stale_read(recorder: &Recorder<Op, i64>) {
     let (one, two) = (recorder.client(1), recorder.client(2));
     for value in 1..=5 {
         one.invoke(Op::Write(value)).ok(value);
@@ -56,24 +56,25 @@ fn stale(recorder: &Recorder<Op, i64>) {
 }
 
 #[test]
-fn a_violation_is_told_drawn_and_minimal() {
+fn a_violation_has_a_sentence_a_timeline_and_a_minimal_counterexample() {
     let recorder = Recorder::new().with_seed(42);
-    stale(&recorder);
-    let text = panic_of(|| recorder.assert_linearizable(&Register(0))).expect("a violation");
+    record_stale_read(&recorder);
+    let text = panic_message(|| recorder.assert_linearizable(&Register(0))).expect("a violation");
     assert!(text.contains("process 2 did Read, which returned 5"), "{text}");
     assert!(
-        text.contains("could only have been Register(6), where it could have returned 6"),
+        text.contains("must have been Register(6), so a linearizable store would have returned 6"),
         "{text}"
     );
-    assert!(text.contains("<- cannot be placed") && text.ends_with("seed: 42"), "{text}");
-    let Verdict::Invalid(why) = recorder.history().check(&Register(0), &Options::default()) else {
+    assert!(text.contains("<- cannot be linearized") && text.ends_with("seed: 42"), "{text}");
+    let Verdict::Invalid(explanation) = recorder.history().check(&Register(0), &Options::default())
+    else {
         panic!("no violation");
     };
-    assert_eq!(why.minimal, [8, 10, 11, 12].map(OpId));
+    assert_eq!(explanation.minimal, [8, 10, 11, 12].map(OpId));
 }
 
 #[test]
-fn an_operation_that_nobody_ended_is_unknown_and_its_client_goes_on() {
+fn a_dropped_call_is_indeterminate_and_its_client_continues() {
     let recorder = Recorder::new();
     let client = recorder.client(3);
     drop(client.invoke(Op::Write(1)));
@@ -114,23 +115,23 @@ fn threads_record_into_one_history() {
 }
 
 #[test]
-fn nothing_tested_is_no_success() {
+fn a_history_that_tests_nothing_fails() {
     let recorder = Recorder::new();
     assert!(
-        panic_of(|| recorder.assert_linearizable(&Register(0)))
+        panic_message(|| recorder.assert_linearizable(&Register(0)))
             .expect("empty")
-            .contains("0 are unknown")
+            .contains("0 are indeterminate")
     );
     let client = recorder.client(0);
     (0..3).for_each(|value| client.invoke(Op::Write(value)).ok(value));
-    let text = panic_of(|| recorder.assert_linearizable(&Register(0))).expect("only writes");
-    assert!(text.contains("nothing was tested: 3 operations were answered"), "{text}");
+    let text = panic_message(|| recorder.assert_linearizable(&Register(0))).expect("only writes");
+    assert!(text.contains("nothing was tested: 3 operations succeeded"), "{text}");
     client.invoke(Op::Read).ok(2);
     recorder.assert_linearizable(&Register(0));
 }
 
 #[test]
-fn a_search_ends_after_its_steps() {
+fn a_search_stops_at_the_step_limit() {
     let recorder = Recorder::new();
     let writes: Vec<_> =
         (1..=12).map(|it| recorder.client(it).invoke(Op::Write(it as i64))).collect();
@@ -141,7 +142,9 @@ fn a_search_ends_after_its_steps() {
     drop(writes);
     let limit = Limit::Steps(50);
     let options = Options { limit, explanation_limit: limit, ..Options::default() };
-    let Err(Failure::Undecided(bound)) = recorder.history().judge(&Register(0), &options) else {
+    let Err(Failure::Undecided(bound)) =
+        recorder.history().check_and_verify(&Register(0), &options)
+    else {
         panic!("decided in 50 steps");
     };
     assert_eq!(bound.resource, Resource::Steps(50));
@@ -149,32 +152,35 @@ fn a_search_ends_after_its_steps() {
 }
 
 #[test]
-fn files_come_back_and_named_models_read_them() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("new").join("history.jsonl");
+fn saved_histories_round_trip_and_work_with_built_in_models() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("new").join("history.jsonl");
     let recorder = Recorder::new().save_failure_to(&path);
-    stale(&recorder);
+    record_stale_read(&recorder);
     recorder.client(7).invoke(Op::Write(9)).unknown();
-    let text = panic_of(|| recorder.assert_linearizable(&Register(0))).expect("a violation");
+    let text = panic_message(|| recorder.assert_linearizable(&Register(0))).expect("a violation");
     assert!(text.ends_with(&format!("rashomon report {}", path.display())), "{text}");
 
     let history: TypedHistory<Op, i64> = TypedHistory::read(&path).expect("the same types");
     assert_eq!(history.events().expect("JSON"), recorder.history().events().expect("JSON"));
     assert!(matches!(
-        history.judge(&Register(0), &Options::default()),
-        Err(Failure::Violation(why)) if why.operation == OpId(12)
+        history.check_and_verify(&Register(0), &Options::default()),
+        Err(Failure::Violation(explanation)) if explanation.operation == OpId(12)
     ));
     let model: Model = "register(0)".parse().expect("a model");
     let named = rashomon_checker::History::from_events(&history.events().expect("JSON"));
     let verdict = check(&named.expect("a history"), &model, &Options::default());
-    assert!(matches!(verdict, Ok(Verdict::Invalid(why)) if why.operation == OpId(12)));
+    assert!(
+        matches!(verdict, Ok(Verdict::Invalid(explanation)) if explanation.operation == OpId(12))
+    );
 
-    let error = TypedHistory::<bool, i64>::read(&path).expect_err("no truth values");
+    let error =
+        TypedHistory::<bool, i64>::read(&path).expect_err("the operations are not Booleans");
     assert!(error.to_string().starts_with("line 1: "), "{error}");
 }
 
 #[test]
-fn the_verifier_refuses_other_orders() {
+fn the_verifier_rejects_invalid_orders() {
     let recorder = Recorder::new();
     let client = recorder.client(0);
     client.invoke(Op::Write(1)).ok(1);
@@ -187,43 +193,43 @@ fn the_verifier_refuses_other_orders() {
     assert_eq!(certify(&[0, 1]), Ok(()));
     assert_eq!(
         certify(&[0]).expect_err("one is missing").to_string(),
-        "operation 1 happened, but it is not in the order"
+        "operation 1 succeeded, but is missing from the order"
     );
     assert!(
         certify(&[1, 0])
-            .expect_err("nobody wrote")
+            .expect_err("the read precedes the write")
             .to_string()
             .contains("the state is Register(0)")
     );
 }
 
-/// A lock whose holder may lose it at any time, so that two states are possible after each operation.
+/// A lock that its holder may lose at any time, so that an operation can lead to two states.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Lease(Option<u8>);
 
 #[derive(Clone, Debug, PartialEq)]
-enum Take {
-    By(u8),
+enum LeaseOp {
+    Acquire(u8),
     Holder,
 }
 
 impl SequentialModel for Lease {
-    type Op = Take;
+    type Op = LeaseOp;
     type Ret = Option<u8>;
 
-    fn step(&self, op: &Take, ret: Option<&Option<u8>>) -> Vec<Lease> {
+    fn step(&self, op: &LeaseOp, ret: Option<&Option<u8>>) -> Vec<Lease> {
         let next = match op {
-            Take::By(client) if self.0.is_none() => Some(*client),
-            Take::By(_) | Take::Holder => self.0,
+            LeaseOp::Acquire(client) if self.0.is_none() => Some(*client),
+            LeaseOp::Acquire(_) | LeaseOp::Holder => self.0,
         };
         let is_possible = ret.is_none_or(|ret| *ret == next);
         let after =
-            if *op == Take::Holder { vec![Lease(next)] } else { vec![Lease(next), Lease(None)] };
+            if *op == LeaseOp::Holder { vec![Lease(next)] } else { vec![Lease(next), Lease(None)] };
         if is_possible { after } else { vec![] }
     }
 
-    fn is_read(op: &Take) -> bool {
-        *op == Take::Holder
+    fn is_read(op: &LeaseOp) -> bool {
+        *op == LeaseOp::Holder
     }
 }
 
@@ -231,20 +237,23 @@ impl SequentialModel for Lease {
 fn a_model_may_have_several_states() {
     let recorder = Recorder::new();
     let (one, two) = (recorder.client(1), recorder.client(2));
-    one.invoke(Take::By(1)).ok(Some(1));
-    two.invoke(Take::Holder).ok(None);
-    two.invoke(Take::By(2)).ok(Some(2));
-    one.invoke(Take::Holder).ok(Some(2));
+    one.invoke(LeaseOp::Acquire(1)).ok(Some(1));
+    two.invoke(LeaseOp::Holder).ok(None);
+    two.invoke(LeaseOp::Acquire(2)).ok(Some(2));
+    one.invoke(LeaseOp::Holder).ok(Some(2));
     recorder.assert_linearizable(&Lease(None));
-    one.invoke(Take::Holder).ok(Some(1));
-    let text = panic_of(|| recorder.assert_linearizable(&Lease(None))).expect("1 has lost it");
+    one.invoke(LeaseOp::Holder).ok(Some(1));
+    let text = panic_message(|| recorder.assert_linearizable(&Lease(None)))
+        .expect("client 1 has lost the lease");
     assert!(
-        text.contains("could only have been Lease(Some(2)), where it could have returned Some(2)"),
+        text.contains(
+            "have been Lease(Some(2)), so a linearizable store would have returned Some(2)"
+        ),
         "{text}"
     );
 }
 
-/// A log, as on the first page of the crate's documentation.
+/// The log model from the crate-level documentation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Log(Vec<u64>);
 
@@ -255,37 +264,38 @@ enum Entry {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Shown {
+enum LogResult {
     Length(usize),
     Entries(Vec<u64>),
 }
 
 impl SequentialModel for Log {
     type Op = Entry;
-    type Ret = Shown;
+    type Ret = LogResult;
 
-    fn step(&self, op: &Entry, ret: Option<&Shown>) -> Vec<Log> {
+    fn step(&self, op: &Entry, ret: Option<&LogResult>) -> Vec<Log> {
         let mut next = self.clone();
         let returned = match op {
             Entry::Append(entry) => {
                 next.0.push(*entry);
-                Shown::Length(next.0.len())
+                LogResult::Length(next.0.len())
             }
-            Entry::Read => Shown::Entries(next.0.clone()),
+            Entry::Read => LogResult::Entries(next.0.clone()),
         };
         if ret.is_none_or(|ret| *ret == returned) { vec![next] } else { vec![] }
     }
 }
 
 #[test]
-fn the_first_page_shows_what_a_panic_says() {
+fn the_crate_documentation_quotes_the_real_panic_message() {
     let recorder = Recorder::new();
     let (one, two) = (recorder.client(1), recorder.client(2));
-    one.invoke(Entry::Append(1)).ok(Shown::Length(1));
-    one.invoke(Entry::Append(2)).ok(Shown::Length(2));
-    two.invoke(Entry::Read).ok(Shown::Entries(vec![1, 2]));
-    two.invoke(Entry::Read).ok(Shown::Entries(vec![1]));
-    let text = panic_of(|| recorder.assert_linearizable(&Log::default())).expect("a violation");
+    one.invoke(Entry::Append(1)).ok(LogResult::Length(1));
+    one.invoke(Entry::Append(2)).ok(LogResult::Length(2));
+    two.invoke(Entry::Read).ok(LogResult::Entries(vec![1, 2]));
+    two.invoke(Entry::Read).ok(LogResult::Entries(vec![1]));
+    let text =
+        panic_message(|| recorder.assert_linearizable(&Log::default())).expect("a violation");
     let page = include_str!("../src/lib.rs").replace("//!", "");
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words(&page).contains(&words(&text)), "{text}");

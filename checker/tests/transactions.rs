@@ -1,4 +1,5 @@
-//! Transactions: formats, names of anomalies, and every level held to its definition.
+//! Tests the transaction checker: input formats, anomaly names, and agreement with the definition
+//! of every level.
 
 #[path = "support/thorough.rs"]
 mod thorough;
@@ -29,22 +30,22 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: cases(2_000) as u32, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_level_is_what_its_definition_says(seed: u64) {
+    fn every_level_matches_its_definition(seed: u64) {
         let text = txn_cases::case(seed, 5);
         if let Err(error) = txn_compare::compare(&text) {
             return Err(TestCaseError::fail(format!("{error}\n{text}")));
         }
     }
 
-    /// The same histories as sets, and with versions.
+    /// Checks the same histories, rewritten to use sets or explicit versions.
     #[test]
-    fn sets_and_versions_are_judged_as_defined(seed: u64) {
+    fn sets_and_versions_match_the_definitions(seed: u64) {
         txn_compare::compare_notation(&txn_cases::case(seed, 5)).map_err(TestCaseError::fail)?;
     }
 
-    /// The scanner of plain lines and the general readers give the same transactions.
+    /// The fast scanner and the general readers produce the same transactions.
     #[test]
-    fn both_ways_to_read_agree(seed: u64) {
+    fn the_scanner_and_the_general_reader_agree(seed: u64) {
         let text = txn_cases::case(seed, 8);
         let scanned = read_bytes(text.as_bytes(), "case").expect("plain lines");
         let events = read_events(text.as_bytes(), "case", None).expect("events").events;
@@ -61,9 +62,9 @@ proptest! {
     }
 }
 
-/// What a read of all that matches a predicate did not show is not always certain.
+/// A predicate read does not always reveal which versions it saw, so some levels may be undecided.
 #[test]
-fn predicates_are_judged_as_defined_or_not_at_all() {
+fn predicate_reads_match_the_definition_or_are_undecided() {
     let all = cases(2_000);
     let decided = (0..all).filter(|seed| {
         let text = txn_cases::case_with_predicates(*seed, 5);
@@ -97,10 +98,10 @@ fn causal_consistency_is_the_same_with_many_sessions() {
     }
 }
 
-/// What a correct store shows is valid, also where its order of writes must be searched for, and
-/// where more clients took part than a word has bits.
+/// Histories of a correct store are valid, even if the order of writes needs a search or there are
+/// more than 64 clients.
 #[test]
-fn correct_stores_are_never_accused() {
+fn correct_stores_are_valid() {
     let shapes = ["--keys 3 --writes 1000", "--keys 10 --writes 8", "--keys 200 --writes 20"];
     let stores = [("strict", "strict-serializable"), ("snapshot", "strict-snapshot-isolation")];
     for (seed, sessions) in (0..).zip([2, 5, 20, 100]) {
@@ -114,7 +115,7 @@ fn correct_stores_are_never_accused() {
                 );
                 let parsed = txn_store::Arguments::parse_from(arguments.split_whitespace());
                 let mut text = Vec::new();
-                txn_store::generate(parsed, &mut text).expect("a vector takes everything");
+                txn_store::generate(parsed, &mut text).expect("writing to a Vec cannot fail");
                 let history = read_bytes(&text, "history.edn").expect("transactions");
                 let level: Level = level.parse().expect("a level");
                 let report =
@@ -129,7 +130,8 @@ fn correct_stores_are_never_accused() {
     }
 }
 
-/// Transactions one after the other in time, each by a client of its own: `w x 1, r y nil`.
+/// Builds a history of sequential transactions, each by its own client, from text such as `w x 1, r
+/// y nil`.
 fn sequential(txns: &[&str]) -> String {
     let line = |(process, txn): (usize, &&str)| {
         let ops: Vec<String> =
@@ -143,7 +145,7 @@ fn sequential(txns: &[&str]) -> String {
     txns.iter().enumerate().map(line).collect()
 }
 
-fn judge(text: &str) -> Report {
+fn check_and_verify(text: &str) -> Report {
     let history =
         read_bytes(text.as_bytes(), "history.edn").unwrap_or_else(|error| panic!("{error}"));
     let report = check(&history, &Options::default());
@@ -153,13 +155,13 @@ fn judge(text: &str) -> Report {
     report
 }
 
-/// The anomaly that breaks a level without any order between transactions.
+/// Returns the anomaly and the weakest violated level, ignoring session order and real time.
 fn anomaly(txns: &[&str]) -> (Anomaly, Isolation) {
-    let report = judge(&sequential(txns));
-    let broken = Isolation::ALL.into_iter().find_map(|isolation| {
+    let report = check_and_verify(&sequential(txns));
+    let violated = Isolation::ALL.into_iter().find_map(|isolation| {
         report.violation(Level::new(isolation, rashomon_checker::transactions::Order::Free))
     });
-    let violation = broken.unwrap_or_else(|| panic!("nothing is wrong with {txns:?}"));
+    let violation = violated.unwrap_or_else(|| panic!("nothing is wrong with {txns:?}"));
     (violation.anomaly, violation.level.isolation)
 }
 
@@ -207,14 +209,53 @@ fn anomalies_have_the_names_of_the_literature() {
     }
 }
 
+/// Returns the anomaly and the sentence of the first violation in `txns`.
+fn description(txns: &[&str]) -> (Anomaly, String) {
+    let violation = check_and_verify(&sequential(txns)).violations.remove(0);
+    (violation.anomaly, violation.sentence.expect("a violation without a cycle"))
+}
+
 #[test]
-fn what_an_aborted_transaction_wrote_must_not_be_read() {
+fn a_future_read_of_a_list_names_the_element() {
+    for txns in [
+        &["r x [7 8], append x 7", "append x 8"][..],
+        &["append x 6", "r x [6 7 8 9], append x 7, append x 8", "append x 9"],
+    ] {
+        let expected = "T1 read 7 in x before writing that value itself".to_owned();
+        assert_eq!(description(txns), (Anomaly::FutureRead, expected), "{txns:?}");
+    }
+}
+
+#[test]
+fn a_future_read_of_a_versioned_register_names_both_writes() {
+    let expected = "T2 read T1's write to x, which is newer than its own later write of 7";
+    assert_eq!(
+        description(&["w x 8 2", "r x 8, w x 7 1"]),
+        (Anomaly::FutureRead, expected.to_owned())
+    );
+}
+
+#[test]
+fn a_dirty_write_names_each_transaction_once() {
+    let alone = "the writes of T1 to x are out of order or incomplete, at its write of 3";
+    let interleaved = "the writes of T1 and T2 to x are interleaved, at T2's write of 3";
+    for (txns, expected) in [
+        (&["append x 2, append x 3", "r x [3]"][..], alone),
+        (&["append x 1, append x 2, append x 3", "r x [1 3]"], alone),
+        (&["append x 1, append x 2", "append x 3", "r x [1 3 2]"], interleaved),
+    ] {
+        assert_eq!(description(txns), (Anomaly::DirtyWrite, expected.to_owned()), "{txns:?}");
+    }
+}
+
+#[test]
+fn reading_an_aborted_write_is_a_violation() {
     let text = r#"
 {:process 0, :type :invoke, :f :txn, :value [[:append :x 1]]}
 {:process 0, :type :fail, :f :txn, :value [[:append :x 1]]}
 {:process 1, :type :invoke, :f :txn, :value [[:r :x nil]]}
 {:process 1, :type :ok, :f :txn, :value [[:r :x [1]]]}"#;
-    let report = judge(text);
+    let report = check_and_verify(text);
     let violation = report.first_violation().expect("a violation");
     assert_eq!(violation.anomaly, Anomaly::AbortedRead);
     assert_eq!(
@@ -225,33 +266,38 @@ fn what_an_aborted_transaction_wrote_must_not_be_read() {
 
 #[test]
 fn a_cycle_shows_its_transactions_and_the_values_between_them() {
-    let report = judge(&sequential(&["r x nil, w y 1", "r y nil, w x 1", "w z 7"]));
+    let report = check_and_verify(&sequential(&["r x nil, w y 1", "r y nil, w x 1", "w z 7"]));
     let violation = report.violation("serializable".parse().expect("a level")).expect("write skew");
     let steps: Vec<_> = violation.steps.iter().map(|step| step.dependency).collect();
     assert_eq!(steps, [Dependency::Rw, Dependency::Rw]);
     assert_eq!(
         violation.to_string(),
-        "write skew (G2-item): breaks serializable
+        "write skew (G2-item): violates serializable
   T1 (line 2, session 0)  r(x) = nil  w(y, 1)
     │ rw
-    ▼ T1 read x = nil, without 1 that T2 wrote
+    ▼ T1 read x = nil, missing T2's write of 1
   T2 (line 4, session 1)  r(y) = nil  w(x, 1)
     │ rw
-    ▼ T2 read y = nil, without 1 that T1 wrote
+    ▼ T2 read y = nil, missing T1's write of 1
   T1 again: it would have to come before itself
 "
     );
 }
 
 #[test]
-fn what_is_lost_from_a_list_is_named_with_who_appended_it() {
-    let lost =
-        judge(&sequential(&["append x 1", "append x 2", "r x [1 2]", "append x 3", "r x [1 3]"]));
+fn a_lost_append_names_its_element_and_writer() {
+    let lost = check_and_verify(&sequential(&[
+        "append x 1",
+        "append x 2",
+        "r x [1 2]",
+        "append x 3",
+        "r x [1 3]",
+    ]));
     let violation = &lost.violations[0];
-    let told = "T2 read x without 2, which T1 appended";
+    let expected = "T2 read x without 2, which T1 appended";
     assert_eq!(
         (violation.anomaly, violation.sentence.as_deref()),
-        (Anomaly::LostAppend, Some(told))
+        (Anomaly::LostAppend, Some(expected))
     );
     assert_eq!(
         violation.transactions[1].line, 10,
@@ -259,8 +305,8 @@ fn what_is_lost_from_a_list_is_named_with_who_appended_it() {
     );
 }
 
-/// Lists of the same four elements, each read as it likes.
-fn parting_lists(seed: u64) -> String {
+/// Generates four appends to one list, and three reads that return random subsets in random order.
+fn divergent_lists(seed: u64) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut txns: Vec<String> = (1..=4).map(|element| format!("append x {element}")).collect();
     for _ in 0..3 {
@@ -271,9 +317,9 @@ fn parting_lists(seed: u64) -> String {
     sequential(&txns.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// Whether an element was appended for certain before a transaction began, and neither that nor any later one
-/// read it.
-fn is_gone(text: &str, (key, value): (&str, &str), reader: usize, writer: usize) {
+/// Asserts that `writer` committed before `reader` was invoked, and that no transaction after
+/// `reader` read `value`.
+fn assert_lost(text: &str, (key, value): (&str, &str), reader: usize, writer: usize) {
     let history = read_bytes(text.as_bytes(), "history.edn").expect("it was read before");
     let txns: Vec<_> = history.transactions().collect();
     let (reader, writer) = (txns[reader], txns[writer]);
@@ -290,23 +336,23 @@ fn is_gone(text: &str, (key, value): (&str, &str), reader: usize, writer: usize)
 }
 
 #[test]
-fn what_is_said_of_lists_that_part_is_true() {
+fn descriptions_of_divergent_lists_are_true() {
     let mut seen = [0, 0, 0];
     for seed in 0..cases(20_000) {
-        let text = if seed % 2 == 0 { txn_cases::case(seed, 6) } else { parting_lists(seed) };
-        let report = judge(&text);
+        let text = if seed % 2 == 0 { txn_cases::case(seed, 6) } else { divergent_lists(seed) };
+        let report = check_and_verify(&text);
         let kinds = [Anomaly::IncompatibleOrder, Anomaly::LostAppend];
-        let parts = |violation: &&Violation| kinds.contains(&violation.anomaly);
-        let Some(violation) = report.violations.iter().find(parts) else { continue };
+        let is_divergence = |violation: &&Violation| kinds.contains(&violation.anomaly);
+        let Some(violation) = report.violations.iter().find(is_divergence) else { continue };
         let sentence = violation.sentence.as_deref().expect("one read is wrong");
         let plain = sentence.replace("key ", "");
         let words: Vec<&str> = plain.split(' ').collect();
-        let of = |name: &str| {
+        let operations_of = |name: &str| {
             let number: usize = name[1..].parse().expect("a number");
             violation.transactions[number - 1].operations.join("  ")
         };
         let lists = |name: &str| {
-            let operations = of(name);
+            let operations = operations_of(name);
             let reads = operations.split("  ").filter(|op| op.starts_with("r(")).map(str::to_owned);
             reads.collect::<Vec<_>>()
         };
@@ -317,7 +363,7 @@ fn what_is_said_of_lists_that_part_is_true() {
             [reader, "read", key, "without", value, "which", writer, ..] => {
                 let value = value.trim_end_matches(',');
                 assert!(
-                    of(writer).contains(&format!("append({key}, {value})")),
+                    operations_of(writer).contains(&format!("append({key}, {value})")),
                     "{sentence}\n{text}"
                 );
                 assert!(!lists(reader).iter().all(|read| has(read, value)), "{sentence}\n{text}");
@@ -327,11 +373,23 @@ fn what_is_said_of_lists_that_part_is_true() {
                         let number: usize = name[1..].parse().expect("a number");
                         violation.transactions[number - 1].index
                     });
-                    is_gone(&text, (key, value), reader, writer);
+                    assert_lost(&text, (key, value), reader, writer);
                     seen[2] += 1;
                 }
             }
-            [one, "and", other, "read", _, "in", "different", "orders,", "from", value, "on"] => {
+            [
+                one,
+                "and",
+                other,
+                "read",
+                _,
+                "in",
+                "different",
+                "orders,",
+                "starting",
+                "at",
+                value,
+            ] => {
                 assert!(one != other, "{sentence}\n{text}");
                 let both = [one, other].map(|name| lists(name).iter().any(|read| has(read, value)));
                 assert_eq!(both, [true; 2], "{sentence}\n{text}");
@@ -344,17 +402,17 @@ fn what_is_said_of_lists_that_part_is_true() {
 }
 
 #[test]
-fn a_stale_read_breaks_only_strict_levels() {
-    let report = judge(&sequential(&["w x 1", "r x nil"]));
-    let broken = report.violation(Level::STRICT_SERIALIZABLE).expect("a stale read");
-    assert_eq!(broken.anomaly, Anomaly::StaleRead);
-    assert_eq!(broken.steps[0].dependency, Dependency::RealTime);
+fn a_stale_read_violates_only_strict_levels() {
+    let report = check_and_verify(&sequential(&["w x 1", "r x nil"]));
+    let violated = report.violation(Level::STRICT_SERIALIZABLE).expect("a stale read");
+    assert_eq!(violated.anomaly, Anomaly::StaleRead);
+    assert_eq!(violated.steps[0].dependency, Dependency::RealTime);
     assert_eq!(report.answer("session-serializable".parse().expect("a level")), Answer::Valid);
 }
 
 #[test]
 fn steps_of_one_session_are_joined() {
-    let report = judge(
+    let report = check_and_verify(
         &sequential(&["w x 1", "w y 1", "w z 1", "r x nil"])
             .replace(":process 1", ":process 0")
             .replace(":process 2", ":process 0")
@@ -379,16 +437,16 @@ fn the_text_form_has_sessions_and_no_times() {
 }
 
 #[test]
-fn what_is_no_history_of_transactions_is_refused_with_its_line() {
+fn an_invalid_history_is_rejected_with_its_line() {
     let cases = [
         (
             "{:process 0, :type :invoke, :f :txn, :value [[:append :x 1] [:r :x nil]]}\n\
              {:process 0, :type :ok, :f :txn, :value [[:append :x 1]]}",
-            "h: line 2: the completion has other operations than the invocation on line 1",
+            "h: line 2: the operations of the completion differ from those of the invocation on line 1",
         ),
         (
             "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}",
-            "h: line 1: 1 is no transaction",
+            "h: line 1: 1 is not a transaction",
         ),
         ("w(1,1,1,1)\nr(1,1,1)", "h: line 2: expected r(key,value,session,transaction)"),
         (
@@ -397,13 +455,13 @@ fn what_is_no_history_of_transactions_is_refused_with_its_line() {
         ),
     ];
     for (text, message) in cases {
-        let error = read_bytes(text.as_bytes(), "h").expect_err("nonsense").to_string();
+        let error = read_bytes(text.as_bytes(), "h").expect_err("invalid input").to_string();
         assert!(error.starts_with(message), "{error}");
     }
 }
 
 #[test]
-fn a_loaded_history_tells_whether_it_is_of_transactions() {
+fn transactional_histories_are_detected() {
     let load = |text: &str| {
         load_reader(text.as_bytes(), "h", Default::default()).expect("a history").history
     };
@@ -414,7 +472,7 @@ fn a_loaded_history_tells_whether_it_is_of_transactions() {
 }
 
 #[test]
-fn a_read_by_predicate_sees_what_is_not_there() {
+fn a_predicate_read_also_observes_absent_keys() {
     let text = r#"
 {:process 0, :type :invoke, :f :init, :value {:x 0, :y 0}}
 {:process 0, :type :ok, :f :init, :value {:x 0, :y 0}}
@@ -422,37 +480,38 @@ fn a_read_by_predicate_sees_what_is_not_there() {
 {:process 2, :type :invoke, :f :txn, :value [[:rp [:= 0] nil] [:w :y 1]]}
 {:process 1, :type :ok, :f :txn, :value [[:rp [:= 0] {:x 0, :y 0}] [:w :x 1]]}
 {:process 2, :type :ok, :f :txn, :value [[:rp [:= 0] {:x 0, :y 0}] [:w :y 1]]}"#;
-    let report = judge(text);
+    let report = check_and_verify(text);
     assert_eq!(report.answer("strict-snapshot-isolation".parse().expect("a level")), Answer::Valid);
     assert_eq!(report.first_violation().expect("write skew").anomaly, Anomaly::WriteSkew);
-    // Once both keys have two values that do not match, it is unknown which of them was hidden.
+    // Once a key has two values that do not match, it is ambiguous which one the predicate read
+    // saw.
     let more = "
 {:process 1, :type :invoke, :f :txn, :value [[:w :x 2]]}
 {:process 1, :type :ok, :f :txn, :value [[:w :x 2]]}
 {:process 1, :type :invoke, :f :txn, :value [[:rp [:= 0] nil]]}
 {:process 1, :type :ok, :f :txn, :value [[:rp [:= 0] {}]]}";
-    let report = judge(&format!("{text}{more}"));
+    let report = check_and_verify(&format!("{text}{more}"));
     let snapshot = report.answer("snapshot-isolation".parse().expect("a level"));
     assert_eq!(snapshot, Answer::Unknown(Limit::Ambiguous));
     assert!(report.violation("serializable".parse().expect("a level")).is_some());
 }
 
 #[test]
-fn events_may_stand_in_one_list() {
+fn events_may_be_in_one_json_array() {
     let text = r#"[{"process":0,"type":"invoke","value":[["r","x",null]]},
 {"process":0,"type":"ok","value":[["r","x",null]]}]"#;
     assert_eq!(read_bytes(text.as_bytes(), "history.json").expect("transactions").len(), 1);
 }
 
 #[test]
-fn too_few_steps_are_no_verdict() {
+fn a_step_limit_never_changes_a_decided_answer() {
     let mut unknown = 0;
     for seed in 0..cases(3_000) {
         let text = txn_cases::case(seed, 8);
         let history = read_bytes(text.as_bytes(), "case").expect("transactions");
         let full = check(&history, &Options::default());
-        let poor = check(&history, &Options { steps: 0, ..Options::default() });
-        for (level, answer) in &poor.answers {
+        let limited = check(&history, &Options { steps: 0, ..Options::default() });
+        for (level, answer) in &limited.answers {
             let is_unknown = *answer == Answer::Unknown(Limit::Steps(0));
             unknown += usize::from(is_unknown);
             let agrees =

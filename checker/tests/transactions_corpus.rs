@@ -1,7 +1,7 @@
-//! Recorded and generated transactions with known verdicts, judged at every level.
+//! Checks recorded and generated transaction histories with known verdicts, at every level.
 //!
-//! They are not part of this project; `RASHOMON_TRANSACTIONS` names the folder, whose `index.tsv`
-//! has a row for each file: the file, and in the column `verdicts` words such as `si=yes`.
+//! The histories are not part of this repository. `RASHOMON_TRANSACTIONS` names their directory,
+//! whose `index.tsv` has a row for each file. Its `verdicts` column has entries such as `si=yes`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,14 +10,14 @@ use rashomon_checker::transactions::{
     Answer, Isolation, Level, Options, Order, check, read_file, verify,
 };
 
-/// The level that a short name of the index stands for.
+/// Returns the level for an abbreviation used in the index.
 fn level(name: &str) -> Level {
     let (order, name) = match (name.strip_prefix("s-"), name.strip_prefix("r-")) {
         (Some(name), _) => (Order::Session, name),
         (_, Some(name)) => (Order::RealTime, name),
         _ => (Order::Free, name),
     };
-    // The first three are defined with session order there.
+    // The index defines the first three levels with session order.
     let (isolation, order) = match name {
         "rc" => (Isolation::ReadCommitted, Order::Session),
         "ra" => (Isolation::ReadAtomic, Order::Session),
@@ -33,15 +33,19 @@ fn level(name: &str) -> Level {
     Level::new(isolation, order)
 }
 
-/// Where Elle, with default options, says something else than this checker: by kind and level.
+/// Number of disagreements with Elle under its default options, by kind of history and level.
 type Differences = BTreeMap<(String, String), usize>;
 
-/// Judges a file, and gives what differs from the index, and how many verdicts there were.
-fn judge(folder: &Path, column: &[&str], differences: &mut Differences) -> (Vec<String>, usize) {
+/// Checks one file. Returns the disagreements with the index, and the number of verdicts compared.
+fn check_row(
+    directory: &Path,
+    column: &[&str],
+    differences: &mut Differences,
+) -> (Vec<String>, usize) {
     let (file, kind, verdicts, elle) = (column[0], column[2], column[6], column[9]);
-    let read = read_file(&folder.join(file));
+    let read = read_file(&directory.join(file));
     if verdicts == "malformed" {
-        return (read.ok().map(|_| format!("{file}: was not refused")).into_iter().collect(), 1);
+        return (read.ok().map(|_| format!("{file}: was not rejected")).into_iter().collect(), 1);
     }
     let history = match read {
         Ok(history) => history,
@@ -56,38 +60,40 @@ fn judge(folder: &Path, column: &[&str], differences: &mut Differences) -> (Vec<
     }
     for verdict in verdicts.split_whitespace() {
         let (name, expected) = verdict.split_once('=').expect("level=verdict");
-        let said = match report.answer(level(name)) {
+        let actual = match report.answer(level(name)) {
             Answer::Valid => "yes",
             Answer::Violation(_) => "no",
             Answer::Unknown(_) => "unknown",
         };
-        if said != expected {
-            wrong.push(format!("{file}: {name} is {expected} in the index, and here {said}"));
+        if actual != expected {
+            wrong.push(format!(
+                "{file}: {name} is {expected} in the index, but the checker found {actual}"
+            ));
         }
     }
     for verdict in elle.split_whitespace().filter_map(|verdict| verdict.split_once('=')) {
         let is_valid = report.answer(level(verdict.0)) == Answer::Valid;
         if (verdict.1 == "yes") != is_valid {
-            let says = format!("{}: Elle says {}", verdict.0, verdict.1);
-            *differences.entry((kind.to_owned(), says)).or_default() += 1;
+            let elle_verdict = format!("{}: Elle says {}", verdict.0, verdict.1);
+            *differences.entry((kind.to_owned(), elle_verdict)).or_default() += 1;
         }
     }
     (wrong, verdicts.split_whitespace().count())
 }
 
 #[test]
-fn recorded_transactions_are_judged_as_the_index_says() {
-    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_TRANSACTIONS") else {
+fn recorded_transactions_have_their_expected_verdicts() {
+    let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_TRANSACTIONS") else {
         return;
     };
-    let folder = Path::new(&folder);
-    let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");
+    let directory = Path::new(&directory);
+    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
     let mut wrong = Vec::new();
     let mut differences = Differences::new();
     let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for row in index.lines().skip(1) {
         let column: Vec<&str> = row.split('\t').collect();
-        let (differs, verdicts) = judge(folder, &column, &mut differences);
+        let (differs, verdicts) = check_row(directory, &column, &mut differences);
         let (files, all) = counts.entry(column[2]).or_default();
         *files += 1;
         *all += verdicts;
@@ -96,8 +102,8 @@ fn recorded_transactions_are_judged_as_the_index_says() {
     for (kind, (files, verdicts)) in counts {
         println!("{kind}: {files} files, {verdicts} verdicts");
     }
-    for ((kind, says), files) in differences {
-        println!("{kind}, {says}, {files} times otherwise here");
+    for ((kind, elle_verdict), files) in differences {
+        println!("{kind}, {elle_verdict}, this checker disagrees {files} times");
     }
     assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
 }

@@ -1,5 +1,5 @@
-//! The checker's entry point on random register histories: a stream has the verdict of the whole file wherever its
-//! input pauses, and what an explanation or a hint claims is true.
+//! Tests the checker's entry point on random register histories. A stream has the same verdict as
+//! the whole file wherever its input pauses, and the claims of explanations and hints are true.
 #![cfg(feature = "stream")]
 
 use std::collections::BTreeSet;
@@ -10,13 +10,14 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::read_bytes;
 use rashomon_checker::verdict::{CheckError, ModelChoice};
-use rashomon_checker::{History, Model, Options, Report, Spec, Verdict, VerdictWord};
+use rashomon_checker::{History, Model, Options, Report, Spec, Verdict, VerdictKind};
 use serde_json::{Value, json};
 
 /// The key of an operation, its value to write, and its result once it has taken effect.
 type Pending = (usize, Option<i64>, Option<i64>);
 
-/// Three clients on some registers. Some reads are wrong, and time advances by at most `tick` for each event.
+/// Generates the events of three clients on `keys` registers. Some reads are wrong, and time
+/// advances by at most `tick` per event.
 fn events(rng: &mut ChaCha8Rng, keys: usize, tick: u64) -> Vec<Value> {
     let (mut events, mut values, mut time) = (Vec::new(), vec![0; keys], 0);
     let mut pending: [Option<Pending>; 3] = [None; 3];
@@ -100,7 +101,7 @@ fn a_stream_has_the_verdict_of_the_whole_file_wherever_it_pauses() {
             file.write_all(text(&events[split..]).as_bytes()).unwrap();
             while stream.poll().unwrap().is_some() {}
             let case = format!("after {split} lines of\n{}", text(&events));
-            assert!(stream.violation().is_none() || whole == VerdictWord::Violation, "{case}");
+            assert!(stream.violation().is_none() || whole == VerdictKind::Violation, "{case}");
             assert_eq!(stream.finish().unwrap().verdict(), whole, "{case}");
         }
     }
@@ -144,7 +145,7 @@ fn a_read_could_have_returned_exactly_the_legal_values() {
     for _ in 0..1_500 {
         let mut events = events(rng, 1, 10);
         let Some(found) = check(&spec("register"), &text(&events)).counterexample else { continue };
-        // Every order fails at this completion, so the claim is about the history up to there.
+        // The legal values refer to the history up to this completion, where every order fails.
         events.truncate(found.explanation.place.line as usize);
         let is_legal = |value: &Value| {
             let mut changed = events.clone();
@@ -167,12 +168,12 @@ fn the_initial_value_is_suggested_whenever_it_explains_the_history() {
     let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(3), 0);
     for _ in 0..600 {
         let mut events = events(rng, 1, 10);
-        // The register begins at a value that is also written later.
+        // Give the register an initial value that is also written later.
         for event in events.iter_mut().filter(|it| it["type"] == "ok" && it["value"].is_null()) {
             event["value"] = json!(2);
         }
         let report = check(&spec("register"), &text(&events));
-        if report.verdict() == VerdictWord::Violation && is_linearizable(&events, "register(2)") {
+        if report.verdict() == VerdictKind::Violation && is_linearizable(&events, "register(2)") {
             assert!(
                 report.hint.is_some_and(|it| it.contains("'register(2)'")),
                 "{}",
@@ -185,15 +186,15 @@ fn the_initial_value_is_suggested_whenever_it_explains_the_history() {
 }
 
 #[test]
-fn a_valid_verdict_says_so_exactly_when_it_depends_on_ignoring_nil() {
+fn a_valid_verdict_has_a_hint_exactly_when_it_depends_on_ignoring_nil() {
     let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(4), 0);
     for _ in 0..1_000 {
         let events = events(rng, 1, 10);
         let report = check(&spec("register"), &json!(events).to_string().replace("\"key\":0,", ""));
-        if report.verdict() == VerdictWord::Valid {
+        if report.verdict() == VerdictKind::Valid {
             let depends = !is_linearizable(&events, "register");
-            let says = report.hint.is_some_and(|it| it.contains("'register(nil=absent)'"));
-            assert_eq!(says, depends, "{}", text(&events));
+            let has_hint = report.hint.is_some_and(|it| it.contains("'register(nil=absent)'"));
+            assert_eq!(has_hint, depends, "{}", text(&events));
             checked += usize::from(depends);
         }
     }
@@ -208,7 +209,7 @@ fn one_file_for_each_client_has_the_verdict_of_the_whole() {
         let file = |process: u64| {
             let mut own: Vec<Value> =
                 events.iter().filter(|it| it["process"] == process).cloned().collect();
-            // Each client may call itself process 0.
+            // In every other case, all clients use process ID 0.
             own.iter_mut().for_each(|event| event["process"] = json!(process * (case % 2)));
             let path = directory.path().join(format!("{process}.jsonl"));
             fs::write(&path, text(&own)).unwrap();
@@ -244,10 +245,10 @@ fn files_whose_times_have_different_units_are_not_merged() {
         path
     });
     let error = spec("register").check_merged(&paths).unwrap_err().to_string();
-    assert!(error.contains("another unit"), "{error}");
+    assert!(error.contains("different unit"), "{error}");
 }
 
-/// One process performs each `(f, argument, the fields of the completion)` in turn.
+/// Builds a history in which one process performs each `(f, argument, completion fields)` in turn.
 fn sequence(operations: &[(&str, Value, Value)]) -> String {
     let events = operations.iter().flat_map(|(f, value, fields)| {
         let mut end = json!({"process": 0, "type": "ok", "f": f, "key": "a"});
@@ -260,9 +261,9 @@ fn sequence(operations: &[(&str, Value, Value)]) -> String {
 #[test]
 fn only_an_error_about_the_queue_shows_that_it_is_empty() {
     for (error, verdict) in [
-        ("Queue is empty", VerdictWord::Violation),
-        ("empty reply from server", VerdictWord::Unknown),
-        ("pool exhausted", VerdictWord::Unknown),
+        ("Queue is empty", VerdictKind::Violation),
+        ("empty reply from server", VerdictKind::Unknown),
+        ("pool exhausted", VerdictKind::Unknown),
     ] {
         let history = sequence(&[
             ("enqueue", json!(1), json!({"value": 1})),
@@ -285,7 +286,7 @@ fn other_spellings_do_not_hide_a_violation() {
         ("log", sequence(&[send("m"), send("n"), poll])),
         ("register", table.to_owned()),
     ] {
-        assert_eq!(check(&spec(model), &history).verdict(), VerdictWord::Violation, "{history}");
+        assert_eq!(check(&spec(model), &history).verdict(), VerdictKind::Violation, "{history}");
     }
 }
 
@@ -299,7 +300,7 @@ fn results_in_a_field_of_their_own_are_not_read_as_nil() {
         spec("register").check_reader(history.as_bytes(), "history").unwrap_err().to_string();
     assert!(error.contains("--map 'value=result|value'"), "{error}");
     let mapped = spec("register").map(Some("value=result|value".parse().unwrap()));
-    assert_eq!(check(&mapped, &history).verdict(), VerdictWord::Valid);
+    assert_eq!(check(&mapped, &history).verdict(), VerdictKind::Valid);
 }
 
 #[test]

@@ -1,12 +1,12 @@
-//! `bank`.
+//! Tests of the `bank` checker.
 
 use rashomon_checker::Spec;
 use rashomon_checker::history::Value;
 
 use crate::support::*;
 
-fn bank(sim: &mut Sim, key: Option<&'static str>, each: i64) {
-    let mut accounts = [each; 3];
+fn bank(sim: &mut Sim, key: Option<&'static str>, initial_balance: i64) {
+    let mut accounts = [initial_balance; 3];
     for _ in 0..7 {
         let (end, takes_effect) = sim.step();
         if sim.below(2) == 0 {
@@ -38,12 +38,12 @@ fn same_totals(sim: &mut Sim) {
 
 fn any_totals(sim: &mut Sim) {
     sim.keys(|sim, key| {
-        let each = 2 + sim.below(3);
-        bank(sim, key, each);
+        let initial_balance = 2 + sim.below(3);
+        bank(sim, key, initial_balance);
     });
 }
 
-/// Tries every total that the bank may have had.
+/// Returns the violated properties, trying each of `totals` as the bank's total.
 fn oracle(ops: &[Op], totals: &[i64]) -> Names {
     let reads = || ops.iter().filter(|op| op.is_ok("read"));
     let sum = |read: &Op| read.items().iter().map(Value::as_int).sum::<Option<i64>>();
@@ -62,10 +62,10 @@ fn a_correct_bank_is_valid() {
 fn agrees_with_the_oracle() {
     let properties = ["constant-total", "no-negative-balances"];
     let any: Vec<i64> = (-30..=12).collect();
-    assert_broken("bank", any_totals, &properties, |ops, found| {
+    assert_agrees_on_bugs("bank", any_totals, &properties, |ops, found| {
         *found == per_key(ops, |ops| oracle(ops, &any))
     });
-    assert_broken("bank(total=9)", same_totals, &properties, |ops, found| {
+    assert_agrees_on_bugs("bank(total=9)", same_totals, &properties, |ops, found| {
         *found == per_key(ops, |ops| oracle(ops, &[9]))
     });
 }

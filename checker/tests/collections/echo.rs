@@ -1,4 +1,4 @@
-//! `echo`.
+//! Tests of the `echo` checker.
 
 use rashomon_checker::history::Value;
 
@@ -27,14 +27,14 @@ fn agrees_with_the_oracle() {
     let is_wrong = |op: &Op| {
         op.is_ok("echo") && ![op.input.clone(), reply(op.input.clone())].contains(&op.output)
     };
-    assert_broken("echo", system, &["same-echo"], |ops, found| {
+    assert_agrees_on_bugs("echo", system, &["same-echo"], |ops, found| {
         *found == names([("same-echo", ops.iter().any(is_wrong))])
     });
 }
 
 #[test]
 fn the_payload_is_the_whole_result_or_its_echo_field() {
-    let echo = |sent, came| check(None, &lines(&[("echo", "", sent, came)]));
+    let echo = |sent, received| check(None, &lines(&[("echo", "", sent, received)]));
     assert_valid(&echo(r#""a""#, r#"{"type":"echo_ok","echo":"a","in_reply_to":1}"#));
     assert_valid(&echo(r#"{"echo":1}"#, r#"{"echo":1}"#));
     assert_violation(&echo(r#""a""#, r#"{"type":"echo_ok","echo":"b"}"#), r#"got "b" back"#);

@@ -1,22 +1,22 @@
-//! `lease-ttl`.
+//! Tests of the `lease-ttl` checker.
 
 use rashomon_checker::history::Value;
 
 use crate::support::*;
 
 /// The longest time to live that the simulated store grants, in milliseconds.
-const LONGEST: i64 = 70;
+const MAX_TTL: i64 = 70;
 
 fn system(sim: &mut Sim) {
     // The first result shows that this store shortens leases.
-    sim.record("grant", Some("first"), 200.into(), LONGEST.into(), End::Ok);
+    sim.record("grant", Some("first"), 200.into(), MAX_TTL.into(), End::Ok);
     sim.now += 50;
     sim.keys(|sim, key| {
         let (grant_at, mut until) = (sim.below(2), None);
         for step in 0..8 {
             let (mut end, takes_effect) = sim.step();
             let requested = [15, 50, 200][sim.below(3) as usize];
-            let (ttl, now) = (requested.min(LONGEST), sim.now);
+            let (ttl, now) = (requested.min(MAX_TTL), sim.now);
             let is_alive = until.is_some_and(|until| now < until) != sim.bug(0.1);
             let f = match sim.below(8) {
                 _ if step == grant_at => "grant",
@@ -56,13 +56,13 @@ enum State {
 }
 
 fn apply(state: State, op: &Op) -> Option<State> {
-    let promise = |since: u64| {
+    let extend = |since: u64| {
         let (since, ttl) = (since.max(op.call), op.output.as_int().expect("a time to live"));
         State::Alive { since, until: since + ttl as u64 * MS }
     };
     match (op.f, state) {
-        ("grant", State::NotGranted) => Some(promise(0)),
-        ("renew", State::Alive { since, .. }) => Some(promise(since)),
+        ("grant", State::NotGranted) => Some(extend(0)),
+        ("renew", State::Alive { since, .. }) => Some(extend(since)),
         ("revoke", State::Alive { .. }) => Some(State::Gone),
         ("revoke", _) => Some(state),
         ("alive", _) => {
@@ -74,9 +74,9 @@ fn apply(state: State, op: &Op) -> Option<State> {
 
 /// Tries every order of the operations and the expiry. Indeterminate operations may be left out.
 fn is_explained(state: State, now: u64, rest: &[&Op]) -> bool {
-    let due = rest.iter().filter(|op| op.end == End::Ok).map(|op| op.ret).min();
-    let Some(due) = due else { return true };
-    if now > due {
+    let deadline = rest.iter().filter(|op| op.end == End::Ok).map(|op| op.ret).min();
+    let Some(deadline) = deadline else { return true };
+    if now > deadline {
         return false;
     }
     let is_next = |i: usize| {
@@ -99,9 +99,12 @@ fn a_correct_store_is_valid() {
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_broken("lease-ttl", system, &["no-early-expiry", "no-revived-leases"], |ops, found| {
-        found.is_empty() == per_key(ops, oracle).is_empty()
-    });
+    assert_agrees_on_bugs(
+        "lease-ttl",
+        system,
+        &["no-early-expiry", "no-revived-leases"],
+        |ops, found| found.is_empty() == per_key(ops, oracle).is_empty(),
+    );
 }
 
 const GRANT: (&str, &str, &str, &str) = ("grant", "l", "5000", "5000");
@@ -117,16 +120,16 @@ fn a_revoked_lease_is_not_renewed() {
 
 #[test]
 fn a_lease_is_checked_once_something_proves_that_it_exists() {
-    let in_doubt = |proof| {
+    let indeterminate_grant = |proof| {
         lines(&[GRANT, proof, GONE]).replacen(r#""ok""#, r#""info""#, 1).replacen(
             r#""process":0"#,
             r#""process":1"#,
             2,
         )
     };
-    assert_violation(&check(None, &in_doubt(RENEW)), "no-early-expiry");
-    assert_violation(&check(None, &in_doubt(ALIVE)), "no-early-expiry");
-    assert_untested(&check(None, &in_doubt(GONE)));
+    assert_violation(&check(None, &indeterminate_grant(RENEW)), "no-early-expiry");
+    assert_violation(&check(None, &indeterminate_grant(ALIVE)), "no-early-expiry");
+    assert_untested(&check(None, &indeterminate_grant(GONE)));
     assert_violation(&check(Some("lease-ttl"), &lines(&[RENEW, GONE])), "no-early-expiry");
     assert_valid(&check(Some("lease-ttl"), &lines(&[RENEW, ALIVE])));
 }

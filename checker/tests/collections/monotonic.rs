@@ -1,4 +1,4 @@
-//! `monotonic`.
+//! Tests of the `monotonic` checker.
 
 use rashomon_checker::Spec;
 
@@ -17,7 +17,7 @@ fn integers_beyond_64_bits_are_compared_exactly() {
 }
 
 #[test]
-fn an_unusable_number_is_refused_with_the_cause() {
+fn an_unusable_number_is_rejected_with_the_cause() {
     for (number, cause) in
         [("1.5".to_owned(), "not an integer"), ("9".repeat(40), "outside the range")]
     {

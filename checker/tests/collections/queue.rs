@@ -1,11 +1,11 @@
-//! `total-queue`.
+//! Tests of the `total-queue` checker.
 
 use rashomon_checker::history::Value;
 
 use crate::support::*;
 
 const PROPERTIES: [&str; 3] = ["no-lost-messages", "no-messages-from-nowhere", "no-duplicates"];
-/// Few values, so that some are enqueued more than once.
+/// Number of distinct messages. It is small, so that some are enqueued more than once.
 const VALUES: i64 = 3;
 
 fn system(sim: &mut Sim) {
@@ -44,23 +44,25 @@ fn was_emptied(ops: &[Op]) -> bool {
 fn oracle(ops: &[Op]) -> Names {
     let (mut found, mut missing) = (Names::new(), 0);
     for message in (0..VALUES).map(Value::Int) {
-        let mut takes: Vec<&Op> =
+        let mut deliveries: Vec<&Op> =
             ops.iter().filter(|op| op.is_ok("dequeue") && op.output == message).collect();
         for drain in ops.iter().filter(|op| op.is_ok("drain")) {
-            takes.extend(drain.items().iter().filter(|it| **it == message).map(|_| drain));
+            deliveries.extend(drain.items().iter().filter(|it| **it == message).map(|_| drain));
         }
-        let pairs = |puts: &[&Op]| {
-            most_pairs(takes.len(), puts.len(), &|take, put| !takes[take].precedes(puts[put]))
+        let pairs = |enqueues: &[&Op]| {
+            max_matching(deliveries.len(), enqueues.len(), &|take, enqueue| {
+                !deliveries[take].precedes(enqueues[enqueue])
+            })
         };
-        let mut puts: Vec<&Op> =
+        let mut enqueues: Vec<&Op> =
             ops.iter().filter(|op| op.is_possible("enqueue") && op.input == message).collect();
-        if takes.iter().any(|take| puts.iter().all(|put| take.precedes(put))) {
+        if deliveries.iter().any(|take| enqueues.iter().all(|enqueue| take.precedes(enqueue))) {
             found.insert("no-messages-from-nowhere");
-        } else if pairs(&puts) < takes.len() {
+        } else if pairs(&enqueues) < deliveries.len() {
             found.insert("no-duplicates");
         }
-        puts.retain(|put| put.end == End::Ok);
-        missing += puts.len() - pairs(&puts);
+        enqueues.retain(|enqueue| enqueue.end == End::Ok);
+        missing += enqueues.len() - pairs(&enqueues);
     }
     let indeterminate = |f| ops.iter().filter(|op| op.is_possible(f) && !op.is_ok(f)).count();
     if was_emptied(ops) && indeterminate("drain") == 0 && missing > indeterminate("dequeue") {
@@ -76,7 +78,9 @@ fn a_correct_queue_is_valid() {
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_broken("total-queue", system, &PROPERTIES, |ops, found| *found == per_key(ops, oracle));
+    assert_agrees_on_bugs("total-queue", system, &PROPERTIES, |ops, found| {
+        *found == per_key(ops, oracle)
+    });
 }
 
 #[test]
@@ -86,5 +90,5 @@ fn a_message_is_not_delivered_before_its_enqueue_began() {
         ("enqueue", "", "1", "1"),
         ("drain", "", "null", "[1]"),
     ]);
-    assert_violation(&check(None, &history), "before process 0 began to put it in");
+    assert_violation(&check(None, &history), "before process 0 began to enqueue it");
 }

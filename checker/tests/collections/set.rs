@@ -1,4 +1,4 @@
-//! `set-full`.
+//! Tests of the `set-full` checker.
 
 use rashomon_checker::history::Value;
 
@@ -33,17 +33,17 @@ fn oracle(ops: &[Op]) -> Names {
     let reads = || ops.iter().filter(|op| op.is_ok("read"));
     for element in (0..ELEMENTS).map(Value::Int) {
         let adds = || ops.iter().filter(|op| op.is_possible("add") && op.input == element);
-        let copies = |read: &Op| read.items().iter().filter(|it| **it == element).count();
-        let present = || reads().filter(|read| copies(read) > 0);
+        let occurrences = |read: &Op| read.items().iter().filter(|it| **it == element).count();
+        let present = || reads().filter(|read| occurrences(read) > 0);
         // An element that was never added is reported only as coming from nowhere.
-        let is_due =
+        let must_contain =
             |read: &Op| adds().count() > 0 && adds().chain(present()).any(|it| it.precedes(read));
-        let missed = || reads().filter(|read| copies(read) == 0 && is_due(read));
+        let missed = || reads().filter(|read| occurrences(read) == 0 && must_contain(read));
         let is_lost = missed().any(|read| present().all(|other| other.call < read.call));
         found.extend(names([
             ("no-lost-elements", is_lost),
             ("no-stale-reads", !is_lost && missed().count() > 0),
-            ("no-duplicates", reads().any(|read| copies(read) > 1)),
+            ("no-duplicates", reads().any(|read| occurrences(read) > 1)),
             (
                 "no-elements-from-nowhere",
                 present().any(|read| adds().all(|add| read.precedes(add))),
@@ -60,7 +60,9 @@ fn a_correct_set_is_valid() {
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_broken("set-full", system, &PROPERTIES, |ops, found| *found == per_key(ops, oracle));
+    assert_agrees_on_bugs("set-full", system, &PROPERTIES, |ops, found| {
+        *found == per_key(ops, oracle)
+    });
 }
 
 fn read(elements: &str) -> (&str, &str, &str, &str) {

@@ -7,18 +7,18 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::collections::Collection;
 use rashomon_checker::consistency::Finding;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
-use rashomon_checker::{Report, Spec, VerdictWord};
+use rashomon_checker::{Report, Spec, VerdictKind};
 
 /// A millisecond in nanoseconds.
 pub(crate) const MS: u64 = 1_000_000;
 const SEEDS: u64 = 1_500;
-/// The properties that may be violated on a prefix of a correct history.
-const IN_THE_END: [&str; 2] = ["no-lost-elements", "no-lost-messages"];
+/// Properties of the final state, which a prefix of a correct history may violate.
+const FINAL_STATE_PROPERTIES: [&str; 2] = ["no-lost-elements", "no-lost-messages"];
 
 /// The names of violated properties.
 pub(crate) type Names = BTreeSet<&'static str>;
 
-/// How an operation ended.
+/// Outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Ok,
@@ -27,7 +27,7 @@ pub(crate) enum End {
     Unfinished,
 }
 
-/// An operation. Times are in nanoseconds, and no two events of a history have the same.
+/// A simulated operation. Times are in nanoseconds, and are unique within a history.
 #[derive(Clone, Debug)]
 pub(crate) struct Op {
     pub(crate) f: &'static str,
@@ -63,20 +63,20 @@ pub(crate) struct Sim {
     pub(crate) ops: Vec<Op>,
     /// The time at which the next operation takes effect, in milliseconds.
     pub(crate) now: u64,
-    is_broken: bool,
+    is_buggy: bool,
 }
 
 impl Sim {
-    /// Returns whether a bug occurs now, which it never does in a correct system.
+    /// Returns whether a bug is triggered at this point. Always `false` for a correct system.
     pub(crate) fn bug(&mut self, probability: f64) -> bool {
-        self.is_broken && self.rng.random_bool(probability)
+        self.is_buggy && self.rng.random_bool(probability)
     }
 
     pub(crate) fn below(&mut self, bound: i64) -> i64 {
         self.rng.random_range(0..bound)
     }
 
-    /// Advances the clock. Returns how the next operation ends, and whether it takes effect.
+    /// Advances the clock. Returns the outcome of the next operation, and whether it takes effect.
     pub(crate) fn step(&mut self) -> (End, bool) {
         self.now += self.rng.random_range(1..20);
         match self.below(12) {
@@ -126,8 +126,12 @@ pub(crate) fn names<const N: usize>(conditions: [(&'static str, bool); N]) -> Na
     conditions.into_iter().filter(|(_, is)| *is).map(|(name, _)| name).collect()
 }
 
-/// Tries every way to pair items `0..left` with distinct items of `0..right`, and returns the most pairs.
-pub(crate) fn most_pairs(left: usize, right: usize, fits: &dyn Fn(usize, usize) -> bool) -> usize {
+/// Returns the size of a maximum matching between `0..left` and `0..right`, by brute force.
+pub(crate) fn max_matching(
+    left: usize,
+    right: usize,
+    fits: &dyn Fn(usize, usize) -> bool,
+) -> usize {
     fn search(left: usize, free: &[usize], fits: &dyn Fn(usize, usize) -> bool) -> usize {
         let Some(item) = left.checked_sub(1) else { return 0 };
         let paired = free.iter().filter(|other| fits(item, **other)).map(|other| {
@@ -168,13 +172,13 @@ fn events(ops: &[Op]) -> Vec<Event> {
 
 fn violated(collection: &Collection, events: &[Event]) -> Names {
     let history = History::from_events(events).expect("a history");
-    let properties = collection.judge(&history).expect("operations of the collection").into_iter();
+    let properties = collection.check(&history).expect("operations of the collection").into_iter();
     properties.filter(|it| matches!(it.finding, Finding::Violated(_))).map(|it| it.name).collect()
 }
 
-fn simulated(seed: u64, is_broken: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {
+fn simulated(seed: u64, is_buggy: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {
     let rng = ChaCha8Rng::seed_from_u64(seed);
-    let mut sim = Sim { rng, ops: Vec::new(), now: 1_000, is_broken };
+    let mut sim = Sim { rng, ops: Vec::new(), now: 1_000, is_buggy };
     system(&mut sim);
     sim.ops
 }
@@ -187,15 +191,16 @@ pub(crate) fn assert_correct(model: &str, system: impl Fn(&mut Sim)) {
         let events = events(&ops);
         for length in 1..=events.len() {
             let mut found = violated(&collection, &events[..length]);
-            found.retain(|name| length == events.len() || !IN_THE_END.contains(name));
+            found.retain(|name| length == events.len() || !FINAL_STATE_PROPERTIES.contains(name));
             assert_eq!(found, Names::new(), "seed {seed}, {length} events: {ops:#?}");
         }
     }
 }
 
-/// Asserts that `agrees` accepts the violations found in each history of the broken `system`, that many histories
-/// are valid, and that each of `properties` is violated in several.
-pub(crate) fn assert_broken(
+/// Checks histories of `system` with its bugs enabled. Asserts that `agrees` accepts the violations
+/// found in each, that many histories are valid, and that each of `properties` is violated in
+/// several.
+pub(crate) fn assert_agrees_on_bugs(
     model: &str,
     system: impl Fn(&mut Sim),
     properties: &[&str],
@@ -241,17 +246,17 @@ pub(crate) fn lines(ops: &[(&str, &str, &str, &str)]) -> String {
 
 #[track_caller]
 pub(crate) fn assert_valid(report: &Report) {
-    assert_eq!(report.verdict(), VerdictWord::Valid, "{}", report.why());
+    assert_eq!(report.verdict(), VerdictKind::Valid, "{}", report.why());
 }
 
 #[track_caller]
 pub(crate) fn assert_untested(report: &Report) {
-    assert_eq!(report.verdict(), VerdictWord::Unknown, "{}", report.why());
+    assert_eq!(report.verdict(), VerdictKind::Unknown, "{}", report.why());
     assert!(report.why().contains("tested"), "{}", report.why());
 }
 
 #[track_caller]
 pub(crate) fn assert_violation(report: &Report, words: &str) {
-    assert_eq!(report.verdict(), VerdictWord::Violation, "{}", report.why());
+    assert_eq!(report.verdict(), VerdictKind::Violation, "{}", report.why());
     assert!(report.why().contains(words), "{}", report.why());
 }

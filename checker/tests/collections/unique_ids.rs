@@ -1,4 +1,4 @@
-//! `unique-ids`.
+//! Tests of the `unique-ids` checker.
 
 use rashomon_checker::history::Value;
 
@@ -27,7 +27,9 @@ fn a_correct_generator_is_valid() {
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_broken("unique-ids", system, &["unique"], |ops, found| *found == per_key(ops, oracle));
+    assert_agrees_on_bugs("unique-ids", system, &["unique"], |ops, found| {
+        *found == per_key(ops, oracle)
+    });
 }
 
 #[test]

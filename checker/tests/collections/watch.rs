@@ -1,4 +1,4 @@
-//! `watch`.
+//! Tests of the `watch` checker.
 
 use rashomon_checker::history::Value;
 
@@ -81,7 +81,7 @@ fn revision(value: &Value) -> Option<i64> {
     field(value, "revision")?.as_int()
 }
 
-/// Returns the events that a put made or a watch got, each with the number of its message.
+/// Returns the events that a put produced or a watch received, each with the index of its message.
 fn events(op: &Op) -> Vec<(usize, Event)> {
     if op.f == "put" {
         let (revision, key) = (op.items()[0].as_int().expect("a revision"), op.key.expect("a key"));
@@ -100,34 +100,42 @@ fn events(op: &Op) -> Vec<(usize, Event)> {
 }
 
 fn check_watch(watch: &Op, known: &[Event]) -> Names {
-    let (got, start) = (events(watch), revision(&watch.input));
+    let (received, start) = (events(watch), revision(&watch.input));
     let is_watched = |key: &str| match field(&watch.input, "key") {
         Some(own) => own.name() == key,
         None => key.starts_with(&field(&watch.input, "prefix").expect("a prefix").name()),
     };
     let pairs = || {
-        (0..got.len()).flat_map(|j| (0..j).map(move |i| (i, j))).map(|(i, j)| (&got[i], &got[j]))
+        (0..received.len())
+            .flat_map(|j| (0..j).map(move |i| (i, j)))
+            .map(|(i, j)| (&received[i], &received[j]))
     };
     let progress =
         |before: usize| watch.items()[..before].iter().filter_map(revision).filter(|it| *it > 0);
     let all_progress = || progress(watch.items().len());
-    let is_due = |(at, key, _): &&Event| {
+    let is_expected = |(at, key, _): &&Event| {
         let has_begun = match start {
             Some(start) => start <= *at,
-            None => got.iter().any(|(_, it)| it.0 <= *at) || all_progress().any(|it| it < *at),
+            None => received.iter().any(|(_, it)| it.0 <= *at) || all_progress().any(|it| it < *at),
         };
         let has_passed =
-            got.iter().any(|(_, it)| it.0 >= *at) || all_progress().any(|it| it >= *at);
+            received.iter().any(|(_, it)| it.0 >= *at) || all_progress().any(|it| it >= *at);
         is_watched(key) && has_begun && has_passed
     };
-    let has = |event: &Event| got.iter().any(|(_, it)| (it.0, &it.1) == (event.0, &event.1));
+    let has = |event: &Event| received.iter().any(|(_, it)| (it.0, &it.1) == (event.0, &event.1));
     names([
         ("in-order", pairs().any(|((_, a), (_, b))| a.0 > b.0)),
         ("no-duplicates", pairs().any(|((_, a), (_, b))| (a.0, &a.1) == (b.0, &b.1))),
-        ("revisions-whole", got.windows(2).any(|it| it[0].0 != it[1].0 && it[0].1.0 == it[1].1.0)),
-        ("nothing-late", got.iter().any(|(number, it)| progress(*number).any(|sent| it.0 <= sent))),
-        ("only-requested", got.iter().any(|(_, it)| !is_watched(&it.1) || Some(it.0) < start)),
-        ("nothing-skipped", !known.iter().filter(is_due).all(has)),
+        (
+            "revisions-whole",
+            received.windows(2).any(|it| it[0].0 != it[1].0 && it[0].1.0 == it[1].1.0),
+        ),
+        (
+            "nothing-late",
+            received.iter().any(|(number, it)| progress(*number).any(|sent| it.0 <= sent)),
+        ),
+        ("only-requested", received.iter().any(|(_, it)| !is_watched(&it.1) || Some(it.0) < start)),
+        ("nothing-skipped", !known.iter().filter(is_expected).all(has)),
     ])
 }
 
@@ -143,17 +151,17 @@ fn oracle(ops: &[Op]) -> Names {
     let puts: Vec<&Op> = ops.iter().filter(|op| op.is_possible("put")).collect();
     let fits = |event: usize, put: usize| {
         let (event, put) = (&seen[event], puts[put]);
-        // A revision that was acknowledged belongs to that put.
-        let made = |put: &Op| put.end == End::Ok && of(put).any(|it| it == *event);
-        let is_free = put.end != End::Ok && !puts.iter().any(|put| made(put));
+        // An acknowledged revision can only be matched to the put that returned it.
+        let produced = |put: &Op| put.end == End::Ok && of(put).any(|it| it == *event);
+        let is_free = put.end != End::Ok && !puts.iter().any(|put| produced(put));
         let is_early =
             watches().any(|watch| watch.precedes(put) && of(watch).any(|it| it == *event));
-        put.key == Some(&event.1) && put.input == event.2 && (made(put) || is_free) && !is_early
+        put.key == Some(&event.1) && put.input == event.2 && (produced(put) || is_free) && !is_early
     };
     let differ = |a: &Event, b: &Event| (a.0, &a.1) == (b.0, &b.1) && a.2 != b.2;
     found.extend(names([
         ("same-events", known.iter().any(|a| known.iter().any(|b| differ(a, b)))),
-        ("no-events-from-nowhere", most_pairs(seen.len(), puts.len(), &fits) < seen.len()),
+        ("no-events-from-nowhere", max_matching(seen.len(), puts.len(), &fits) < seen.len()),
     ]));
     found
 }
@@ -165,7 +173,7 @@ fn a_correct_store_is_valid() {
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_broken("watch", system, &PROPERTIES, |ops, found| *found == oracle(ops));
+    assert_agrees_on_bugs("watch", system, &PROPERTIES, |ops, found| *found == oracle(ops));
 }
 
 /// Checks a put of 5 to `k` at revision 2, followed by a watch.
@@ -176,7 +184,7 @@ fn watched(key: &str, request: &str, messages: &str) -> rashomon_checker::Report
 const PUT: &str = r#"[{"events":[[2,"k",5]]}]"#;
 
 #[test]
-fn a_watch_gets_only_what_it_asked_for() {
+fn a_watch_receives_only_the_requested_events() {
     assert_violation(&watched("", r#"{"revision":90}"#, PUT), "watched from revision 90");
     assert_violation(&watched("", r#"{"prefix":"cfg/"}"#, PUT), "did not watch that key");
     assert_violation(&watched("other", "2", PUT), "did not watch that key");

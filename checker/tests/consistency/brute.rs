@@ -1,4 +1,4 @@
-//! The definitions, tried out on small histories of one key.
+//! Brute-force definitions of the guarantees, for small histories of one key.
 
 use std::collections::BTreeSet;
 
@@ -7,21 +7,21 @@ use rashomon_checker::history::{EventType, Value};
 
 use crate::scribe::Op;
 
-/// Where a value comes from: before all writes, or a place among them.
+/// Source of a value that was read: the index of a write, or `None` for the initial value.
 type Source = Option<usize>;
 
-/// What the definitions need of a history.
+/// The parts of a history that the definitions use.
 pub(crate) struct Facts {
-    /// Acknowledged and unsure, by invocation.
+    /// Acknowledged and indeterminate writes, in invocation order.
     pub(crate) writes: Vec<Op>,
     pub(crate) reads: Vec<Op>,
-    /// Compare-and-sets that failed, and may have shown anything.
+    /// Failed compare-and-sets, which may have observed any value.
     failed: Vec<Op>,
     end: u64,
     clocks: Clocks,
 }
 
-fn brought(op: &Op) -> Value {
+fn written_value(op: &Op) -> Value {
     match op.input.as_list() {
         Some([_, new]) if op.f == "cas" => new.clone(),
         _ => op.input.clone(),
@@ -50,21 +50,21 @@ impl Facts {
     }
 
     fn writers(&self, value: &Value) -> Vec<usize> {
-        (0..self.writes.len()).filter(|at| brought(&self.writes[*at]) == *value).collect()
+        (0..self.writes.len()).filter(|at| written_value(&self.writes[*at]) == *value).collect()
     }
 
-    /// Every source that a read may have.
+    /// Returns every possible source of the value that `read` returned.
     fn sources(&self, read: &Op) -> Vec<Source> {
-        let begun = |at: &usize| self.writes[*at].call < read.ret;
+        let is_invoked = |at: &usize| self.writes[*at].call < read.ret;
         let mut sources: Vec<Source> =
-            self.writers(&read.output).into_iter().filter(begun).map(Some).collect();
+            self.writers(&read.output).into_iter().filter(is_invoked).map(Some).collect();
         if read.output.is_nil() {
             sources.push(None);
         }
         sources
     }
 
-    /// What is certain whatever is promised: pairs of an older and a newer write.
+    /// Returns the (older, newer) pairs of writes whose order is known regardless of any guarantee.
     fn certain(&self, by_clock: bool) -> Vec<(usize, usize)> {
         let mut pairs = Vec::new();
         for (new, write) in self.writes.iter().enumerate() {
@@ -79,7 +79,7 @@ impl Facts {
                 };
                 let found = match write.input.as_list() {
                     Some([expected, _]) if write.f == "cas" && !expected.is_nil() => {
-                        *expected == brought(other)
+                        *expected == written_value(other)
                     }
                     _ => false,
                 };
@@ -92,7 +92,7 @@ impl Facts {
         pairs
     }
 
-    /// Whether the node of a write had written or read another one before.
+    /// Returns whether the node that handled write `new` had already written or read write `old`.
     fn node_knew(&self, old: usize, new: usize) -> bool {
         let write = &self.writes[new];
         let before = |op: &Op| op.node == write.node && op.ret < write.call;
@@ -102,30 +102,30 @@ impl Facts {
         self.is_acknowledged(new) && (wrote_it || self.reads.iter().any(read_it))
     }
 
-    /// Whether some order of the writes agrees with what is certain and with `holds`, which is told
-    /// the place of every write in that order, from 1.
-    fn some_order(&self, certain: &[(usize, usize)], holds: &dyn Fn(&[usize]) -> bool) -> bool {
-        let mut places = vec![0; self.writes.len()];
-        self.place(1, &mut places, certain, holds)
+    /// Returns whether some order of the writes respects `certain` and satisfies `holds`, which
+    /// receives the 1-based position of each write.
+    fn has_order(&self, certain: &[(usize, usize)], holds: &dyn Fn(&[usize]) -> bool) -> bool {
+        let mut positions = vec![0; self.writes.len()];
+        self.extend_order(1, &mut positions, certain, holds)
     }
 
-    fn place(
+    fn extend_order(
         &self,
         next: usize,
-        places: &mut Vec<usize>,
+        positions: &mut Vec<usize>,
         certain: &[(usize, usize)],
         holds: &dyn Fn(&[usize]) -> bool,
     ) -> bool {
-        if next > places.len() {
-            return holds(places);
+        if next > positions.len() {
+            return holds(positions);
         }
-        for write in 0..places.len() {
-            let is_free = places[write] == 0;
-            let is_next = certain.iter().all(|(old, new)| *new != write || places[*old] != 0);
+        for write in 0..positions.len() {
+            let is_free = positions[write] == 0;
+            let is_next = certain.iter().all(|(old, new)| *new != write || positions[*old] != 0);
             if is_free && is_next {
-                places[write] = next;
-                let found = self.place(next + 1, places, certain, holds);
-                places[write] = 0;
+                positions[write] = next;
+                let found = self.extend_order(next + 1, positions, certain, holds);
+                positions[write] = 0;
                 if found {
                     return true;
                 }
@@ -134,109 +134,119 @@ impl Facts {
         false
     }
 
-    /// Whether what is certain leaves an order at all.
-    pub(crate) fn is_sane(&self) -> bool {
-        self.some_order(&self.certain(true), &|_| true)
-            && self.some_order(&self.certain(false), &|_| true)
+    /// Returns whether any order of the writes respects the known pairs.
+    pub(crate) fn is_satisfiable(&self) -> bool {
+        self.has_order(&self.certain(true), &|_| true)
+            && self.has_order(&self.certain(false), &|_| true)
     }
 
     pub(crate) fn read_your_writes(&self) -> bool {
-        self.some_order(&self.certain(true), &|places| {
+        self.has_order(&self.certain(true), &|positions| {
             self.reads.iter().all(|read| {
-                let own = (0..places.len()).filter(|at| {
+                let own = (0..positions.len()).filter(|at| {
                     let write = &self.writes[*at];
                     write.process == read.process
                         && write.ret < read.call
                         && self.is_acknowledged(*at)
                 });
-                let least = own.map(|at| places[at]).max().unwrap_or(0);
+                let min_position = own.map(|at| positions[at]).max().unwrap_or(0);
                 let sources = self.sources(read);
-                sources.is_empty() || sources.iter().any(|it| place(places, *it) >= least)
+                sources.is_empty()
+                    || sources.iter().any(|it| position(positions, *it) >= min_position)
             })
         })
     }
 
     pub(crate) fn monotonic_reads(&self) -> bool {
-        self.some_order(&self.certain(true), &|places| {
+        self.has_order(&self.certain(true), &|positions| {
             let processes: BTreeSet<u64> = self.reads.iter().map(|read| read.process).collect();
             processes.into_iter().all(|process| {
-                // The least place that each read can have, one after the other, is the best choice.
-                let mut least = 0;
+                // Greedily choosing the earliest possible position for each read is optimal.
+                let mut min_position = 0;
                 self.reads.iter().filter(|read| read.process == process).all(|read| {
                     let sources = self.sources(read);
-                    let mut fit: Vec<usize> = sources.iter().map(|it| place(places, *it)).collect();
-                    fit.retain(|place| *place >= least);
-                    least = fit.iter().copied().min().unwrap_or(least);
+                    let mut fit: Vec<usize> =
+                        sources.iter().map(|it| position(positions, *it)).collect();
+                    fit.retain(|position| *position >= min_position);
+                    min_position = fit.iter().copied().min().unwrap_or(min_position);
                     sources.is_empty() || !fit.is_empty()
                 })
             })
         })
     }
 
-    /// Monotonic writes, or writes that follow reads.
+    /// Returns whether writes-follow-reads holds if `of_reads`, and otherwise whether monotonic
+    /// writes holds.
     pub(crate) fn writes_in_order(&self, of_reads: bool) -> bool {
         let finals: Vec<&Op> = self.reads.iter().filter(|read| read.call > self.end).collect();
         let agreed = finals.windows(2).all(|pair| pair[0].output == pair[1].output);
-        let left = finals.first().filter(|_| agreed).map(|read| (self.sources(read), read.call));
-        let ends = |places: &[usize]| match &left {
+        let final_value =
+            finals.first().filter(|_| agreed).map(|read| (self.sources(read), read.call));
+        let explains_final_value = |positions: &[usize]| match &final_value {
             Some((sources, since)) if sources.len() == 1 && sources[0].is_some() => {
-                let newest = place(places, sources[0]);
-                (0..places.len()).all(|at| {
+                let newest = position(positions, sources[0]);
+                (0..positions.len()).all(|at| {
                     let counts = self.is_acknowledged(at) && self.writes[at].ret < *since;
-                    !counts || places[at] <= newest
+                    !counts || positions[at] <= newest
                 })
             }
             _ => true,
         };
-        // What is left may be impossible whatever sessions did: that is a lost write.
+        // If the final value is impossible regardless of sessions, the violation is a lost write
+        // instead.
         let certain = self.certain(false);
-        if !self.some_order(&certain, &ends) {
+        if !self.has_order(&certain, &explains_final_value) {
             return true;
         }
-        self.some_order(&certain, &|places| {
-            ends(places)
-                && (0..places.len()).all(|at| {
+        self.has_order(&certain, &|positions| {
+            explains_final_value(positions)
+                && (0..positions.len()).all(|at| {
                     let write = &self.writes[at];
                     let earlier = |op: &&Op| op.process == write.process && op.ret < write.call;
                     match of_reads {
                         true => self.reads.iter().filter(earlier).all(|read| {
                             let sources = self.sources(read);
                             sources.is_empty()
-                                || sources.iter().any(|it| place(places, *it) <= places[at])
+                                || sources
+                                    .iter()
+                                    .any(|it| position(positions, *it) <= positions[at])
                         }),
                         false => (0..at).all(|old| {
                             let is_earlier =
                                 earlier(&&self.writes[old]) && self.is_acknowledged(old);
-                            !is_earlier || places[old] <= places[at]
+                            !is_earlier || positions[old] <= positions[at]
                         }),
                     }
                 })
         })
     }
 
-    /// Whether no acknowledged write, or delete, is lost from a register.
+    /// Returns whether the register lost no acknowledged write, or no acknowledged delete if
+    /// `deletes`.
     pub(crate) fn nothing_lost(&self, deletes: bool) -> bool {
-        let finals: Vec<&Op> = self.last();
-        if finals.iter().any(|read| self.sources_ever(read).is_empty()) {
+        let finals: Vec<&Op> = self.last_reads();
+        if finals.iter().any(|read| self.sources_ignoring_time(read).is_empty()) {
             return true;
         }
         let certain = self.certain(true);
-        (0..self.writes.len()).filter(|at| self.counts(*at, deletes)).all(|write| {
+        (0..self.writes.len()).filter(|at| self.must_survive(*at, deletes)).all(|write| {
             finals.is_empty()
-                || finals.iter().flat_map(|read| self.sources_ever(read)).any(|source| {
-                    self.some_order(&certain, &|places| place(places, source) >= places[write])
+                || finals.iter().flat_map(|read| self.sources_ignoring_time(read)).any(|source| {
+                    self.has_order(&certain, &|positions| {
+                        position(positions, source) >= positions[write]
+                    })
                 })
         })
     }
 
-    fn counts(&self, write: usize, deletes: bool) -> bool {
+    fn must_survive(&self, write: usize, deletes: bool) -> bool {
         let op = &self.writes[write];
         self.is_acknowledged(write)
             && (op.f == "delete") == deletes
-            && self.last().iter().all(|read| op.ret < read.call)
+            && self.last_reads().iter().all(|read| op.ret < read.call)
     }
 
-    fn sources_ever(&self, read: &Op) -> Vec<Source> {
+    fn sources_ignoring_time(&self, read: &Op) -> Vec<Source> {
         let mut sources: Vec<Source> = self.writers(&read.output).into_iter().map(Some).collect();
         if read.output.is_nil() {
             sources.push(None);
@@ -244,8 +254,8 @@ impl Facts {
         sources
     }
 
-    /// The last final read of every node.
-    fn last(&self) -> Vec<&Op> {
+    /// Returns the last final read of each node.
+    fn last_reads(&self) -> Vec<&Op> {
         let finals = self.reads.iter().filter(|read| read.call > self.end);
         let is_last = |read: &&Op| {
             let later = self.reads.iter().filter(|it| it.call > read.call && it.node == read.node);
@@ -255,7 +265,7 @@ impl Facts {
     }
 
     pub(crate) fn converged(&self) -> bool {
-        self.last().windows(2).all(|pair| pair[0].output == pair[1].output)
+        self.last_reads().windows(2).all(|pair| pair[0].output == pair[1].output)
     }
 
     pub(crate) fn nothing_from_nowhere(&self) -> bool {
@@ -268,13 +278,14 @@ impl Facts {
     }
 }
 
-fn place(places: &[usize], source: Source) -> usize {
-    source.map_or(0, |write| places[write])
+fn position(positions: &[usize], source: Source) -> usize {
+    source.map_or(0, |write| positions[write])
 }
 
-/// The definitions for values side by side.
+/// Definitions for stores that keep concurrent values as siblings.
 impl Facts {
-    /// Which operation may have seen which: `[from][to]`, writes first, then reads.
+    /// Returns the potential causality relation, indexed `[from][to]`. Writes come first, then
+    /// reads, then failed compare-and-sets.
     fn causes(&self) -> Vec<Vec<bool>> {
         let ops: Vec<&Op> = self.writes.iter().chain(&self.reads).chain(&self.failed).collect();
         let is_cause = |from: usize, to: usize| {
@@ -282,10 +293,10 @@ impl Facts {
             let seen = from < self.writes.len()
                 && to >= self.writes.len()
                 && ops[from].call < ops[to].ret
-                && (ops[to].f == "cas" || seen(ops[to]).contains(&brought(ops[from])));
+                && (ops[to].f == "cas" || seen(ops[to]).contains(&written_value(ops[from])));
             session || seen
         };
-        closed(
+        transitive_closure(
             (0..ops.len())
                 .map(|from| (0..ops.len()).map(|to| is_cause(from, to)).collect())
                 .collect(),
@@ -293,23 +304,24 @@ impl Facts {
     }
 
     fn covers(&self, causes: &[Vec<bool>], read: &Op, write: usize) -> bool {
-        let shown = seen(read).into_iter().flat_map(|value| self.writers(&value));
-        let begun = || self.writes.iter().enumerate().filter(|(_, op)| op.call < read.ret);
-        let deletes = begun().filter(|(_, op)| op.f == "delete").map(|(at, _)| at);
-        let found = begun().filter_map(|(_, op)| expected(op)).flat_map(|it| self.writers(&it));
+        let observed = seen(read).into_iter().flat_map(|value| self.writers(&value));
+        let is_invoked = || self.writes.iter().enumerate().filter(|(_, op)| op.call < read.ret);
+        let deletes = is_invoked().filter(|(_, op)| op.f == "delete").map(|(at, _)| at);
+        let found =
+            is_invoked().filter_map(|(_, op)| expected(op)).flat_map(|it| self.writers(&it));
         let deletes = deletes.chain(found);
-        let mut causes = shown.chain(deletes).map(|by| by == write || causes[write][by]);
+        let mut causes = observed.chain(deletes).map(|by| by == write || causes[write][by]);
         causes.any(|covers| covers)
     }
 
     pub(crate) fn no_value_lost(&self) -> bool {
-        let (causes, last) = (self.causes(), self.last());
+        let (causes, last) = (self.causes(), self.last_reads());
         (0..self.writes.len())
-            .filter(|write| self.counts(*write, false))
+            .filter(|write| self.must_survive(*write, false))
             .all(|write| last.is_empty() || last.iter().any(|it| self.covers(&causes, it, write)))
     }
 
-    pub(crate) fn own_values_in_sight(&self) -> bool {
+    pub(crate) fn siblings_read_your_writes(&self) -> bool {
         let causes = self.causes();
         self.reads.iter().all(|read| {
             (0..self.writes.len()).all(|at| {
@@ -321,7 +333,7 @@ impl Facts {
         })
     }
 
-    pub(crate) fn seen_values_in_sight(&self) -> bool {
+    pub(crate) fn siblings_monotonic_reads(&self) -> bool {
         let causes = self.causes();
         self.reads.iter().all(|read| {
             let is_earlier = |it: &&Op| it.process == read.process && it.ret < read.call;
@@ -333,7 +345,7 @@ impl Facts {
         })
     }
 
-    /// Which write certainly replaced which: `[old][new]`.
+    /// Returns which write certainly superseded which, indexed `[old][new]`.
     fn replaced(&self) -> Vec<Vec<bool>> {
         let count = self.writes.len();
         let mut replaced = vec![vec![false; count]; count];
@@ -350,31 +362,33 @@ impl Facts {
                 replaced[old][new] |= self.writes[old].call < last.ret;
             }
         }
-        closed(replaced)
+        transitive_closure(replaced)
     }
 
     pub(crate) fn no_false_concurrency(&self) -> bool {
         let replaced = self.replaced();
         self.reads.iter().all(|read| {
-            let shown: Vec<usize> =
+            let observed: Vec<usize> =
                 seen(read).iter().flat_map(|value| self.writers(value)).collect();
-            shown.iter().all(|old| shown.iter().all(|new| old == new || !replaced[*old][*new]))
+            observed
+                .iter()
+                .all(|old| observed.iter().all(|new| old == new || !replaced[*old][*new]))
         })
     }
 
-    pub(crate) fn nothing_back(&self) -> bool {
+    pub(crate) fn no_resurrection(&self) -> bool {
         let replaced = self.replaced();
-        (0..self.writes.len()).filter(|at| self.counts(*at, true)).all(|delete| {
-            self.last().iter().all(|read| {
+        (0..self.writes.len()).filter(|at| self.must_survive(*at, true)).all(|delete| {
+            self.last_reads().iter().all(|read| {
                 let values = seen(read);
-                let mut shown = values.iter().flat_map(|value| self.writers(value));
-                shown.all(|old| !replaced[old][delete])
+                let mut observed = values.iter().flat_map(|value| self.writers(value));
+                observed.all(|old| !replaced[old][delete])
             })
         })
     }
 }
 
-/// What a compare-and-set found.
+/// Returns the expected value of a compare-and-set, unless it is nil.
 fn expected(op: &Op) -> Option<Value> {
     let pair = op.input.as_list().filter(|_| op.f == "cas")?;
     pair.first().filter(|expected| !expected.is_nil()).cloned()
@@ -384,7 +398,7 @@ fn seen(read: &Op) -> Vec<Value> {
     read.output.as_list().map(<[Value]>::to_vec).unwrap_or_default()
 }
 
-fn closed(mut relation: Vec<Vec<bool>>) -> Vec<Vec<bool>> {
+fn transitive_closure(mut relation: Vec<Vec<bool>>) -> Vec<Vec<bool>> {
     for via in 0..relation.len() {
         for from in 0..relation.len() {
             for to in 0..relation.len() {

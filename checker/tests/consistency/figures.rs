@@ -1,23 +1,26 @@
-//! Histories written by hand, in `checker/histories`: one for each way in which a promise breaks, and
-//! for what looks like it and is none, with a picture and the verdict of every promise. A line is an
-//! operation, as `process node f key value`, one after the other; `|` in front of a line makes it
-//! overlap the one before, `end` marks the final reads.
+//! Checks the example histories in `checker/histories`. There is one for each way to violate a
+//! guarantee, and for lookalikes that are no violation. Each has a timeline and the expected
+//! verdicts.
+//!
+//! Each line is an operation, written as `process node f key value`. Operations are sequential,
+//! unless a leading `|` makes one overlap the previous one. The line `end` marks the start of the
+//! final reads.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_checker::consistency::{
-    Anomaly, Clocks, Finding, Guarantee, MISMATCH, Options, judge,
+    Anomaly, Clocks, Finding, Guarantee, MISMATCH, Options, check,
 };
 use rashomon_checker::history::{EventType, Value};
-use rashomon_checker::linearizability::{self, Verdict, check};
+use rashomon_checker::linearizability::{self, Verdict};
 use rashomon_checker::model::{Model, NilRead};
 
-use crate::rungs::{RUNGS, definitions};
+use crate::hierarchy::{MODELS, definitions};
 use crate::scribe::{NODES, Op, history};
 
-/// The names of keys.
+/// Key names that the examples may use.
 const KEYS: [&str; 12] = [
     "x", "y", "z", "question", "answer", "data", "flag", "board", "password", "meeting", "library",
     "program",
@@ -46,18 +49,18 @@ pub(crate) fn parse(text: &str) -> (Vec<Op>, Option<u64>) {
         }
         let words: Vec<&str> = line.trim_start_matches("| ").split(' ').collect();
         let [process, node, f, ref rest @ ..] = words[..] else { panic!("{line}") };
-        // Without a key it is x.
+        // The default key is x.
         let key = KEYS.into_iter().find(|key| rest.first() == Some(key));
         let rest = if key.is_some() { &rest[1..] } else { rest };
-        let [argument, fate @ ..] = rest else { panic!("{line}") };
+        let [argument, outcome @ ..] = rest else { panic!("{line}") };
         let f = names.into_iter().find(|name| *name == f).expect("a known function");
         let node = NODES.into_iter().find(|name| *name == node).expect("a known node");
-        let kind = match fate {
+        let kind = match outcome {
             ["info"] => EventType::Info,
             ["fail"] | ["found", _] => EventType::Fail,
             _ => EventType::Ok,
         };
-        let error = match fate {
+        let error = match outcome {
             ["found", found] => Some(format!("{MISMATCH}{found}")),
             _ => None,
         };
@@ -65,7 +68,7 @@ pub(crate) fn parse(text: &str) -> (Vec<Op>, Option<u64>) {
             "read" => (Value::Nil, value(argument)),
             _ => (value(argument), value(argument)),
         };
-        // An overlapping operation begins before the one before has ended.
+        // An overlapping operation is invoked before the previous one completes.
         let call =
             if line.starts_with('|') { ops.last().map_or(time, |op| op.call + 1) } else { time };
         let process = process.parse().expect("a process");
@@ -85,8 +88,8 @@ pub(crate) fn parse(text: &str) -> (Vec<Op>, Option<u64>) {
     (ops, end)
 }
 
-/// A history of the files, with what is said of it there.
-struct Figure {
+/// An example history with its expected timeline and verdicts.
+struct Example {
     file: PathBuf,
     name: String,
     picture: Vec<String>,
@@ -95,20 +98,20 @@ struct Figure {
     unknown: Vec<String>,
 }
 
-/// All figures of all files.
-fn figures() -> Vec<Figure> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
-    let files = std::fs::read_dir(folder).expect("the folder of histories");
+/// Returns the examples of all files.
+fn examples() -> Vec<Example> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
+    let files = std::fs::read_dir(directory).expect("the directory of histories");
     let mut files: Vec<PathBuf> = files.map(|entry| entry.expect("a file").path()).collect();
     files.sort();
     files.into_iter().flat_map(|file| read(&file)).collect()
 }
 
-fn read(file: &Path) -> Vec<Figure> {
-    let mut figures: Vec<Figure> = Vec::new();
+fn read(file: &Path) -> Vec<Example> {
+    let mut examples: Vec<Example> = Vec::new();
     for line in std::fs::read_to_string(file).expect("a text").lines() {
         if let Some(name) = line.strip_prefix("# ") {
-            figures.push(Figure {
+            examples.push(Example {
                 file: file.to_owned(),
                 name: name.to_owned(),
                 picture: Vec::new(),
@@ -118,24 +121,24 @@ fn read(file: &Path) -> Vec<Figure> {
             });
             continue;
         }
-        // What comes before the first figure is about the file.
-        let Some(figure) = figures.last_mut() else { continue };
+        // Text before the first example is the file's header.
+        let Some(example) = examples.last_mut() else { continue };
         let names = |list: &str| list.split(',').map(|name| name.trim().to_owned()).collect();
         if let Some(list) = line.strip_prefix("violated: ") {
-            figure.violated = names(list);
+            example.violated = names(list);
         } else if let Some(list) = line.strip_prefix("unknown: ") {
-            figure.unknown = names(list);
+            example.unknown = names(list);
         } else if line.starts_with("    ") {
-            figure.picture.push(line.trim_end().to_owned());
+            example.picture.push(line.trim_end().to_owned());
         } else if !line.starts_with('>') {
-            figure.text += &format!("{line}\n");
+            example.text += &format!("{line}\n");
         }
     }
-    figures
+    examples
 }
 
-/// What is said of a history: what is violated, and what is unknown. That it is linearizable is said
-/// of registers alone.
+/// Returns the names of the violated and of the undecided guarantees. Linearizability is checked
+/// only for registers.
 fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
     let (mut violated, mut unknown) = (Vec::new(), Vec::new());
     let history = history(ops, end);
@@ -144,12 +147,13 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
     };
     if ops.iter().all(is_plain) {
         let model = Model::CasRegister { initial: Value::Nil, nil: NilRead::Absent };
-        let verdict = check(&history, &model, &linearizability::Options::default());
+        let verdict =
+            linearizability::check(&history, &model, &linearizability::Options::default());
         if let Verdict::Invalid(_) = verdict.expect("registers") {
             violated.push("linearizable".to_owned());
         }
     }
-    for row in judge(&history, &Guarantee::ALL, &Options::default()) {
+    for row in check(&history, &Guarantee::ALL, &Options::default()) {
         match row.finding {
             Finding::Violated(_) => violated.push(row.promise.to_string()),
             Finding::Unknown { .. } => unknown.push(row.promise.to_string()),
@@ -159,14 +163,14 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
     (violated, unknown)
 }
 
-/// A line for each process, with its operations from beginning to end; `?` ends what nobody knows
-/// of and `!` what failed, and final reads come after the colons.
+/// Draws a timeline with one row per process. An indeterminate operation ends in `?` and a failed
+/// one in `!`. Final reads follow the colons.
 fn picture(ops: &[Op], end: Option<u64>) -> Vec<String> {
     let mut processes: Vec<u64> = ops.iter().map(|op| op.process).collect();
     processes.sort_unstable();
     processes.dedup();
     let mut rows: Vec<String> = processes.iter().map(|it| format!("    p{it} ")).collect();
-    let mut begins = 0;
+    let mut start_column = 0;
     for (number, op) in ops.iter().enumerate() {
         let width = rows.iter().map(|row| row.chars().count()).max().unwrap_or(0);
         let is_final = end.is_some_and(|end| op.call > end);
@@ -175,7 +179,7 @@ fn picture(ops: &[Op], end: Option<u64>) -> Vec<String> {
         }
         let width = rows.iter().map(|row| row.chars().count()).max().unwrap_or(0);
         let overlaps = number.checked_sub(1).is_some_and(|last| op.call < ops[last].ret);
-        begins = if overlaps { begins + 1 } else { width };
+        start_column = if overlaps { start_column + 1 } else { width };
         let place = processes.iter().position(|it| *it == op.process).expect("it is one of them");
         let value = if op.f == "read" { &op.output } else { &op.input };
         let label = match op.f {
@@ -188,7 +192,7 @@ fn picture(ops: &[Op], end: Option<u64>) -> Vec<String> {
             _ => '|',
         };
         let row = &mut rows[place];
-        *row = format!("{row:begins$}|-{label}-");
+        *row = format!("{row:start_column$}|-{label}-");
         let until = width.max(row.chars().count());
         *row += &"-".repeat(until + 1 - row.chars().count());
         row.push(last);
@@ -198,46 +202,50 @@ fn picture(ops: &[Op], end: Option<u64>) -> Vec<String> {
 }
 
 #[test]
-fn every_figure_is_judged_as_it_says() {
-    let figures = figures();
-    assert!(figures.len() >= 60, "{} figures", figures.len());
-    for figure in &figures {
-        let (ops, end) = parse(&figure.text);
-        let name = format!("{}, {}", figure.file.display(), figure.name);
-        assert_eq!(figure.picture, picture(&ops, end), "{name}");
-        let told = (figure.violated.clone(), figure.unknown.clone());
-        assert_eq!(verdicts(&ops, end), told, "{name}");
-        for (rung, _) in RUNGS {
-            if !figure.unknown.contains(&rung.to_string()) {
-                let holds = definitions::holds(&ops, rung);
-                assert_eq!(figure.violated.contains(&rung.to_string()), !holds, "{name}: {rung}");
+fn every_example_has_its_expected_timeline_and_verdicts() {
+    let examples = examples();
+    assert!(examples.len() >= 60, "{} figures", examples.len());
+    for example in &examples {
+        let (ops, end) = parse(&example.text);
+        let name = format!("{}, {}", example.file.display(), example.name);
+        assert_eq!(example.picture, picture(&ops, end), "{name}");
+        let expected = (example.violated.clone(), example.unknown.clone());
+        assert_eq!(verdicts(&ops, end), expected, "{name}");
+        for (model, _) in MODELS {
+            if !example.unknown.contains(&model.to_string()) {
+                let holds = definitions::holds(&ops, model);
+                assert_eq!(
+                    example.violated.contains(&model.to_string()),
+                    !holds,
+                    "{name}: {model}"
+                );
             }
         }
     }
 }
 
-/// There is a history for each promise that breaks it, and for each of the named anomalies.
+/// Every guarantee is violated by some example, and every named anomaly has an example.
 #[test]
-fn everything_that_has_a_name_has_a_figure() {
-    let (mut broken, mut anomalies) = (BTreeSet::new(), BTreeSet::new());
-    for figure in figures() {
-        let (ops, end) = parse(&figure.text);
-        for row in judge(&history(&ops, end), &Guarantee::ALL, &Options::default()) {
+fn every_guarantee_and_anomaly_has_an_example() {
+    let (mut violated, mut anomalies) = (BTreeSet::new(), BTreeSet::new());
+    for example in examples() {
+        let (ops, end) = parse(&example.text);
+        for row in check(&history(&ops, end), &Guarantee::ALL, &Options::default()) {
             if let Finding::Violated(violation) = row.finding {
-                broken.insert(row.promise);
-                if figure.name.starts_with(violation.anomaly.map_or("-", Anomaly::as_str)) {
+                violated.insert(row.promise);
+                if example.name.starts_with(violation.anomaly.map_or("-", Anomaly::as_str)) {
                     anomalies.extend(violation.anomaly);
                 }
             }
         }
     }
-    assert_eq!(broken.len(), Guarantee::ALL.len(), "{broken:?}");
+    assert_eq!(violated.len(), Guarantee::ALL.len(), "{violated:?}");
     assert_eq!(anomalies.len(), 7, "{anomalies:?}");
 }
 
-fn sentence(text: &str, promise: Guarantee, options: &Options) -> String {
+fn sentence(text: &str, guarantee: Guarantee, options: &Options) -> String {
     let (ops, end) = parse(text);
-    match judge(&history(&ops, end), &[promise], options).remove(0).finding {
+    match check(&history(&ops, end), &[guarantee], options).remove(0).finding {
         Finding::Violated(violation) => violation.sentence,
         other => panic!("{other:?}"),
     }
@@ -245,23 +253,23 @@ fn sentence(text: &str, promise: Guarantee, options: &Options) -> String {
 
 #[test]
 fn sentences_name_the_operations_and_their_lines() {
-    let figures = figures();
-    let of = |name: &str, promise| {
-        let figure = figures.iter().find(|figure| figure.name == name).expect(name);
-        sentence(&figure.text, promise, &Options::default())
+    let examples = examples();
+    let of = |name: &str, guarantee| {
+        let example = examples.iter().find(|example| example.name == name).expect(name);
+        sentence(&example.text, guarantee, &Options::default())
     };
     assert_eq!(
         of("nodes that differ", Guarantee::Convergence),
-        "key x: in the end n1 answers 1 (line 7), but n2 answers 2 (line 9)"
+        "key x: the final reads disagree: n1 returned 1 (line 7), but n2 returned 2 (line 9)"
     );
     assert_eq!(
         of("an older value wins", Guarantee::NoLostWrites),
-        "key x: process 2 wrote 2 (line 4), but in the end n1, n2 show 1, which is older"
+        "key x: process 2 wrote 2 (line 4), but in the final reads n1, n2 returned 1, which is older"
     );
     assert_eq!(
         of("one's own write is hidden by an older one", Guarantee::ReadYourWrites),
-        "key x: process 1 wrote 2 (line 4) and then read 1 (line 6), but 1 was written before 2 was \
-         begun"
+        "key x: process 1 wrote 2 (line 4) and then read 1 (line 6), but 1 was written before \
+         the write of 2 was invoked"
     );
     assert_eq!(
         of("two values take turns", Guarantee::MonotonicReads),
@@ -270,72 +278,82 @@ fn sentences_name_the_operations_and_their_lines() {
     );
     assert_eq!(
         of("what was replaced stays", Guarantee::NoFalseConcurrency),
-        "key x: process 8 read [1 2] (line 9) side by side, but whoever brought 2 had replaced 1: \
-         process 2 wrote 2 (line 6) having read 1"
+        "key x: process 8 read [1 2] (line 9) as siblings, but 2 supersedes 1: process 2 wrote \
+         2 (line 6) after reading 1"
     );
     assert_eq!(
         of("WriteCOInitRead", Guarantee::Causal),
-        "process 2 read nothing of x (line 8), which was there at first, although 1 of x came before: \
-         process 1 wrote 1 to x (line 2) and then wrote 1 to y (line 4); process 1 wrote 1 to y (line \
-         4), seen by process 2 (line 6); process 2 read 1 of y (line 6) and then read nothing of x \
-         (line 8) (WriteCOInitRead)"
+        "process 2 read nothing from x (line 8), but the initial value was overwritten by the \
+         write of 1 to x, which happens before this read: process 1 wrote 1 to x (line 2) and \
+         then wrote 1 to y (line 4); process 1 wrote 1 to y (line 4), which process 2 observed \
+         (line 6); process 2 read 1 from y (line 6) and then read nothing from x (line 8) \
+         (WriteCOInitRead)"
     );
     assert_eq!(
         of("coherence of reads", Guarantee::CausalConvergence),
-        "each of these came before the next, and the last before the first: 1 came before 2, for \
-         process 3 read 2 (line 8) after the former; 2 came before 1, for process 4 read 1 (line 12) \
-         after the former (CyclicCF)"
+        "these ordering constraints form a cycle: process 3 read 2 (line 8) after the write of \
+         1, so 1 must be older than 2; process 4 read 1 (line 12) after the write of 2, so 2 \
+         must be older than 1 (CyclicCF)"
     );
 }
 
 #[test]
-fn clocks_that_may_be_apart_excuse_what_perfect_ones_do_not() {
+fn clock_skew_can_explain_a_lost_write() {
     let text = "1 n1 write 1\n 2 n2 write 2\n end\n 8 n1 read 1\n 9 n2 read 1";
     let (ops, end) = parse(text);
     let lost = |clocks| {
         let options = Options { clocks, ..Options::default() };
-        let rows = judge(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
+        let rows = check(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
         matches!(rows[0].finding, Finding::Violated(_))
     };
-    let within = |apart| Clocks::Within(Duration::from_nanos(apart));
-    // One write ends 50 ns before the other begins.
+    let within = |skew| Clocks::Within(Duration::from_nanos(skew));
+    // The first write completes 50 ns before the second is invoked.
     assert!(lost(Clocks::PERFECT) && lost(within(49)));
     assert!(!lost(within(50)) && !lost(Clocks::Unknown));
 }
 
 #[test]
-fn of_a_session_that_is_told_which_did_it() {
+fn a_session_violation_names_each_process_involved() {
     let text = "1 n1 write 1\n 1 n1 write 2\n | 2 n2 write 3\n 1 n2 read 3\n 2 n1 read 1";
     let options = Options { clocks: Clocks::Unknown, ..Options::default() };
-    let told = sentence(text, Guarantee::ReadYourWrites, &options);
-    assert!(told.contains("process 1 wrote 1 (line 2) and then read 3"), "{told}");
-    assert!(told.contains("process 2 wrote 3 (line 6) and then read 1"), "{told}");
+    let message = sentence(text, Guarantee::ReadYourWrites, &options);
+    assert!(message.contains("process 1 wrote 1 (line 2) and then read 3"), "{message}");
+    assert!(message.contains("process 2 wrote 3 (line 6) and then read 1"), "{message}");
 }
 
 #[test]
-fn a_hybrid_clock_orders_what_one_node_did() {
+fn a_hybrid_clock_orders_the_operations_of_one_node() {
     let lost = |text| {
         let (ops, end) = parse(text);
         let options = Options { clocks: Clocks::Hybrid, ..Options::default() };
-        let rows = judge(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
+        let rows = check(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
         matches!(rows[0].finding, Finding::Violated(_))
     };
     assert!(lost("1 n1 write 1\n 2 n1 write 2\n end\n 8 n1 read 1"));
-    assert!(!lost("1 n1 write 1\n 2 n2 write 2\n end\n 8 n1 read 1"), "another node's clock");
-    assert!(lost("1 n1 write 1\n 3 n2 read 1\n 2 n2 write 2\n end\n 8 n1 read 1"), "it knew");
-    assert!(!lost("1 n1 write 1\n | 2 n1 write 2\n end\n 8 n1 read 1"), "at the same time");
+    assert!(
+        !lost("1 n1 write 1\n 2 n2 write 2\n end\n 8 n1 read 1"),
+        "the writes went to different nodes"
+    );
+    assert!(
+        lost("1 n1 write 1\n 3 n2 read 1\n 2 n2 write 2\n end\n 8 n1 read 1"),
+        "n2 had seen the first write"
+    );
+    assert!(
+        !lost("1 n1 write 1\n | 2 n1 write 2\n end\n 8 n1 read 1"),
+        "the writes are concurrent"
+    );
 }
 
 #[test]
-fn repeated_values_are_unknown_where_they_matter() {
+fn ambiguous_repeated_values_are_undecided() {
     let (ops, end) = parse("1 n1 write 1\n 2 n2 write 1\n 1 n1 read 1");
-    let rows = judge(&history(&ops, end), &[Guarantee::ReadYourWrites], &Options::default());
+    let rows = check(&history(&ops, end), &[Guarantee::ReadYourWrites], &Options::default());
     let Finding::Unknown { why } = &rows[0].finding else { panic!("{rows:?}") };
     assert!(why.contains("written more than once") && why.contains("line 6"), "{why}");
 }
 
 #[test]
-fn other_data_types_are_said_to_be_unknown() {
+fn unsupported_data_types_are_undecided() {
     let op = |f, call| Op {
         process: 1,
         node: "n1",
@@ -349,6 +367,6 @@ fn other_data_types_are_said_to_be_unknown() {
         ret: call + 1,
     };
     let history = history(&[op("acquire", 1), op("release", 3)], None);
-    let rows = judge(&history, &[Guarantee::MonotonicReads], &Options::default());
+    let rows = check(&history, &[Guarantee::MonotonicReads], &Options::default());
     assert!(matches!(&rows[0].finding, Finding::Unknown { why } if why.contains("`acquire`")));
 }

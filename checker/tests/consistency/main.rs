@@ -1,11 +1,11 @@
-//! The promises against their definitions, against stores that keep them or do not, and on histories
-//! written by hand.
+//! Tests the consistency guarantees against their definitions, against simulated correct and buggy
+//! stores, and on example histories.
 
 mod atomicity;
 mod brute;
+mod collections;
 mod figures;
-mod heaps;
-mod rungs;
+mod hierarchy;
 mod scribe;
 mod staleness;
 mod stores;
@@ -17,36 +17,35 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Clocks, Finding, Guarantee, Options, judge};
+use rashomon_checker::consistency::{Clocks, Finding, Guarantee, Options, check};
 use rashomon_checker::history::{EventType, Value};
 
 use brute::Facts;
 use scribe::{NODES, Op, history};
 use thorough::cases;
 
-/// Random histories of each kind.
+/// Number of random histories of each kind.
 const CASES: u64 = cases(40_000);
 
-/// A small history of one key, each process doing one thing after the other, with final reads; and
-/// when the clients were done.
-fn small(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
+/// Returns a small random history of one key, and the time at which its final reads start.
+fn random_history(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
     let mut ops: Vec<Op> = Vec::new();
     let mut time = 0;
-    let mut free = vec![0; rng.random_range(1..4)];
-    let mut process: Vec<u64> = (0..free.len() as u64).collect();
+    let mut idle_from = vec![0; rng.random_range(1..4)];
+    let mut process: Vec<u64> = (0..idle_from.len() as u64).collect();
     let mut values: Vec<Value> = Vec::new();
     let deletes = rng.random_bool(0.3);
     for number in 0..rng.random_range(2..7) {
-        let client = rng.random_range(0..free.len());
-        time = time.max(free[client]) + rng.random_range(1..30) * 10;
+        let client = rng.random_range(0..idle_from.len());
+        time = time.max(idle_from[client]) + rng.random_range(1..30) * 10;
         let fresh = Value::Int(number + 1);
-        let some = |rng: &mut ChaCha8Rng, values: &[Value]| match values.len() {
+        let random_value = |rng: &mut ChaCha8Rng, values: &[Value]| match values.len() {
             0 => Value::Nil,
-            many => values[rng.random_range(0..many)].clone(),
+            len => values[rng.random_range(0..len)].clone(),
         };
         let (f, input) = match rng.random_range(0..10) {
             0 if deletes => ("delete", Value::Nil),
-            1 => ("cas", Value::list([some(rng, &values), fresh.clone()])),
+            1 => ("cas", Value::list([random_value(rng, &values), fresh.clone()])),
             0..5 => ("write", fresh.clone()),
             _ => ("read", Value::Nil),
         };
@@ -59,16 +58,16 @@ fn small(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
             _ => EventType::Ok,
         };
         let ret = time + rng.random_range(1..60) * 10;
-        let of = process[client];
+        let invoker = process[client];
         if kind == EventType::Info {
             process[client] += 100;
         }
-        free[client] = ret;
+        idle_from[client] = ret;
         let call = time + number as u64 % 10;
         let output = if f == "read" { Value::Nil } else { input.clone() };
         let node = NODES[rng.random_range(0..2)];
         ops.push(Op {
-            process: of,
+            process: invoker,
             node,
             f,
             key: "x",
@@ -80,7 +79,7 @@ fn small(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
             ret: ret + 5,
         });
     }
-    let end = free.iter().max().unwrap_or(&0).max(&time) + 1_000;
+    let end = idle_from.iter().max().unwrap_or(&0).max(&time) + 1_000;
     for (number, node) in NODES[..rng.random_range(0..3)].iter().enumerate() {
         let (process, call) = (1_000 + number as u64, end + 10 + number as u64 * 10);
         let (input, output, kind) = (Value::Nil, Value::Nil, EventType::Ok);
@@ -100,20 +99,20 @@ fn small(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
     }
     unique_times(&mut ops);
     for read in ops.iter_mut().filter(|op| op.f == "read" && op.kind == EventType::Ok) {
-        let mut some = || match rng.random_range(0..12) {
+        let mut random_value = || match rng.random_range(0..12) {
             0 => Value::Nil,
             1 => Value::Int(99),
             _ if values.is_empty() => Value::Nil,
             _ => values[rng.random_range(0..values.len())].clone(),
         };
         read.output = match siblings {
-            false => some(),
+            false => random_value(),
             true => {
                 let mut items: Vec<Value> =
-                    (0..3).map(|_| some()).filter(|it| !it.is_nil()).collect();
+                    (0..3).map(|_| random_value()).filter(|it| !it.is_nil()).collect();
                 items.sort();
                 items.dedup();
-                // Two or fewer, so that something can be missing.
+                // Return at most two siblings, so that some can be missing.
                 items.truncate(2);
                 Value::list(items)
             }
@@ -122,7 +121,7 @@ fn small(rng: &mut ChaCha8Rng, siblings: bool) -> (Vec<Op>, u64) {
     (ops, end * 100)
 }
 
-/// Makes all times different, keeping their order.
+/// Makes all times unique, preserving their order.
 fn unique_times(ops: &mut [Op]) {
     for (number, op) in ops.iter_mut().enumerate() {
         op.call = op.call * 100 + number as u64 * 2;
@@ -134,57 +133,61 @@ fn unique_times(ops: &mut [Op]) {
 struct Tally(BTreeMap<&'static str, [u64; 2]>);
 
 impl Tally {
-    /// Compares a finding with the definition. What may be missed is what only ambiguous sources
-    /// would show.
+    /// Asserts that `finding` agrees with the definition's result, `holds`. If `may_miss`, the
+    /// checker may miss a violation, because the source of a read can be ambiguous.
     fn compare(
         &mut self,
-        promise: Guarantee,
+        guarantee: Guarantee,
         finding: &Finding,
         holds: bool,
         may_miss: bool,
         context: &str,
     ) {
-        let name = promise.as_str();
+        let name = guarantee.as_str();
         match finding {
             Finding::Violated(violation) => {
-                assert!(!holds, "{context}: {name} is kept, yet: {}", violation.sentence);
+                assert!(
+                    !holds,
+                    "{context}: {name} holds, but the checker reported: {}",
+                    violation.sentence
+                );
                 assert!(!violation.proof.is_empty(), "{context}: {name} without proof");
                 self.0.entry(name).or_default()[1] += 1;
             }
             Finding::Held { .. } => {
-                assert!(holds || may_miss, "{context}: {name} is broken and nobody saw it");
+                assert!(holds || may_miss, "{context}: the checker missed a violation of {name}");
                 self.0.entry(name).or_default()[0] += 1;
             }
             Finding::Unknown { .. } => {}
         }
     }
 
-    fn has_both(&self, promises: &[Guarantee]) {
-        for promise in promises {
-            let counts = self.0.get(promise.as_str()).copied().unwrap_or_default();
-            let least = CASES / 400;
+    fn assert_both_verdicts(&self, guarantees: &[Guarantee]) {
+        for guarantee in guarantees {
+            let counts = self.0.get(guarantee.as_str()).copied().unwrap_or_default();
+            let min_count = CASES / 400;
             assert!(
-                counts.iter().all(|count| *count > least),
-                "{promise} is one-sided: {counts:?}"
+                counts.iter().all(|count| *count > min_count),
+                "{guarantee} is one-sided: {counts:?}"
             );
         }
     }
 }
 
 #[test]
-fn registers_are_judged_as_defined() {
+fn registers_match_the_definitions() {
     let mut tally = Tally::default();
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let (ops, end) = small(&mut rng, false);
-        let apart = Clocks::Within(Duration::from_nanos(20_000));
-        let clocks = [Clocks::PERFECT, apart, Clocks::Hybrid, Clocks::Unknown][seed as usize % 4];
+        let (ops, end) = random_history(&mut rng, false);
+        let skewed = Clocks::Within(Duration::from_nanos(20_000));
+        let clocks = [Clocks::PERFECT, skewed, Clocks::Hybrid, Clocks::Unknown][seed as usize % 4];
         let options = Options { clocks, ..Options::default() };
         let facts = Facts::of(&ops, end, clocks);
-        if !facts.is_sane() {
+        if !facts.is_satisfiable() {
             continue;
         }
-        let rows = judge(&history(&ops, Some(end)), Guarantee::beside(), &options);
+        let rows = check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &options);
         let context = format!("seed {seed}, {clocks:?}");
         for row in &rows {
             let (holds, may_miss) = match row.promise {
@@ -202,54 +205,61 @@ fn registers_are_judged_as_defined() {
             tally.compare(row.promise, &row.finding, holds, may_miss, &context);
         }
     }
-    tally.has_both(&Guarantee::beside()[..Guarantee::beside().len() - 1]);
+    tally.assert_both_verdicts(
+        &Guarantee::outside_hierarchy()[..Guarantee::outside_hierarchy().len() - 1],
+    );
 }
 
 #[test]
-fn values_side_by_side_are_judged_as_defined() {
+fn siblings_match_the_definitions() {
     let mut tally = Tally::default();
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(CASES + seed);
-        let (ops, end) = small(&mut rng, true);
+        let (ops, end) = random_history(&mut rng, true);
         if !ops.iter().any(|op| op.output.as_list().is_some()) {
             continue;
         }
         let facts = Facts::of(&ops, end, Clocks::Unknown);
-        let rows = judge(&history(&ops, Some(end)), Guarantee::beside(), &Options::default());
+        let rows =
+            check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &Options::default());
         let context = format!("seed {seed}");
         for row in &rows {
             let holds = match row.promise {
                 Guarantee::Convergence => facts.converged(),
                 Guarantee::NoLostWrites => facts.no_value_lost(),
-                Guarantee::NoResurrection => facts.nothing_back(),
+                Guarantee::NoResurrection => facts.no_resurrection(),
                 Guarantee::NoValuesFromNowhere => facts.nothing_from_nowhere(),
-                Guarantee::ReadYourWrites => facts.own_values_in_sight(),
-                Guarantee::MonotonicReads => facts.seen_values_in_sight(),
+                Guarantee::ReadYourWrites => facts.siblings_read_your_writes(),
+                Guarantee::MonotonicReads => facts.siblings_monotonic_reads(),
                 Guarantee::NoFalseConcurrency => facts.no_false_concurrency(),
                 _ => continue,
             };
             tally.compare(row.promise, &row.finding, holds, false, &context);
         }
     }
-    let judged = Guarantee::beside().iter().copied().filter(|promise| {
-        !matches!(promise, Guarantee::MonotonicWrites | Guarantee::WritesFollowReads)
+    let checked = Guarantee::outside_hierarchy().iter().copied().filter(|guarantee| {
+        !matches!(guarantee, Guarantee::MonotonicWrites | Guarantee::WritesFollowReads)
     });
-    tally.has_both(&judged.collect::<Vec<_>>());
+    tally.assert_both_verdicts(&checked.collect::<Vec<_>>());
 }
 
-/// Every rung on random histories; `cargo run --release --example rungs` does more of them.
+/// Compares every consistency model on random histories. `cargo run --release --example rungs` runs
+/// more cases.
 #[test]
-fn rungs_are_judged_as_defined() {
-    const RUNGS: u64 = cases(100_000);
-    let tally = rungs::compare_all(0..RUNGS, 8);
-    for (rung, counts) in &tally {
-        assert!(counts[..2].iter().all(|count| *count > RUNGS * 8 / 100), "{rung}: {counts:?}");
+fn consistency_models_match_the_definitions() {
+    const HISTORIES: u64 = cases(100_000);
+    let tally = hierarchy::compare_all(0..HISTORIES, 8);
+    for (model, counts) in &tally {
+        assert!(
+            counts[..2].iter().all(|count| *count > HISTORIES * 8 / 100),
+            "{model}: {counts:?}"
+        );
     }
 }
 
-/// A hundred thousand operations of twenty processes on one key, all as it should be.
+/// Checks a valid history of 100,000 operations by 20 processes on one key.
 #[test]
-fn long_histories_do_not_matter() {
+fn a_long_valid_history_is_decided() {
     let mut ops = Vec::new();
     let mut value = Value::Nil;
     for number in 0..100_000u64 {
@@ -273,7 +283,7 @@ fn long_histories_do_not_matter() {
             ret,
         });
     }
-    let rows = judge(&history(&ops, None), &Guarantee::ALL, &Options::default());
+    let rows = check(&history(&ops, None), &Guarantee::ALL, &Options::default());
     for row in rows {
         let is_final = matches!(
             row.promise,
@@ -288,9 +298,9 @@ fn long_histories_do_not_matter() {
 }
 
 #[test]
-fn names_are_read_back() {
-    for promise in Guarantee::ALL {
-        assert_eq!(promise.as_str().parse(), Ok(promise));
+fn guarantee_names_round_trip() {
+    for guarantee in Guarantee::ALL {
+        assert_eq!(guarantee.as_str().parse(), Ok(guarantee));
     }
     let error = "convergance".parse::<Guarantee>().unwrap_err().to_string();
     assert!(error.contains("convergence, no-lost-writes"), "{error}");

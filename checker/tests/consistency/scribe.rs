@@ -1,4 +1,4 @@
-//! Histories written down operation by operation.
+//! Builds histories from lists of operations.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(crate) struct Op {
     pub(crate) input: Value,
     pub(crate) output: Value,
     pub(crate) kind: EventType,
-    /// Why it failed.
+    /// Error of a failed operation.
     pub(crate) error: Option<String>,
     pub(crate) call: u64,
     pub(crate) ret: u64,
@@ -24,8 +24,8 @@ pub(crate) struct Op {
 
 pub(crate) const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
-/// A history of these operations, with the mark for final reads at a time if there is one. Times are
-/// unique, so ranks are as times are.
+/// Builds a history from `ops`. If `end` is given, adds the marker for the final reads at that
+/// time. Times must be unique, so that ranks follow them.
 pub(crate) fn history(ops: &[Op], end: Option<u64>) -> History {
     let mut events: Vec<Event> = Vec::new();
     for op in ops {
@@ -61,5 +61,5 @@ pub(crate) fn history(ops: &[Op], end: Option<u64>) -> History {
     for (index, event) in events.iter_mut().enumerate() {
         (event.index, event.line) = (index as u64, index as u32 + 1);
     }
-    History::from_events(&events).expect("the operations of a process follow each other")
+    History::from_events(&events).expect("the operations of a process do not overlap")
 }

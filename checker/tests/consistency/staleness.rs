@@ -1,4 +1,5 @@
-//! Staleness against its definition, and on a history whose numbers can be told.
+//! Compares the staleness measurement with its definition, and checks it on examples with known
+//! results.
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -7,16 +8,16 @@ use rashomon_checker::history::EventType;
 
 use crate::figures::parse;
 use crate::scribe::{Op, history};
-use crate::{CASES, small};
+use crate::{CASES, random_history};
 
-/// What the definition says of a read: the versions and the time that it was behind.
-fn behind(ops: &[Op], read: &Op) -> Option<(u32, u64)> {
-    let brought = |op: &Op| match op.input.as_list() {
+/// Returns the staleness of `read` by definition, in versions and in nanoseconds.
+fn expected_staleness(ops: &[Op], read: &Op) -> Option<(u32, u64)> {
+    let written_value = |op: &Op| match op.input.as_list() {
         Some([_, new]) if op.f == "cas" => new.clone(),
         _ => op.input.clone(),
     };
     let writes = || ops.iter().filter(|op| op.f != "read" && op.kind != EventType::Fail);
-    let writers: Vec<&Op> = writes().filter(|op| brought(op) == read.output).collect();
+    let writers: Vec<&Op> = writes().filter(|op| written_value(op) == read.output).collect();
     let end = |op: &Op| if op.kind == EventType::Ok { op.ret } else { u64::MAX };
     let sources = writers.iter().filter(|op| op.call < read.ret).map(|op| end(op));
     let since = match (read.output.is_nil(), writers.len()) {
@@ -30,26 +31,27 @@ fn behind(ops: &[Op], read: &Op) -> Option<(u32, u64)> {
 }
 
 #[test]
-fn reads_are_as_far_behind_as_defined() {
+fn staleness_matches_the_definition() {
     let (mut fresh, mut stale, mut unjudged) = (0, 0, 0);
     for seed in 0..CASES {
-        let (ops, end) = small(&mut ChaCha8Rng::seed_from_u64(4 * CASES + seed), false);
+        let (ops, end) = random_history(&mut ChaCha8Rng::seed_from_u64(4 * CASES + seed), false);
         let history = history(&ops, Some(end));
         let found = staleness(&history, &Options::default());
         let mut reads: Vec<&Op> =
             ops.iter().filter(|op| op.f == "read" && op.kind == EventType::Ok).collect();
         reads.sort_by_key(|read| read.call);
-        let judged: Vec<_> = reads.iter().filter_map(|read| behind(&ops, read)).collect();
+        let measured: Vec<_> =
+            reads.iter().filter_map(|read| expected_staleness(&ops, read)).collect();
         let expected: Vec<_> =
-            judged.iter().copied().filter(|(versions, _)| *versions > 0).collect();
-        let told: Vec<_> = found.stale.iter().map(|it| (it.versions, it.behind_ns)).collect();
-        assert_eq!(told, expected, "seed {seed}: {ops:#?}");
-        let counts = (judged.len() as u64, (reads.len() - judged.len()) as u64);
+            measured.iter().copied().filter(|(versions, _)| *versions > 0).collect();
+        let actual: Vec<_> = found.stale.iter().map(|it| (it.versions, it.behind_ns)).collect();
+        assert_eq!(actual, expected, "seed {seed}: {ops:#?}");
+        let counts = (measured.len() as u64, (reads.len() - measured.len()) as u64);
         assert_eq!((found.reads, found.unjudged), counts, "seed {seed}");
-        let mut times: Vec<u64> = judged.iter().map(|(_, time)| *time).collect();
+        let mut times: Vec<u64> = measured.iter().map(|(_, time)| *time).collect();
         times.sort_unstable();
-        for (q, place) in [(0.0, 0), (0.5, times.len().div_ceil(2).max(1) - 1)] {
-            let quantile = times.get(place).copied().unwrap_or(0);
+        for (q, index) in [(0.0, 0), (0.5, times.len().div_ceil(2).max(1) - 1)] {
+            let quantile = times.get(index).copied().unwrap_or(0);
             assert_eq!(found.quantile_ns(q), quantile, "seed {seed}");
         }
         assert_eq!(found.quantile_ns(1.0), times.last().copied().unwrap_or(0), "seed {seed}");
@@ -61,8 +63,8 @@ fn reads_are_as_far_behind_as_defined() {
 }
 
 #[test]
-fn a_read_two_versions_behind_says_so() {
-    // Operations begin every 100 ns and take 50.
+fn a_read_two_versions_behind_is_reported() {
+    // An operation is invoked every 100 ns and takes 50 ns.
     let (ops, end) =
         parse("1 n1 write 1\n 1 n1 write 2\n 1 n1 write 3\n 2 n2 read 1\n 2 n2 read 3");
     let found = staleness(&history(&ops, end), &Options::default());
@@ -74,12 +76,12 @@ fn a_read_two_versions_behind_says_so() {
 }
 
 #[test]
-fn what_is_no_register_is_not_judged() {
+fn only_unambiguous_register_reads_are_measured() {
     let (ops, end) = parse("1 n1 increment 1\n 2 n2 read 0");
     let found = staleness(&history(&ops, end), &Options::default());
     assert_eq!((found.reads, found.unjudged, found.stale.len()), (0, 1, 0));
     assert_eq!((found.quantile_ns(0.99), found.quantile_versions(0.99)), (0, 0));
-    // Nor is what was written twice.
+    // A read of a value that was written twice is not measured either.
     let (ops, end) = parse("1 n1 write 1\n 2 n2 write 1\n 2 n2 read 1");
     let found = staleness(&history(&ops, end), &Options::default());
     assert_eq!((found.reads, found.unjudged), (0, 1));

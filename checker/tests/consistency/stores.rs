@@ -1,107 +1,111 @@
-//! Small eventually consistent stores, right and wrong ones: what a right one does is never a
-//! violation of what it promises, and what a wrong one does is found.
+//! Simulates small eventually consistent stores. A correct store never violates the guarantees that
+//! it claims, and each planted bug is detected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Clocks, Finding, Guarantee, Options, judge};
+use rashomon_checker::consistency::{Clocks, Finding, Guarantee, Options, check};
 use rashomon_checker::history::{EventType, Value};
 
 use crate::scribe::{NODES, Op, history};
 
-/// What is wrong with a store.
+/// A bug planted in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Flaw {
+enum Bug {
     None,
-    /// A node forgets what it acknowledged.
-    Forgets,
-    /// One node hears nothing of the others in the end.
-    Deaf,
-    /// A delete leaves no trace.
+    /// A node drops some acknowledged writes.
+    DropsWrites,
+    /// One node is left out of the final synchronisation.
+    SkipsFinalSync,
+    /// A delete leaves no tombstone.
     NoTombstones,
-    /// Sessions are not looked after.
+    /// A node does not catch up with the client's session before it responds.
     NoSessions,
-    /// A write replaces what its writer had not seen.
-    Blind,
-    /// A write replaces nothing.
-    Hoards,
+    /// A write supersedes siblings that its writer had not seen.
+    OverwritesUnseen,
+    /// A write supersedes no siblings.
+    KeepsSuperseded,
 }
 
-/// A replica: what it holds of the one key.
+/// A replica's state for the single key.
 #[derive(Clone, Debug, Default)]
 struct Replica {
-    /// Last write wins: the stamp and the value.
-    held: Option<((u64, usize), Value)>,
-    /// Side by side: values by number, and all numbers ever heard of.
+    /// Last-write-wins state: the timestamp and the value.
+    latest: Option<((u64, usize), Value)>,
+    /// Sibling state: the live values by write ID. `seen_ids` has all write IDs that the replica
+    /// has seen.
     values: BTreeMap<u64, Value>,
-    heard: BTreeSet<u64>,
+    seen_ids: BTreeSet<u64>,
 }
 
 impl Replica {
     fn merge(&mut self, other: &Replica) {
-        if other.held.as_ref().map(|held| held.0) > self.held.as_ref().map(|held| held.0) {
-            self.held.clone_from(&other.held);
+        if other.latest.as_ref().map(|latest| latest.0)
+            > self.latest.as_ref().map(|latest| latest.0)
+        {
+            self.latest.clone_from(&other.latest);
         }
-        let (mine, theirs) = (&self.heard, &other.heard);
-        let kept = |number: &u64, values: &BTreeMap<u64, Value>, heard: &BTreeSet<u64>| {
-            values.contains_key(number) || !heard.contains(number)
+        let (mine, theirs) = (&self.seen_ids, &other.seen_ids);
+        let kept = |id: &u64, values: &BTreeMap<u64, Value>, seen_ids: &BTreeSet<u64>| {
+            values.contains_key(id) || !seen_ids.contains(id)
         };
         let mut values = BTreeMap::new();
-        for (number, value) in self.values.iter().chain(&other.values) {
-            if kept(number, &self.values, mine) && kept(number, &other.values, theirs) {
-                values.insert(*number, value.clone());
+        for (id, value) in self.values.iter().chain(&other.values) {
+            if kept(id, &self.values, mine) && kept(id, &other.values, theirs) {
+                values.insert(*id, value.clone());
             }
         }
         self.values = values;
-        self.heard.extend(&other.heard);
+        self.seen_ids.extend(&other.seen_ids);
     }
 }
 
-/// A client: what it waits for, and what its session knows.
+/// A client with its pending operation and its session state.
 #[derive(Clone, Debug, Default)]
 struct Client {
     process: u64,
-    busy: Option<Op>,
-    knows: Replica,
+    pending: Option<Op>,
+    session: Replica,
     context: BTreeSet<u64>,
 }
 
 struct World {
     rng: ChaCha8Rng,
     siblings: bool,
-    flaw: Flaw,
-    /// Whether stamps are greater than those that the node has seen.
+    bug: Bug,
+    /// Whether a node's timestamps exceed all those that it has seen, as with a hybrid logical
+    /// clock.
     hybrid: bool,
-    /// How far the clocks are ahead of the time.
+    /// Offset of each node's clock from real time.
     clocks: [u64; 3],
     replicas: [Replica; 3],
     clients: Vec<Client>,
     ops: Vec<Op>,
     time: u64,
-    numbers: u64,
+    last_id: u64,
 }
 
-/// How far the clocks of a store may be apart that has no perfect ones.
-const APART: u64 = 400;
+/// Maximum clock skew in the runs with imperfect clocks, in nanoseconds.
+const MAX_SKEW: u64 = 400;
 
 impl World {
-    fn new(seed: u64, siblings: bool, flaw: Flaw, apart: u64, hybrid: bool) -> Self {
+    fn new(seed: u64, siblings: bool, bug: Bug, skew: u64, hybrid: bool) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let clocks = [0; 3].map(|_: u64| rng.random_range(0..=apart));
+        let clocks = [0; 3].map(|_: u64| rng.random_range(0..=skew));
         let clients = (0..4).map(|process| Client { process, ..Client::default() }).collect();
         World {
             rng,
             siblings,
-            flaw,
+            bug,
             hybrid,
             clocks,
             replicas: Default::default(),
             clients,
             ops: Vec::new(),
             time: 0,
-            numbers: 0,
+            last_id: 0,
         }
     }
 
@@ -116,8 +120,8 @@ impl World {
                 }
                 _ => {
                     let client = self.rng.random_range(0..self.clients.len());
-                    match self.clients[client].busy.take() {
-                        None => self.begin(client),
+                    match self.clients[client].pending.take() {
+                        None => self.invoke(client),
                         Some(op) => self.end(client, op),
                     }
                 }
@@ -125,11 +129,11 @@ impl World {
         }
         for client in 0..self.clients.len() {
             self.tick();
-            if let Some(op) = self.clients[client].busy.take() {
+            if let Some(op) = self.clients[client].pending.take() {
                 self.end(client, op);
             }
         }
-        let first = usize::from(self.flaw == Flaw::Deaf);
+        let first = usize::from(self.bug == Bug::SkipsFinalSync);
         let exchanging = &mut self.replicas[first..];
         let all = exchanging.to_vec();
         for replica in exchanging {
@@ -168,21 +172,22 @@ impl World {
         }
     }
 
-    /// A client begins; the node does its part at once, the answer comes later.
-    fn begin(&mut self, client: usize) {
+    /// Invokes an operation. The node executes it immediately, and the client receives the response
+    /// later.
+    fn invoke(&mut self, client: usize) {
         let node = self.rng.random_range(0..3);
         let process = self.clients[client].process;
-        self.numbers += 1;
-        let fresh = Value::Int(self.numbers as i64);
+        self.last_id += 1;
+        let fresh = Value::Int(self.last_id as i64);
         let mut op = match self.rng.random_range(0..10) {
             0 => self.op("delete", Value::Nil, process, node, self.time),
             1..4 => self.op("write", fresh, process, node, self.time),
             _ => self.op("read", Value::Nil, process, node, self.time),
         };
         self.tick();
-        if self.flaw != Flaw::NoSessions {
-            let knows = self.clients[client].knows.clone();
-            self.replicas[node].merge(&knows);
+        if self.bug != Bug::NoSessions {
+            let session = self.clients[client].session.clone();
+            self.replicas[node].merge(&session);
         }
         match op.f {
             "read" => op.output = self.seen(node),
@@ -190,43 +195,43 @@ impl World {
         }
         let replica = self.replicas[node].clone();
         if op.f == "read" {
-            self.clients[client].context.clone_from(&replica.heard);
+            self.clients[client].context.clone_from(&replica.seen_ids);
         }
-        self.clients[client].knows.merge(&replica);
+        self.clients[client].session.merge(&replica);
         if self.rng.random_bool(0.05) && op.f != "read" {
-            // Nobody hears of it; whether it was done, neither.
+            // The response is lost, and the write may be applied a second time.
             op.kind = EventType::Info;
             if self.rng.random_bool(0.5) {
                 self.write(client, node, &op.input);
             }
         }
-        self.clients[client].busy = Some(op);
+        self.clients[client].pending = Some(op);
     }
 
     fn write(&mut self, client: usize, node: usize, value: &Value) {
-        if self.flaw == Flaw::Forgets && self.rng.random_bool(0.3) {
+        if self.bug == Bug::DropsWrites && self.rng.random_bool(0.3) {
             return;
         }
         let replica = &mut self.replicas[node];
-        let known = replica.held.as_ref().map_or(0, |held| held.0.0 + 1);
-        let least = if self.hybrid { known } else { 0 };
-        let stamp = (least.max(self.time + self.clocks[node]), node);
-        if value.is_nil() && self.flaw == Flaw::NoTombstones {
-            replica.held = None;
-        } else if replica.held.as_ref().is_none_or(|held| held.0 < stamp) {
-            replica.held = Some((stamp, value.clone()));
+        let known = replica.latest.as_ref().map_or(0, |latest| latest.0.0 + 1);
+        let min_stamp = if self.hybrid { known } else { 0 };
+        let stamp = (min_stamp.max(self.time + self.clocks[node]), node);
+        if value.is_nil() && self.bug == Bug::NoTombstones {
+            replica.latest = None;
+        } else if replica.latest.as_ref().is_none_or(|latest| latest.0 < stamp) {
+            replica.latest = Some((stamp, value.clone()));
         }
-        let context = match self.flaw {
-            Flaw::Blind => replica.heard.clone(),
-            Flaw::Hoards => BTreeSet::new(),
+        let context = match self.bug {
+            Bug::OverwritesUnseen => replica.seen_ids.clone(),
+            Bug::KeepsSuperseded => BTreeSet::new(),
             _ => self.clients[client].context.clone(),
         };
-        replica.values.retain(|number, _| !context.contains(number));
-        replica.heard.extend(&context);
-        self.numbers += 1;
-        replica.heard.insert(self.numbers);
+        replica.values.retain(|id, _| !context.contains(id));
+        replica.seen_ids.extend(&context);
+        self.last_id += 1;
+        replica.seen_ids.insert(self.last_id);
         if !value.is_nil() {
-            replica.values.insert(self.numbers, value.clone());
+            replica.values.insert(self.last_id, value.clone());
         }
     }
 
@@ -234,7 +239,7 @@ impl World {
         let replica = &self.replicas[node];
         match self.siblings {
             true => Value::list(replica.values.values().cloned()),
-            false => replica.held.as_ref().map_or(Value::Nil, |held| held.1.clone()),
+            false => replica.latest.as_ref().map_or(Value::Nil, |latest| latest.1.clone()),
         }
     }
 
@@ -247,16 +252,16 @@ impl World {
     }
 }
 
-/// How many runs break each promise.
-fn broken(siblings: bool, flaw: Flaw, apart: u64, clocks: Clocks) -> BTreeMap<Guarantee, u64> {
+/// Returns the number of runs that violate each guarantee.
+fn violations(siblings: bool, bug: Bug, skew: u64, clocks: Clocks) -> BTreeMap<Guarantee, u64> {
     let options = Options { clocks, ..Options::default() };
-    let mut broken = BTreeMap::new();
+    let mut violations = BTreeMap::new();
     for seed in 0..400 {
-        let (ops, end) = World::new(seed, siblings, flaw, apart, clocks == Clocks::Hybrid).run();
-        for row in judge(&history(&ops, Some(end)), Guarantee::beside(), &options) {
+        let (ops, end) = World::new(seed, siblings, bug, skew, clocks == Clocks::Hybrid).run();
+        for row in check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &options) {
             match row.finding {
                 Finding::Violated(violation) => {
-                    broken.entry(row.promise).or_insert((0, violation.sentence)).0 += 1;
+                    violations.entry(row.promise).or_insert((0, violation.sentence)).0 += 1;
                 }
                 Finding::Held { .. } => {}
                 Finding::Unknown { why } => {
@@ -265,48 +270,55 @@ fn broken(siblings: bool, flaw: Flaw, apart: u64, clocks: Clocks) -> BTreeMap<Gu
             }
         }
     }
-    broken.into_iter().map(|(promise, (count, _))| (promise, count)).collect()
+    violations.into_iter().map(|(guarantee, (count, _))| (guarantee, count)).collect()
 }
 
 #[test]
-fn right_stores_keep_their_promises() {
-    assert_eq!(broken(false, Flaw::None, 0, Clocks::PERFECT), BTreeMap::new(), "last write wins");
-    assert_eq!(broken(true, Flaw::None, 0, Clocks::PERFECT), BTreeMap::new(), "side by side");
-    // Whoever orders by clocks that are apart may not keep the order of a session's writes, but the
-    // promises that it makes are to be judged with that in mind.
-    let of = |clocks| broken(false, Flaw::None, APART, clocks);
+fn correct_stores_satisfy_their_guarantees() {
+    assert_eq!(
+        violations(false, Bug::None, 0, Clocks::PERFECT),
+        BTreeMap::new(),
+        "last write wins"
+    );
+    assert_eq!(violations(true, Bug::None, 0, Clocks::PERFECT), BTreeMap::new(), "siblings");
+    // A store that orders writes by skewed clocks may reorder the writes of a session. Its other
+    // guarantees must hold if the checker allows for the skew.
+    let violations_with = |clocks| violations(false, Bug::None, MAX_SKEW, clocks);
     let on_writes = [Guarantee::MonotonicWrites, Guarantee::WritesFollowReads];
-    let within = |apart| Clocks::Within(Duration::from_nanos(apart));
-    for clocks in [within(APART), within(10 * APART), Clocks::Hybrid, Clocks::Unknown] {
-        let broken = of(clocks);
-        assert!(broken.keys().all(|promise| on_writes.contains(promise)), "{clocks:?}: {broken:?}");
+    let within = |skew| Clocks::Within(Duration::from_nanos(skew));
+    for clocks in [within(MAX_SKEW), within(10 * MAX_SKEW), Clocks::Hybrid, Clocks::Unknown] {
+        let violations = violations_with(clocks);
+        assert!(
+            violations.keys().all(|guarantee| on_writes.contains(guarantee)),
+            "{clocks:?}: {violations:?}"
+        );
     }
     assert!(
-        of(Clocks::PERFECT).contains_key(&Guarantee::NoLostWrites),
-        "perfect clocks would not do that"
+        violations_with(Clocks::PERFECT).contains_key(&Guarantee::NoLostWrites),
+        "skewed clocks lose writes if the checker assumes perfect ones"
     );
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn wrong_stores_are_found_out() {
+fn planted_bugs_are_detected() {
     let cases = [
-        (false, Flaw::Forgets, Guarantee::NoLostWrites),
-        (true, Flaw::Forgets, Guarantee::NoLostWrites),
-        (false, Flaw::Deaf, Guarantee::Convergence),
-        (true, Flaw::Deaf, Guarantee::Convergence),
-        (false, Flaw::NoTombstones, Guarantee::NoResurrection),
-        (false, Flaw::NoSessions, Guarantee::ReadYourWrites),
-        (false, Flaw::NoSessions, Guarantee::MonotonicReads),
-        (true, Flaw::NoSessions, Guarantee::ReadYourWrites),
-        (true, Flaw::NoSessions, Guarantee::MonotonicReads),
-        (true, Flaw::Blind, Guarantee::NoLostWrites),
-        (true, Flaw::Hoards, Guarantee::NoFalseConcurrency),
-        (true, Flaw::Hoards, Guarantee::NoResurrection),
+        (false, Bug::DropsWrites, Guarantee::NoLostWrites),
+        (true, Bug::DropsWrites, Guarantee::NoLostWrites),
+        (false, Bug::SkipsFinalSync, Guarantee::Convergence),
+        (true, Bug::SkipsFinalSync, Guarantee::Convergence),
+        (false, Bug::NoTombstones, Guarantee::NoResurrection),
+        (false, Bug::NoSessions, Guarantee::ReadYourWrites),
+        (false, Bug::NoSessions, Guarantee::MonotonicReads),
+        (true, Bug::NoSessions, Guarantee::ReadYourWrites),
+        (true, Bug::NoSessions, Guarantee::MonotonicReads),
+        (true, Bug::OverwritesUnseen, Guarantee::NoLostWrites),
+        (true, Bug::KeepsSuperseded, Guarantee::NoFalseConcurrency),
+        (true, Bug::KeepsSuperseded, Guarantee::NoResurrection),
     ];
-    for (siblings, flaw, promise) in cases {
-        let broken = broken(siblings, flaw, 0, Clocks::PERFECT);
-        let count = broken.get(&promise).copied().unwrap_or(0);
-        assert!(count >= 10, "{flaw:?}, side by side {siblings}: {promise} in {broken:?} of 400");
+    for (siblings, bug, guarantee) in cases {
+        let violations = violations(siblings, bug, 0, Clocks::PERFECT);
+        let count = violations.get(&guarantee).copied().unwrap_or(0);
+        assert!(count >= 10, "{bug:?}, siblings {siblings}: {guarantee} in {violations:?} of 400");
     }
 }

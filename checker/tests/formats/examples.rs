@@ -1,4 +1,4 @@
-//! Histories in every format, whole and broken.
+//! Example histories in every format, both valid and malformed.
 
 use rashomon_checker::history::{
     Event, EventType, Format, Process, ReadOptions, Recording, Value, Warning, jsonl, read_bytes,
@@ -6,7 +6,7 @@ use rashomon_checker::history::{
 };
 
 #[test]
-fn a_line_of_ours_has_all_fields() {
+fn a_native_jsonl_line_round_trips_with_all_fields() {
     let line = r#"{"index":4,"time":123,"process":3,"type":"invoke","f":"write","key":"x","value":5,"node":"n1","error":["no",null]}"#;
     let recording = read_bytes(line.as_bytes(), "history.jsonl", None).unwrap();
     assert_eq!(recording.format, Format::Jsonl);
@@ -30,7 +30,7 @@ fn a_line_of_ours_has_all_fields() {
 }
 
 #[test]
-fn maps_of_jepsen_may_be_a_stream_or_a_vector_or_a_list() {
+fn jepsen_maps_may_be_a_stream_a_vector_or_a_list() {
     let maps = "{:process 0, :type :invoke, :f :cas, :value [0 3]}\n\
                 ; done\n\
                 {:process :nemesis, :type :info, :f :start, :value nil}\n";
@@ -56,7 +56,7 @@ fn error(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn porcupine_logs_tell_values_and_errors_apart() {
+fn porcupine_logs_distinguish_values_from_errors() {
     let recording = read(
         "INFO  jepsen.util - 0\t:invoke\t:read\tnil\n\
          INFO  jepsen.util - 0\t:ok\t:read\tnil\n\
@@ -67,11 +67,11 @@ fn porcupine_logs_tell_values_and_errors_apart() {
     );
     assert_eq!(recording.format, Format::PorcupineEtcd);
     assert_eq!(recording.warnings, []);
-    let told: Vec<_> = recording.events.iter().map(|e| (e.line, &e.value, &e.error)).collect();
+    let fields: Vec<_> = recording.events.iter().map(|e| (e.line, &e.value, &e.error)).collect();
     let cas = Value::list([Value::Int(0), Value::Int(4)]);
     let timed_out = Some(Value::text("timed-out"));
     assert_eq!(
-        told,
+        fields,
         [
             (1, &Value::Nil, &None),
             (2, &Value::Nil, &None),
@@ -96,7 +96,7 @@ fn porcupine_key_values_have_keys() {
 }
 
 #[test]
-fn logs_of_jepsen_are_read_among_other_lines() {
+fn jepsen_logs_may_contain_other_lines() {
     let recording = read(
         "2021-02-26 23:38:59,100{GMT}\tINFO\t[main] jepsen.core: Starting\n\
          with a second line\n\
@@ -114,33 +114,32 @@ fn logs_of_jepsen_are_read_among_other_lines() {
     assert_eq!(fail.error, Some(Value::text("connection refused")));
 }
 
-/// A line says the same whatever the order of the fields, with blanks and with
-/// fields of their own.
+/// Field order, white space and unknown fields do not affect the parsed event.
 #[test]
 fn fields_may_come_in_any_order() {
-    let ours = r#"{"index":4,"time":9,"process":3,"type":"ok","f":"cas","key":"x","value":[0,[7,null]],"node":"n1"}
+    let native = r#"{"index":4,"time":9,"process":3,"type":"ok","f":"cas","key":"x","value":[0,[7,null]],"node":"n1"}
 {"index":5,"time":9,"process":3,"type":"fail","f":"read","key":"x","value":null,"error":"gone"}
 "#;
-    let theirs = r#"{"type": "ok", "f": "cas", "value": [0, [7, null]], "retries": 3, "key": "x", "process": 3, "node": "n1", "time": 9, "index": 4}
+    let reordered = r#"{"type": "ok", "f": "cas", "value": [0, [7, null]], "retries": 3, "key": "x", "process": 3, "node": "n1", "time": 9, "index": 4}
 {"error":"gone","f":"read","key":"x","was":"nothing","index":5,"process":3,"time":9,"type":"fail"}
 "#;
-    // A number with a fraction is no plain value, so these go the long way.
-    let long = theirs.replace("\"process\"", "\"seconds\":1.5,\"process\"");
-    assert_eq!(read(theirs).events, read(ours).events);
-    assert_eq!(read(&long).events, read(ours).events);
+    // The fast parser does not support fractions, so these lines use the general parser.
+    let with_fraction = reordered.replace("\"process\"", "\"seconds\":1.5,\"process\"");
+    assert_eq!(read(reordered).events, read(native).events);
+    assert_eq!(read(&with_fraction).events, read(native).events);
     let twice = r#"{"type":"ok","f":"a","process":3,"f":"b"}"#.to_owned() + "\n";
     assert!(error(twice.as_bytes()).contains("two fields named f"), "{}", error(twice.as_bytes()));
-    let numbered = theirs.replace(", \"index\": 4", "").replace("\"index\":5,", "");
+    let numbered = reordered.replace(", \"index\": 4", "").replace("\"index\":5,", "");
     let indices: Vec<u64> = read(&numbered).events.iter().map(|event| event.index).collect();
     assert_eq!(indices, [0, 1]);
 }
 
 #[test]
-fn logs_may_have_blanks_between_their_columns() {
+fn log_columns_may_be_separated_by_spaces() {
     let tabs = "0\t:invoke\t:read\tnil\n:nemesis\t:info\t:start\tnil\n0\t:ok\t:read\t[1 2]\n";
-    let blanks = "0 :invoke :read\n:nemesis  :info  :start  nil\n0   :ok   :read   [1 2]\n";
+    let spaces = "0 :invoke :read\n:nemesis  :info  :start  nil\n0   :ok   :read   [1 2]\n";
     let plain = "0 invoke read nil\n:nemesis :info :start nil\n0 ok read [1 2]\n";
-    for text in [blanks, plain] {
+    for text in [spaces, plain] {
         assert_eq!(read(text).format, Format::JepsenLog);
         assert_eq!(read(text).events, read(tabs).events);
     }
@@ -161,7 +160,7 @@ fn history_txt_is_a_log_without_a_logger() {
 }
 
 #[test]
-fn an_array_of_json_is_read_too() {
+fn a_json_array_is_supported() {
     let recording = read(
         "[{\"process\": 0, \"type\": \"invoke\", \"f\": \"read\"},\n\
          \n {\"process\": \"nemesis\", \"type\": \"info\",\n \"f\": \"kill\", \"extra\": [1]}]\n",
@@ -172,7 +171,7 @@ fn an_array_of_json_is_read_too() {
 }
 
 #[test]
-fn edn_has_more_than_keywords_and_numbers() {
+fn all_edn_value_syntax_is_supported() {
     let value = |text: &str| {
         let text = format!("{{:process 0, :type :ok, :f :f, :value {text}}}");
         read(&text).events[0].value.clone()
@@ -203,7 +202,7 @@ fn edn_has_more_than_keywords_and_numbers() {
 }
 
 #[test]
-fn what_jepsen_does_not_have_is_absent() {
+fn jepsen_placeholders_and_missing_fields_get_defaults() {
     let recording = read("#jepsen.history.Op{:index -1 :time -1 :process 0 :type :ok :f :read}");
     let [event] = &recording.events[..] else { panic!("{recording:?}") };
     assert_eq!((event.index, event.time, &event.value), (0, None, &Value::Nil));
@@ -216,7 +215,7 @@ const KEYED: &str = "{:process 0, :type :invoke, :f :read, :value [7 nil]}\n\
                      {:process 1, :type :info, :f :cas, :value :timed-out}\n";
 
 #[test]
-fn evident_keys_are_lifted() {
+fn unambiguous_key_value_pairs_are_split() {
     let recording = read(KEYED);
     let keys: Vec<_> = recording.events.iter().map(|event| event.key.clone()).collect();
     let key = |key| Some(Value::Int(key));
@@ -230,14 +229,14 @@ fn evident_keys_are_lifted() {
 
 #[test]
 fn keys_are_not_guessed() {
-    // Each of these could be something else than an operation on a key.
-    for (evident, doubtful) in [
+    // Each change makes it ambiguous whether the values are `[key value]` pairs.
+    for (unambiguous, ambiguous) in [
         ("[7 nil]", "nil"),
         ("[8 [0 1]]", "[0 1]"),
         ("[7 5]", "[6 5]"),
         (":read, :value [7 nil]", ":pop, :value [7 nil]"),
     ] {
-        let text = KEYED.replace(evident, doubtful);
+        let text = KEYED.replace(unambiguous, ambiguous);
         assert_ne!(text, KEYED);
         let recording = read(&text);
         assert!(recording.events.iter().all(|event| event.key.is_none()), "{text}");
@@ -245,31 +244,32 @@ fn keys_are_not_guessed() {
 }
 
 #[test]
-fn keys_can_be_told() {
+fn the_keyed_option_overrides_detection() {
     let keyed = |keyed| ReadOptions { keyed: Some(keyed), ..ReadOptions::default() };
     let text = "{:process 0, :type :invoke, :f :acquire, :value [7 nil]}\n\
                 {:process 0, :type :ok, :f :acquire, :value nil}\n";
-    let told = read_bytes_with(text.as_bytes(), "h", keyed(true)).unwrap();
-    assert!(told.events.iter().all(|event| event.key == Some(Value::Int(7))));
-    assert!(told.events.iter().all(|event| event.value.is_nil()));
-    let ours = r#"{"process":0,"type":"invoke","f":"cas","key":"x","value":[1,2]}"#;
-    let told = read_bytes_with(ours.as_bytes(), "h", keyed(true)).unwrap();
-    assert_eq!(told.events[0].key, Some(Value::text("x")));
-    assert_eq!(told.events[0].value, Value::list([1, 2].map(Value::Int)));
-    let denied = read_bytes_with(KEYED.as_bytes(), "h", keyed(false)).unwrap();
-    assert!(denied.events.iter().all(|event| event.key.is_none()));
+    let recording = read_bytes_with(text.as_bytes(), "h", keyed(true)).unwrap();
+    assert!(recording.events.iter().all(|event| event.key == Some(Value::Int(7))));
+    assert!(recording.events.iter().all(|event| event.value.is_nil()));
+    let native = r#"{"process":0,"type":"invoke","f":"cas","key":"x","value":[1,2]}"#;
+    let recording = read_bytes_with(native.as_bytes(), "h", keyed(true)).unwrap();
+    assert_eq!(recording.events[0].key, Some(Value::text("x")));
+    assert_eq!(recording.events[0].value, Value::list([1, 2].map(Value::Int)));
+    let unkeyed = read_bytes_with(KEYED.as_bytes(), "h", keyed(false)).unwrap();
+    assert!(unkeyed.events.iter().all(|event| event.key.is_none()));
     let text = KEYED.replace("[7 nil]", "nil");
     let error = read_bytes_with(text.as_bytes(), "h", keyed(true)).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "h:1: independent keys were asked for: read nil is no [key value]; read the file without them"
+        "h:1: independent keys were requested: read nil is not a [key value] pair; read the \
+         file without them"
     );
 }
 
 #[test]
-fn a_cut_off_end_is_a_warning() {
+fn a_truncated_last_line_is_a_warning() {
     let line = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n";
-    // In the middle of a character, even.
+    // The file may even end in the middle of a character.
     for rest in [&b"{\"proc"[..], b"{", b"{\"f\":\"\xE2\x82", b"{\"f\":\"\\u00"] {
         let bytes = [line.as_bytes(), rest].concat();
         let recording = read_bytes(&bytes, "h", None).unwrap();
@@ -290,7 +290,7 @@ fn a_cut_off_end_is_a_warning() {
 }
 
 #[test]
-fn broken_files_name_the_place_and_the_problem() {
+fn errors_name_the_position_and_the_problem() {
     let good = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n";
     let edn = "{:process 0, :type :invoke, :f :read}\n";
     let log = "0\t:invoke\t:read\tnil\n";
@@ -302,9 +302,13 @@ fn broken_files_name_the_place_and_the_problem() {
         (
             "hello\n".into(),
             "history: not a history in any known format (jsonl, json, edn, porcupine-kv, \
-             porcupine-etcd, jepsen-log, rash, operations, etcd-watch); name the format if it is one",
+             porcupine-etcd, jepsen-log, rash, operations, etcd-watch); if it is one of these, specify the \
+             format",
         ),
-        (format!("{good}{{\"f\":1}}\n"), "history:2:6: not an event: its f is 1, which is no name"),
+        (
+            format!("{good}{{\"f\":1}}\n"),
+            "history:2:6: not an event: its f is 1, which is not a name",
+        ),
         (format!("{good}{{\"f\":\"a\"}}\n"), "history:2:1: not an event: it has no field process"),
         (
             format!("{good}\n  {{\"f\":\n{good}"),
@@ -313,13 +317,13 @@ fn broken_files_name_the_place_and_the_problem() {
         (format!("{good}{{\"é\":01}}"), "history:2:7: not jsonl: expected `,` or `}`, found '1'"),
         (
             "{\"process\":-1,\"type\":\"ok\",\"f\":\"f\"}\n".into(),
-            "history:1:12: not an event: its process is -1, which is neither a whole number from 0 \
-             nor a name",
+            "history:1:12: not an event: its process is -1, which is neither a non-negative \
+             integer nor a name",
         ),
         (
             "{\"process\":1,\"type\":\"maybe\",\"f\":\"f\"}\n".into(),
-            "history:1:21: not an event: its type is \"maybe\", which is none of invoke, ok, fail, \
-             info",
+            "history:1:21: not an event: its type is \"maybe\", which is not one of invoke, ok, \
+             fail, info",
         ),
         (
             "{\"process\":1,\"process\":1}\n".into(),
@@ -327,8 +331,8 @@ fn broken_files_name_the_place_and_the_problem() {
         ),
         (
             format!("{}{{\"time\":1.5,\"f\":\"a\"}}\n", good.repeat(20)),
-            "history:21:9: not an event: its time is 1.5, which is no whole number from 0; if the \
-             times are seconds or dates, add --map time=time",
+            "history:21:9: not an event: its time is 1.5, which is not a non-negative integer; if \
+             the times are seconds or dates, add --map time=time",
         ),
         (
             format!("{edn}{{:process 1\n{edn}{edn}"),
@@ -336,16 +340,16 @@ fn broken_files_name_the_place_and_the_problem() {
         ),
         (format!("[{edn}"), "history:1:1: not edn: this `[` is never closed"),
         (format!("{edn}{{:a ]}}"), "history:2:5: not edn: expected a value, found ']'"),
-        (format!("{edn}{{:value 0x}}\n"), "history:2:9: not edn: \"0x\" is no number"),
-        (format!("{edn}{{:value 010}}\n"), "history:2:9: not edn: \"010\" is no number"),
+        (format!("{edn}{{:value 0x}}\n"), "history:2:9: not edn: \"0x\" is not a valid number"),
+        (format!("{edn}{{:value 010}}\n"), "history:2:9: not edn: \"010\" is not a valid number"),
         (
             format!("{edn}{{:value {{:a}}}}"),
             "history:2:9: not edn: a map with a key that has no value",
         ),
         (
             format!("{log}oops :ok\n{log}"),
-            "history:2:1: not jepsen-log: expected a process, a type, an f and a value, with blanks \
-             between",
+            "history:2:1: not jepsen-log: expected a process, a type, an f and a value, separated \
+             by spaces",
         ),
         (
             format!("{log}0\t:ok\t:read\t]\n"),
@@ -358,11 +362,11 @@ fn broken_files_name_the_place_and_the_problem() {
 }
 
 #[test]
-fn binary_files_are_no_histories() {
+fn binary_files_are_rejected() {
     let good = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n".repeat(3);
     let edn = "{:process 0, :type :invoke, :f :read}\n".repeat(3);
-    let not_text = "not a text file (a NUL byte, or bytes that are not UTF-8), and not our binary \
-                    form; a history is JSON lines, EDN, a Jepsen or Porcupine log, or history.rash; \
+    let not_text = "not a text file (a NUL byte, or bytes that are not UTF-8), and not a .rash \
+                    file; a history is JSON lines, EDN, a Jepsen or Porcupine log, or history.rash; \
                     save text as UTF-8";
     for (bytes, place) in [
         (b"\x7fELF\x02\x01\x01\0\0\0".to_vec(), "history"),
@@ -378,21 +382,22 @@ fn binary_files_are_no_histories() {
 }
 
 #[test]
-fn clients_with_names_are_pointed_at() {
+fn non_numeric_clients_cause_a_warning() {
     let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read}\n";
     assert_eq!(read(text).warnings, []);
     let named = text.replace(":process 0", ":process \"0\"");
     let [warning] = &read(&named).warnings[..] else { panic!("no warning") };
     assert_eq!(
         warning.to_string(),
-        "no process is a number, so no event counts as a client's; that of line 1 is called \"0\""
+        "no process is a number, so the history has no client events; the process on line 1 is \
+         named \"0\""
     );
     let nemesis = "{:process :nemesis, :type :info, :f :start}\n";
     assert_eq!(read(nemesis).warnings, []);
 }
 
 #[test]
-fn a_name_helps_where_the_content_does_not() {
+fn the_file_name_selects_the_format_if_the_content_does_not() {
     let error = read_bytes(b"!\n", "history.jsonl", None).unwrap_err();
     assert_eq!(error.to_string(), "history.jsonl:1:1: not jsonl: expected `{`, found '!'");
     let missing = read_file(std::path::Path::new("no/such/history.edn")).unwrap_err();
@@ -404,7 +409,7 @@ fn a_name_helps_where_the_content_does_not() {
 }
 
 #[test]
-fn deep_nesting_ends_as_an_error() {
+fn deep_nesting_is_an_error() {
     let deep = 1_000_000;
     let event = |open: &str| format!("{{:process 0 :type :ok :f :f :value {}", open.repeat(deep));
     let line = |open: &str| format!("{{\"value\":{}", open.repeat(deep));

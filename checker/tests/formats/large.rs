@@ -1,4 +1,4 @@
-//! Files of many blocks and batches read as if from top to bottom.
+//! Tests that files with many blocks and batches give the same result as a sequential read.
 
 use std::fmt::Write;
 
@@ -6,12 +6,13 @@ use rashomon_checker::history::{
     Event, Format, History, ReadOptions, Value, Warning, load_reader, read_bytes,
 };
 
-/// More than one batch of any reader, in few events.
+/// Number of events. With 1,000 bytes of padding each, they span more than one batch of any reader.
 const EVENTS: u64 = 36_000;
 
-/// A history with an event on each line but for blank lines and comments, and their lines.
+/// Returns a history with one event per line and occasional blank lines and comments, and the line
+/// number of each event.
 fn history(comment: &str, event: impl Fn(u64, &str) -> String) -> (String, Vec<u32>) {
-    let long = "x".repeat(1000);
+    let padding = "x".repeat(1000);
     let (mut text, mut lines, mut line) = (String::new(), Vec::new(), 1);
     for number in 0..EVENTS {
         if number % 1000 == 7 {
@@ -19,19 +20,21 @@ fn history(comment: &str, event: impl Fn(u64, &str) -> String) -> (String, Vec<u
             line += 2;
         }
         lines.push(line);
-        writeln!(text, "{}", event(number, &long)).unwrap();
+        writeln!(text, "{}", event(number, &padding)).unwrap();
         line += 1;
     }
     assert!(text.len() > 33 << 20, "{}", text.len());
     (text, lines)
 }
 
-fn json(number: u64, long: &str) -> String {
-    format!(r#"{{"process":{number},"type":"invoke","f":"write","value":{number},"x":"{long}"}}"#)
+fn json(number: u64, padding: &str) -> String {
+    format!(
+        r#"{{"process":{number},"type":"invoke","f":"write","value":{number},"x":"{padding}"}}"#
+    )
 }
 
-fn edn(number: u64, long: &str) -> String {
-    format!("{{:process {number} :type :invoke :f :write :value {number} :x \"{long}\"}}")
+fn edn(number: u64, padding: &str) -> String {
+    format!("{{:process {number} :type :invoke :f :write :value {number} :x \"{padding}\"}}")
 }
 
 fn check(events: &[Event], lines: &[u32]) {
@@ -51,14 +54,14 @@ fn many_lines() {
     check(&whole.events, &lines);
 
     let last = *lines.last().unwrap();
-    let cut = read_bytes(&text.as_bytes()[..text.len() - 9], "h", None).unwrap();
-    assert_eq!(cut.warnings, [Warning::CutOff { line: last }]);
-    check(&cut.events, &lines[..lines.len() - 1]);
+    let truncated = read_bytes(&text.as_bytes()[..text.len() - 9], "h", None).unwrap();
+    assert_eq!(truncated.warnings, [Warning::CutOff { line: last }]);
+    check(&truncated.events, &lines[..lines.len() - 1]);
 
-    // Of two faults, the first; the end of the file is no excuse for it.
+    // The first of two errors is reported, even if the file is also truncated.
     let bad = |number: usize| format!("\"process\":{number},\"type\":\"invoke\"");
-    let broken = text.replace(&bad(34_500), "\"process\":?").replace(&bad(35_990), "!");
-    let error = read_bytes(&broken.as_bytes()[..broken.len() - 9], "h", None).unwrap_err();
+    let malformed = text.replace(&bad(34_500), "\"process\":?").replace(&bad(35_990), "!");
+    let error = read_bytes(&malformed.as_bytes()[..malformed.len() - 9], "h", None).unwrap_err();
     let expected = format!("h:{}:12: not jsonl: expected a value, found '?'", lines[34_500]);
     assert_eq!(error.to_string(), expected);
 }
@@ -73,18 +76,18 @@ fn many_maps() {
         check(&whole.events, &lines);
     }
     let last = *lines.last().unwrap();
-    let cut = read_bytes(&text.as_bytes()[..text.len() - 9], "h", None).unwrap();
-    assert_eq!(cut.warnings, [Warning::CutOff { line: last }]);
-    check(&cut.events, &lines[..lines.len() - 1]);
+    let truncated = read_bytes(&text.as_bytes()[..text.len() - 9], "h", None).unwrap();
+    assert_eq!(truncated.warnings, [Warning::CutOff { line: last }]);
+    check(&truncated.events, &lines[..lines.len() - 1]);
 
-    let broken = text.replace(":process 34500 ", ":process 1x ").replace(":process 35990 ", "]");
-    let error = read_bytes(broken.as_bytes(), "h", None).unwrap_err();
+    let malformed = text.replace(":process 34500 ", ":process 1x ").replace(":process 35990 ", "]");
+    let error = read_bytes(malformed.as_bytes(), "h", None).unwrap_err();
     assert_eq!(error.position.map(|position| position.line), Some(lines[34_500]));
 }
 
 #[test]
-fn what_looks_like_the_beginning_of_an_event() {
-    // Wherever a block may end, it would end inside a string, a list or a comment's form.
+fn nested_text_that_resembles_an_event_does_not_split_a_block() {
+    // Every candidate block boundary falls inside a string, a list or a discarded form.
     let inside = format!("\n{}", edn(0, "\\\"")).repeat(30_000);
     let quoted = inside.replace('\\', "").replace('"', "\\\"");
     let text = format!(
@@ -100,13 +103,13 @@ fn what_looks_like_the_beginning_of_an_event() {
     assert_eq!(lines, [1, 30_002, 90_004]);
 }
 
-/// Everything of an operation that depends on where its events stand.
+/// Formats the fields of each operation that depend on the positions of its events.
 fn places(history: &History) -> Vec<String> {
-    let told = history.operations().map(|operation| {
+    let summaries = history.operations().map(|operation| {
         let places = (operation.call_place(), operation.return_place());
         format!("{} {} {places:?}", operation.process(), operation.input())
     });
-    told.collect()
+    summaries.collect()
 }
 
 #[test]
@@ -119,14 +122,14 @@ fn many_operations() {
         let expected = History::from_events(&events).unwrap();
         assert_eq!(places(&loaded.history), places(&expected));
     }
-    // Where the file is broken is known before anybody hears that a process does two things.
+    // A syntax error takes precedence over an earlier error in pairing the events.
     let (text, lines) = history("", json);
     let twice = text.replace("\"process\":7,", "\"process\":6,");
     let error = load_reader(twice.as_bytes(), "h", ReadOptions::default()).unwrap_err();
     let place = format!("h: line {}: process 6 invokes", lines[7]);
     assert!(error.to_string().starts_with(&place), "{error}");
-    let broken = twice.replace("\"process\":35990,", "\"process\":?,");
-    let error = load_reader(broken.as_bytes(), "h", ReadOptions::default()).unwrap_err();
+    let malformed = twice.replace("\"process\":35990,", "\"process\":?,");
+    let error = load_reader(malformed.as_bytes(), "h", ReadOptions::default()).unwrap_err();
     let place = format!("h:{}:12: not jsonl", lines[35_990]);
     assert!(error.to_string().starts_with(&place), "{error}");
 }

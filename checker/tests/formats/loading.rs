@@ -1,5 +1,5 @@
-//! Operations straight from a file, and from events in memory, are those of a pairing that is
-//! too simple to be wrong.
+//! Compares the operations loaded from a file, or built from events, with a naive reference
+//! implementation of event pairing.
 
 use std::collections::HashMap;
 
@@ -12,9 +12,9 @@ use rashomon_checker::history::{
 
 use crate::strategies::{config, edn_history, edn_value, history, mutated, mutations, written};
 
-/// Everything that a history says of an operation.
+/// All observable fields of an operation.
 #[derive(Clone, Debug, PartialEq)]
-struct Told {
+struct OperationFields {
     process: u64,
     f: String,
     key: Option<Value>,
@@ -30,8 +30,8 @@ struct Told {
     error: Option<Value>,
 }
 
-fn told(history: &History) -> Vec<Told> {
-    let told = history.operations().map(|operation| Told {
+fn operation_fields(history: &History) -> Vec<OperationFields> {
+    let fields = history.operations().map(|operation| OperationFields {
         process: operation.process(),
         f: operation.f().to_owned(),
         key: operation.key(),
@@ -46,17 +46,19 @@ fn told(history: &History) -> Vec<Told> {
         answered_by: operation.answered_by().map(str::to_owned),
         error: operation.error(),
     });
-    told.collect()
+    fields.collect()
 }
 
 fn place(events: &[Event], position: usize) -> Place {
     Place { line: events[position].line, event: position as u32 }
 }
 
-/// Pairs events, and says where they do not make a history.
-fn paired(events: &[Event]) -> Result<Vec<Told>, Place> {
-    let mut all: Vec<Told> = Vec::new();
-    // The operation that each process has pending, and the processes that ended in doubt.
+/// Pairs invocations with completions. Returns the position of the first invalid event as the
+/// error.
+fn paired(events: &[Event]) -> Result<Vec<OperationFields>, Place> {
+    let mut all: Vec<OperationFields> = Vec::new();
+    // The pending operation of each process. `ended` has the processes whose last operation was
+    // indeterminate.
     let mut pending: HashMap<u64, (usize, &Event)> = HashMap::new();
     let mut ended = Vec::new();
     for (position, event) in events.iter().enumerate() {
@@ -67,7 +69,7 @@ fn paired(events: &[Event]) -> Result<Vec<Told>, Place> {
             if earlier.is_some() || ended.contains(&process) {
                 return Err(here);
             }
-            all.push(Told {
+            all.push(OperationFields {
                 process,
                 f: event.f.to_string(),
                 key: event.key.clone(),
@@ -110,35 +112,39 @@ fn paired(events: &[Event]) -> Result<Vec<Told>, Place> {
     Ok(all)
 }
 
-/// Counts, for each point, those before it.
-fn rank(events: &[Event], all: &mut [Told]) {
+/// Sets the rank of each invocation and completion: the number of such points before it.
+fn rank(events: &[Event], all: &mut [OperationFields]) {
     let mut of_clients = events.iter().filter(|event| matches!(event.process, Process::Client(_)));
     let has_times = of_clients.all(|event| event.time.is_some());
-    // Within one instant invocations come first. Only the operations of the first process that goes on in
-    // that instant keep their order.
+    // Among equal times, invocations come first. The exception is the first process that completes
+    // and invokes at that time: its events keep their order.
     let (mut ordered, mut returned) = (HashMap::new(), HashMap::new());
-    for told in all.iter() {
-        let ended = told.times.1.filter(|_| told.outcome != Outcome::Info);
-        let before = returned.insert(told.process, ended).flatten();
-        if before.is_some() && before == told.times.0 {
-            ordered.entry(before).or_insert(told.process);
+    for fields in all.iter() {
+        let ended = fields.times.1.filter(|_| fields.outcome != Outcome::Info);
+        let before = returned.insert(fields.process, ended).flatten();
+        if before.is_some() && before == fields.times.0 {
+            ordered.entry(before).or_insert(fields.process);
         }
     }
-    let point = |told: &Told, time: Option<u64>, is_return: bool, place: Place| match has_times {
-        true if ordered.get(&time) == Some(&told.process) => (time, 1, place.event),
-        true => (time, 2 * u8::from(is_return), place.event),
-        false => (None, 0, place.event),
+    let point = |fields: &OperationFields, time: Option<u64>, is_return: bool, place: Place| {
+        match has_times {
+            true if ordered.get(&time) == Some(&fields.process) => (time, 1, place.event),
+            true => (time, 2 * u8::from(is_return), place.event),
+            false => (None, 0, place.event),
+        }
     };
-    let call = |told: &Told| point(told, told.times.0, false, told.places.0);
-    let ret = |told: &Told| match (told.outcome, told.places.1) {
-        (Outcome::Ok | Outcome::Fail, Some(place)) => Some(point(told, told.times.1, true, place)),
+    let call = |fields: &OperationFields| point(fields, fields.times.0, false, fields.places.0);
+    let ret = |fields: &OperationFields| match (fields.outcome, fields.places.1) {
+        (Outcome::Ok | Outcome::Fail, Some(place)) => {
+            Some(point(fields, fields.times.1, true, place))
+        }
         _ => None,
     };
     let points: Vec<_> =
-        all.iter().flat_map(|told| [Some(call(told)), ret(told)]).flatten().collect();
+        all.iter().flat_map(|fields| [Some(call(fields)), ret(fields)]).flatten().collect();
     let rank = |point| points.iter().filter(|other| **other < point).count() as u32;
-    for told in all {
-        (told.call, told.ret) = (rank(call(told)), ret(told).map_or(NEVER, rank));
+    for fields in all {
+        (fields.call, fields.ret) = (rank(call(fields)), ret(fields).map_or(NEVER, rank));
     }
 }
 
@@ -146,14 +152,14 @@ proptest! {
     #![proptest_config(config(1_500))]
 
     #[test]
-    fn events_are_paired_as_they_should_be(events in history(), lines in any::<bool>()) {
+    fn pairing_matches_the_reference(events in history(), lines in any::<bool>()) {
         let mut events = events;
         for (line, event) in (1..).zip(&mut events) {
             event.line = if lines { line * 3 } else { 0 };
         }
         match (History::from_events(&events), paired(&events)) {
             (Ok(history), Ok(expected)) => {
-                prop_assert_eq!(told(&history), expected);
+                prop_assert_eq!(operation_fields(&history), expected);
                 let named = |event: &&Event| matches!(event.process, Process::Named(_));
                 let expected: Vec<_> = events.iter().filter(named).cloned().collect();
                 prop_assert_eq!(history.named_events(), expected);
@@ -166,12 +172,12 @@ proptest! {
     }
 }
 
-/// Counts points among themselves, without what lies between them.
-fn dense(mut all: Vec<Told>) -> Vec<Told> {
-    let ends = |told: &Told| [told.call, told.ret];
+/// Renumbers the ranks to remove gaps.
+fn dense(mut all: Vec<OperationFields>) -> Vec<OperationFields> {
+    let ends = |fields: &OperationFields| [fields.call, fields.ret];
     let mut ranks: Vec<u32> = all.iter().flat_map(ends).filter(|rank| *rank != NEVER).collect();
     ranks.sort_unstable();
-    for rank in all.iter_mut().flat_map(|told| [&mut told.call, &mut told.ret]) {
+    for rank in all.iter_mut().flat_map(|fields| [&mut fields.call, &mut fields.ret]) {
         *rank = ranks.binary_search(rank).map_or(NEVER, |place| place as u32);
     }
     all
@@ -180,15 +186,16 @@ fn dense(mut all: Vec<Told>) -> Vec<Told> {
 proptest! {
     #![proptest_config(config(1_500))]
 
-    /// Also where the clock is coarse, and one process goes on with other keys in the same instant.
+    /// This must hold even with a coarse clock, where a process moves on to another key at the same
+    /// time.
     #[test]
-    fn a_share_has_the_operations_on_its_keys_as_they_are_in_the_whole(
+    fn a_share_matches_the_whole_history_on_its_keys(
         events in history(),
         count in 1..4u32,
     ) {
         let load = |share| {
             let options = ReadOptions { keyed: Some(false), share, ..ReadOptions::default() };
-            load_reader(&written(&events)[..], "h", options).map(|it| told(&it.history))
+            load_reader(&written(&events)[..], "h", options).map(|it| operation_fields(&it.history))
         };
         let Ok(whole) = load(None) else {
             for index in 0..count {
@@ -198,26 +205,30 @@ proptest! {
             return Ok(());
         };
         let mut keys: Vec<&Option<Value>> = Vec::new();
-        for told in &whole {
-            if !keys.contains(&&told.key) {
-                keys.push(&told.key);
+        for fields in &whole {
+            if !keys.contains(&&fields.key) {
+                keys.push(&fields.key);
             }
         }
         for index in 0..count {
             let own: Vec<_> = keys.iter().skip(index as usize).step_by(count as usize).collect();
-            let expected = whole.iter().filter(|told| own.contains(&&&told.key)).cloned().collect();
+            let expected = whole.iter().filter(|fields| own.contains(&&&fields.key)).cloned().collect();
             let share = load(Some(Share { index, count })).expect("the whole is a history");
             prop_assert_eq!(dense(share), dense(expected));
         }
     }
 }
 
-/// Everything that comes of a file, in words: from its events, and straight.
+/// Formats the result of loading `bytes` in two ways: directly, and through a list of events.
 fn both_ways(bytes: &[u8], options: ReadOptions) -> [String; 2] {
     let show = |history: &History, format: Format, warnings: &dyn std::fmt::Debug| {
-        format!("{format} {warnings:?} {:?} {:?}", told(history), history.named_events())
+        format!(
+            "{format} {warnings:?} {:?} {:?}",
+            operation_fields(history),
+            history.named_events()
+        )
     };
-    let straight = match load_reader(bytes, "h", options) {
+    let direct = match load_reader(bytes, "h", options) {
         Ok(loaded) => show(&loaded.history, loaded.format, &loaded.warnings),
         Err(error) => error.to_string(),
     };
@@ -228,21 +239,21 @@ fn both_ways(bytes: &[u8], options: ReadOptions) -> [String; 2] {
         },
         Err(error) => error.to_string(),
     };
-    [straight, by_events]
+    [direct, by_events]
 }
 
 pub(crate) fn check_both_ways(bytes: &[u8]) -> Result<(), TestCaseError> {
     for format in std::iter::once(None).chain(Format::ALL.map(Some)) {
         for keyed in [None, Some(true), Some(false)] {
-            let [straight, by_events] =
-                both_ways(bytes, ReadOptions { format, keyed, share: None });
-            // With these options, events may be a part of a file, so no field is missed in them.
+            let [direct, by_events] = both_ways(bytes, ReadOptions { format, keyed, share: None });
+            // With these options the events may be part of a larger file, so ignored fields are not
+            // reported.
             if (format, keyed) == (Some(Format::Jsonl), Some(false))
-                && straight.contains("would be ignored")
+                && direct.contains("would be ignored")
             {
                 continue;
             }
-            prop_assert_eq!(straight, by_events, "{:?}", String::from_utf8_lossy(bytes));
+            prop_assert_eq!(direct, by_events, "{:?}", String::from_utf8_lossy(bytes));
         }
     }
     Ok(())
@@ -252,7 +263,7 @@ proptest! {
     #![proptest_config(config(400))]
 
     #[test]
-    fn a_file_of_ours_has_the_operations_of_its_events(
+    fn jsonl_loads_the_same_directly_and_through_events(
         events in history(),
         mutations in mutations(),
     ) {
@@ -262,7 +273,7 @@ proptest! {
     }
 
     #[test]
-    fn a_file_of_jepsens_has_the_operations_of_its_events(
+    fn edn_loads_the_same_directly_and_through_events(
         values in vec(edn_value(), 1..5),
         noise in vec(0..12u8, 1..40),
         mutations in mutations(),
@@ -273,22 +284,25 @@ proptest! {
     }
 }
 
-/// Independent keys: a step is a client, what it does, a key, and whether it goes by the rules.
+/// Builds a history of independent keys. Each step has a client, a function, a key, and a number
+/// that selects a malformed variant.
 fn keyed_history(steps: &[(u8, u8, u8, u8)]) -> String {
     let mut text = String::new();
     let mut pending: HashMap<u8, (u8, u8)> = HashMap::new();
-    for (client, what, key, rule) in steps {
-        let (kind, what, key) = match pending.remove(client) {
-            Some((what, asked)) => (":ok", what, if *rule == 0 { *key } else { asked }),
+    for (client, function, key, variant) in steps {
+        let (kind, function, key) = match pending.remove(client) {
+            Some((function, invoked_key)) => {
+                (":ok", function, if *variant == 0 { *key } else { invoked_key })
+            }
             None => {
-                pending.insert(*client, (*what, *key));
-                (":invoke", *what, *key)
+                pending.insert(*client, (*function, *key));
+                (":invoke", *function, *key)
             }
         };
-        let (f, value) = match (what, rule) {
+        let (f, value) = match (function, variant) {
             (_, 1) => ("write", "7".to_owned()),
             (0, _) => ("read", format!("[{key} nil]")),
-            (1, _) => ("write", format!("[{key} {what}]")),
+            (1, _) => ("write", format!("[{key} {function}]")),
             (_, 2) => ("cas", format!("[{key} 1]")),
             (_, 3) => ("cas", "nil".to_owned()),
             _ => ("cas", format!("[{key} [1 2]]")),
@@ -302,7 +316,7 @@ proptest! {
     #![proptest_config(config(600))]
 
     #[test]
-    fn keys_are_evident_or_not_both_ways(
+    fn key_detection_is_the_same_directly_and_through_events(
         steps in vec((0..3u8, 0..3u8, 0..2u8, 0..200u8), 1..30),
     ) {
         check_both_ways(keyed_history(&steps).as_bytes())?;

@@ -1,4 +1,4 @@
-//! Histories in files of every format; one test program, so that it is linked once.
+//! Tests of all history file formats. They share one test binary, so that it is linked only once.
 
 mod examples;
 mod large;

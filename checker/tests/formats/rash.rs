@@ -1,4 +1,4 @@
-//! The binary form: whole, cut off, damaged, and gone on with.
+//! Tests of the binary format: complete, truncated and corrupted files, and appending.
 
 use std::fs::OpenOptions;
 
@@ -10,16 +10,16 @@ use rashomon_checker::history::{
 };
 
 use crate::loading::check_both_ways;
-use crate::strategies::{config, damage, event, history, mutated, mutations};
+use crate::strategies::{config, event, file_warnings, history, mutated, mutations};
 
-/// Events in blocks.
+/// Events, grouped by block.
 type Blocks = Vec<Vec<Event>>;
 
 fn blocks() -> impl Strategy<Value = Blocks> {
     vec(vec(event(), 1..5), 1..4)
 }
 
-/// A file, and where its header and each of its blocks end.
+/// Returns the bytes of a file, and the end offsets of its header and of each block.
 fn file(blocks: &[Vec<Event>]) -> (Vec<u8>, Vec<usize>) {
     let mut writer = rash::Writer::new(Vec::new()).unwrap();
     for block in blocks {
@@ -36,9 +36,9 @@ fn file(blocks: &[Vec<Event>]) -> (Vec<u8>, Vec<usize>) {
     (bytes, ends)
 }
 
-fn told(bytes: &[u8]) -> Result<(Vec<Event>, Vec<Warning>), Problem> {
+fn read_rash(bytes: &[u8]) -> Result<(Vec<Event>, Vec<Warning>), Problem> {
     match read_bytes(bytes, "h", Some(Format::Rash)) {
-        Ok(recording) => Ok((recording.events.clone(), damage(&recording))),
+        Ok(recording) => Ok((recording.events.clone(), file_warnings(&recording))),
         Err(error) => Err(error.problem),
     }
 }
@@ -50,37 +50,37 @@ proptest! {
     fn events_written_are_read_back(blocks in blocks()) {
         let recording = read_bytes(&file(&blocks).0, "h", None).unwrap();
         prop_assert_eq!(recording.format, Format::Rash);
-        prop_assert_eq!(damage(&recording), []);
+        prop_assert_eq!(file_warnings(&recording), []);
         prop_assert_eq!(recording.events, blocks.concat());
     }
 
     #[test]
-    fn no_damage_goes_unnoticed(
+    fn all_corruption_is_detected(
         blocks in blocks(),
         changes in vec((any::<prop::sample::Index>(), 0..4u8, any::<u8>()), 1..4),
     ) {
         let (bytes, ends) = file(&blocks);
         let mut damaged = bytes.clone();
-        for (place, what, byte) in changes {
+        for (place, kind, byte) in changes {
             let at = place.index(damaged.len());
-            match what {
+            match kind {
                 0 => damaged[at] ^= 1 << (byte % 8),
                 1 => damaged[at] = byte,
                 2 => damaged.insert(at, byte),
                 _ => drop(damaged.remove(at)),
             }
         }
-        if let Ok((events, warnings)) = told(&damaged) {
+        if let Ok((events, warnings)) = read_rash(&damaged) {
             let whole = ends.iter().filter(|end| damaged.get(..**end) == bytes.get(..**end)).count();
             prop_assert!(whole >= 1);
             prop_assert_eq!(events, blocks[..whole - 1].concat());
-            // Whatever follows the whole blocks is spoken of.
+            // Any bytes after the complete blocks cause a warning.
             prop_assert_eq!(warnings.is_empty(), damaged.len() == ends[whole - 1]);
         }
     }
 
     #[test]
-    fn operations_are_those_of_the_events(events in history(), mutations in mutations()) {
+    fn loads_the_same_directly_and_through_events(events in history(), mutations in mutations()) {
         let (bytes, _) = file(&[events]);
         check_both_ways(&bytes)?;
         check_both_ways(&mutated(bytes, &mutations))?;
@@ -90,19 +90,20 @@ proptest! {
 proptest! {
     #![proptest_config(config(100))]
 
-    /// What is left is a beginning, and whoever reads hears of it.
+    /// A truncated file yields its complete blocks, with a warning about the rest.
     #[test]
-    fn any_beginning_is_readable(blocks in blocks(), zeros in 0..40usize) {
+    fn every_prefix_is_readable(blocks in blocks(), zeros in 0..40usize) {
         let (bytes, ends) = file(&blocks);
         for length in 16..bytes.len() {
             let whole = ends.iter().filter(|end| **end <= length).count() - 1;
             let end = ends[whole];
-            // A file system may have made room that was never written to.
-            let room = vec![0; if length % 3 == 0 { zeros } else { 0 }];
-            match told(&[&bytes[..length], &room].concat()) {
+            // The file system may have allocated space that was never written, which reads as
+            // zeros.
+            let padding = vec![0; if length % 3 == 0 { zeros } else { 0 }];
+            match read_rash(&[&bytes[..length], &padding].concat()) {
                 Ok((events, warnings)) => {
                     prop_assert_eq!(events, blocks[..whole].concat());
-                    let rest = (length + room.len() - end) as u64;
+                    let rest = (length + padding.len() - end) as u64;
                     let torn = Warning::Torn { offset: end as u64, bytes: rest };
                     prop_assert_eq!(warnings, if rest == 0 { vec![] } else { vec![torn] });
                 }
@@ -113,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn a_torn_file_can_be_gone_on_with(
+    fn a_torn_file_can_be_appended_to(
         blocks in blocks(),
         more in vec(event(), 1..4),
         cut in any::<prop::sample::Index>(),
@@ -130,7 +131,7 @@ proptest! {
         more.iter().for_each(|event| writer.write_event(event).unwrap());
         writer.finish().unwrap();
         let recording = read_file(&path).unwrap();
-        prop_assert_eq!(damage(&recording), []);
+        prop_assert_eq!(file_warnings(&recording), []);
         prop_assert_eq!(recording.events, [blocks[..whole].concat(), more].concat());
     }
 }
@@ -155,7 +156,7 @@ fn error(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn a_block_that_is_lost_or_out_of_place_is_noticed() {
+fn a_missing_reordered_or_repeated_block_is_detected() {
     let blocks: Blocks = (0..4).map(|process| vec![event_of(process)]).collect();
     let (bytes, ends) = file(&blocks);
     let part = |block: usize| &bytes[ends[block]..ends[block + 1]];
@@ -173,7 +174,7 @@ fn a_block_that_is_lost_or_out_of_place_is_noticed() {
 }
 
 #[test]
-fn what_cannot_be_read_is_explained() {
+fn errors_describe_the_corruption() {
     let (bytes, ends) = file(&[vec![event_of(1)], vec![event_of(2)]]);
     let changed = |at: usize| {
         let mut bytes = bytes.clone();
@@ -182,12 +183,15 @@ fn what_cannot_be_read_is_explained() {
     };
     assert_eq!(
         changed(ends[1] - 2),
-        "history.rash: block 1, at byte 16, is damaged (its checksum is wrong); what comes before \
-         it is whole and can be saved by cutting the file off there"
+        "history.rash: block 1, at byte 16, is damaged (its checksum is wrong); the earlier blocks \
+         are intact and can be recovered by truncating the file there"
     );
     assert_eq!(changed(13), "history.rash: not rash: the first 16 bytes are damaged");
     assert!(changed(ends[1] + 1).contains("block 2, at byte"), "{}", changed(ends[1] + 1));
-    assert_eq!(changed(3), "history.rash: not rash: it does not begin as such a file does");
+    assert_eq!(
+        changed(3),
+        "history.rash: not rash: it does not start with the format's magic number"
+    );
     assert!(error(&bytes[..16]).contains("no complete event"), "{}", error(&bytes[..16]));
 
     let directory = tempfile::tempdir().unwrap();
@@ -196,7 +200,7 @@ fn what_cannot_be_read_is_explained() {
     let file = OpenOptions::new().read(true).write(true).open(&path).unwrap();
     let error = rash::Writer::append(file).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
-    assert_eq!(std::fs::read(&path).unwrap(), b"{\"process\":0}\n", "it is left alone");
+    assert_eq!(std::fs::read(&path).unwrap(), b"{\"process\":0}\n", "the file is unchanged");
 }
 
 #[test]
@@ -212,10 +216,10 @@ fn values_too_deep_to_be_read_are_not_written() {
     assert_eq!(write(deep(129)).unwrap_err().kind(), std::io::ErrorKind::InvalidInput);
 }
 
-/// More than one piece of any reader, in blocks of any size.
+/// The file spans more than one batch of any reader, and has blocks of various sizes.
 #[test]
 fn many_blocks() {
-    let events: Vec<Event> = (0..400_000).map(event_of_many).collect();
+    let events: Vec<Event> = (0..400_000).map(nth_event).collect();
     let mut writer = rash::Writer::new(Vec::new()).unwrap();
     for event in &events {
         writer.write_event(event).unwrap();
@@ -238,8 +242,8 @@ fn many_blocks() {
     }
 }
 
-/// Ten clients take turns.
-fn event_of_many(index: u64) -> Event {
+/// Returns event number `index` of a history in which ten clients take turns.
+fn nth_event(index: u64) -> Event {
     let (round, process) = (index / 20, index % 10);
     Event {
         index,

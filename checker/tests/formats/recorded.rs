@@ -1,18 +1,18 @@
-//! The recorded histories of other projects, in the folder that `RASHOMON_HISTORIES` names.
+//! Reads histories recorded by other projects, from the directory that `RASHOMON_HISTORIES` names.
 
 use rashomon_checker::history::{EventType, Process, read_file};
 
-/// A line of `index.tsv`: the file, its format, and how many operations clients invoked.
-struct Listed {
+/// A row of `index.tsv`: the file, its format, and the number of client operations.
+struct IndexRow {
     file: String,
     format: String,
     operations: usize,
 }
 
-fn listed(index: &str) -> Vec<Listed> {
+fn rows(index: &str) -> Vec<IndexRow> {
     let line = |line: &str| {
         let columns: Vec<&str> = line.split('\t').collect();
-        Listed {
+        IndexRow {
             file: columns[0].to_owned(),
             format: columns[1].to_owned(),
             operations: columns[4].parse().expect("a number of operations"),
@@ -22,13 +22,15 @@ fn listed(index: &str) -> Vec<Listed> {
 }
 
 #[test]
-fn recorded_histories_have_the_operations_that_are_listed() {
-    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
-    let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");
-    let listed = listed(&index);
-    assert!(!listed.is_empty(), "index.tsv lists no history");
-    for Listed { file, format, operations } in listed {
-        let recording = read_file(&folder.join(&file)).unwrap_or_else(|error| panic!("{error}"));
+fn recorded_histories_match_their_index() {
+    let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
+        return;
+    };
+    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
+    let rows = rows(&index);
+    assert!(!rows.is_empty(), "index.tsv lists no history");
+    for IndexRow { file, format, operations } in rows {
+        let recording = read_file(&directory.join(&file)).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(recording.format.as_str(), format, "{file}");
         assert_eq!(recording.warnings, [], "{file}");
         let is_invocation = |event: &&rashomon_checker::history::Event| {

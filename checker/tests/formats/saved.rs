@@ -1,12 +1,12 @@
-//! Histories as people save them: each form gives the operations of the clean file, or an error
-//! that names the cause.
+//! Tests histories as users save them in practice. Each variant gives the same operations as the
+//! clean file, or an error that names the cause.
 
 use std::io::{self, Read};
 
 use rashomon_checker::history::{
     LoadError, Loaded, Problem, ReadOptions, Value, Warning, load_mapped, load_reader,
 };
-use rashomon_checker::verdict::VerdictWord;
+use rashomon_checker::verdict::VerdictKind;
 use rashomon_checker::{Spec, transactions};
 
 const JSON: &str = r#"{"time":1000,"process":0,"type":"invoke","f":"write","key":"é😀","value":5}
@@ -140,7 +140,7 @@ fn other_files_are_unknown_or_fail_at_their_first_line() {
 }
 
 #[test]
-fn a_misnamed_field_is_named() {
+fn a_misnamed_field_is_reported() {
     for text in [JSON, EDN, CSV, &array()] {
         for (field, name) in [("value", "val"), ("key", "k"), ("time", "timestamp")] {
             let text = text.replace(field, name);
@@ -257,7 +257,7 @@ fn the_first_skipped_line_is_quoted() {
 }
 
 #[test]
-fn what_a_spreadsheet_has_changed_is_named() {
+fn damage_by_a_spreadsheet_is_reported() {
     for (from, to, cause) in [
         ("1000", "1.76E+18", "h:2:1: not an event: its time is 1.76E+18, which has lost its last"),
         ("1000", "\"1,000\"", "comma may separate thousands or decimals"),
@@ -325,8 +325,8 @@ fn transactions_without_invocations_are_concurrent() {
     for (process, is_json) in
         [("", false), (":process 0 ", false), ("", true), ("\"process\":0,", true)]
     {
-        assert_eq!(verdict(stale, process, is_json), VerdictWord::Unknown);
-        assert_eq!(verdict(cycle, process, is_json), VerdictWord::Violation);
+        assert_eq!(verdict(stale, process, is_json), VerdictKind::Unknown);
+        assert_eq!(verdict(cycle, process, is_json), VerdictKind::Violation);
     }
     let mixed = "{:process 0 :type :ok :value [[:r 1 nil]]}\n{:process 0 :type :invoke :value [[:r 1 nil]]}\n";
     assert!(error(mixed, None).contains("an invocation is missing"));
@@ -343,9 +343,9 @@ fn merged_files_keep_their_times_and_client_names() {
         Spec::new().map(Some("process=who,f=op".parse().unwrap())).check_merged(&paths).unwrap()
     };
     let writes = "ann,write,1,,100,110\nann,write,2,,200,210\n";
-    assert_eq!(merged([writes, "bob,read,,2,300,310\n"]).verdict(), VerdictWord::Valid);
+    assert_eq!(merged([writes, "bob,read,,2,300,310\n"]).verdict(), VerdictKind::Valid);
     let stale = merged([writes, "bob,read,,1,300,310\n"]);
-    assert_eq!(stale.verdict(), VerdictWord::Violation);
+    assert_eq!(stale.verdict(), VerdictKind::Violation);
     let clients: Vec<_> = stale.history.operations().map(|it| it.client()).collect();
     assert_eq!(clients, ["ann", "ann", "bob"]);
 }
@@ -353,9 +353,9 @@ fn merged_files_keep_their_times_and_client_names() {
 #[test]
 fn pairs_are_not_merged_as_keys_in_one_file_and_values_in_another() {
     let directory = tempfile::tempdir().unwrap();
-    let paths = [(1, "write", "5"), (3, "read", "nil")].map(|(time, f, asked)| {
+    let paths = [(1, "write", "5"), (3, "read", "nil")].map(|(time, f, input)| {
         let text = format!(
-            "{{:time {time} :process 0 :type :invoke :f :{f} :value [1 {asked}]}}\n\
+            "{{:time {time} :process 0 :type :invoke :f :{f} :value [1 {input}]}}\n\
              {{:time {} :process 0 :type :ok :f :{f} :value [1 5]}}\n",
             time + 1
         );
@@ -366,11 +366,11 @@ fn pairs_are_not_merged_as_keys_in_one_file_and_values_in_another() {
     let error = Spec::new().check_merged(&paths).unwrap_err().to_string();
     assert!(error.contains("write.edn") && error.contains("--keyed true"), "{error}");
     let report = Spec::new().keyed(Some(true)).check_merged(&paths).unwrap();
-    assert_eq!(report.verdict(), VerdictWord::Valid);
+    assert_eq!(report.verdict(), VerdictKind::Valid);
 }
 
 #[test]
-fn endless_input_is_refused() {
+fn endless_input_is_rejected() {
     for (text, byte, limit) in
         [(JSON, b'a', "line 5 exceeds the limit of 256 MiB"), (EDN, b'\n', "16 MiB")]
     {
@@ -411,7 +411,7 @@ mod compressed {
     }
 
     #[test]
-    fn a_file_that_expands_without_end_is_refused() {
+    fn a_decompression_bomb_is_rejected() {
         let lines = "{\"f\":1}\n".repeat(100_000);
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
         encoder.write_all(lines.as_bytes()).unwrap();
@@ -422,7 +422,7 @@ mod compressed {
     }
 
     #[test]
-    fn zstd_may_have_skippable_frames_and_its_checksum_counts() {
+    fn zstd_may_have_skippable_frames_and_its_checksum_is_verified() {
         let mut frame = compress_to_vec(JSON.as_bytes(), CompressionLevel::Uncompressed);
         let skippable = b"\x53\x2A\x4D\x18\x02\0\0\0ab";
         assert_sample([skippable, &frame[..], skippable].concat(), &[]);

@@ -1,4 +1,4 @@
-//! Histories, files and damage to them, drawn at random; and what several tests ask of them.
+//! Proptest strategies for histories, files and mutations, and helpers that several tests share.
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -11,10 +11,10 @@ use rashomon_checker::history::{
     read_bytes_with,
 };
 
-/// A tenth of the cases without optimisation, as in a plain `cargo test`; `cargo test --release` has all.
+/// Returns a configuration with `all` cases in release builds, and a tenth of them in debug builds.
 pub(crate) fn config(all: u32) -> ProptestConfig {
     let cases = if cfg!(debug_assertions) { all / 10 } else { all };
-    // The same cases each time: a run that fails must fail again.
+    // A fixed seed makes failures reproducible.
     let rng_seed = RngSeed::Fixed(0x5261_7368_6f6d_6f6e);
     ProptestConfig { cases, rng_seed, failure_persistence: None, ..ProptestConfig::default() }
 }
@@ -30,7 +30,7 @@ pub(crate) fn text() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Numbers in their canonical spelling, which is what a history gives back.
+/// Generates numbers in the canonical spelling, which is the one that readers return.
 pub(crate) fn number() -> impl Strategy<Value = String> {
     prop_oneof![
         "-?[1-9][0-9]{19,38}",
@@ -62,7 +62,9 @@ pub(crate) fn value() -> impl Strategy<Value = Value> {
 }
 
 pub(crate) fn some_value() -> impl Strategy<Value = Option<Value>> {
-    proptest::option::of(value().prop_filter("nil is none", |value| !value.is_nil()))
+    proptest::option::of(
+        value().prop_filter("nil is the same as no value", |value| !value.is_nil()),
+    )
 }
 
 pub(crate) fn event() -> impl Strategy<Value = Event> {
@@ -97,33 +99,34 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
 pub(crate) fn written(events: &[Event]) -> Vec<u8> {
     let mut out = Vec::new();
     for event in events {
-        jsonl::write_event(&mut out, event).expect("a vector takes everything");
+        jsonl::write_event(&mut out, event).expect("writing to a Vec cannot fail");
     }
     out
 }
 
-/// The warnings about the file, not about who acts in it.
-pub(crate) fn damage(recording: &Recording) -> Vec<Warning> {
+/// Returns the warnings about the file itself, without the warning about missing clients.
+pub(crate) fn file_warnings(recording: &Recording) -> Vec<Warning> {
     let is_damage = |warning: &&Warning| !matches!(warning, Warning::NoClients { .. });
     recording.warnings.iter().filter(is_damage).cloned().collect()
 }
 
-pub(crate) fn unplaced(events: &[Event]) -> Vec<Event> {
+pub(crate) fn without_lines(events: &[Event]) -> Vec<Event> {
     events.iter().map(|event| Event { line: 0, ..event.clone() }).collect()
 }
 
-/// Bytes that matter to some parser, and some that matter to none.
-pub(crate) const SIGNIFICANT: &[u8] = b"{}[]()\"\\:;#,_ \n\t\r0195-+.eEnNMutf/x\x00\x7f\xc3\xff$^'";
+/// Bytes that have a meaning for some parser, and a few that have none.
+pub(crate) const SYNTAX_BYTES: &[u8] =
+    b"{}[]()\"\\:;#,_ \n\t\r0195-+.eEnNMutf/x\x00\x7f\xc3\xff$^'";
 
-/// Changes to a file: what to do, where (as a share of its length), and with which byte.
+/// Generates mutations of a file: the kind, the position as a fraction of its length, and a byte.
 pub(crate) fn mutations() -> impl Strategy<Value = Vec<(u8, f64, u8)>> {
-    vec((0..4u8, 0.0..1.0f64, proptest::sample::select(SIGNIFICANT)), 1..5)
+    vec((0..4u8, 0.0..1.0f64, proptest::sample::select(SYNTAX_BYTES)), 1..5)
 }
 
 pub(crate) fn mutated(mut bytes: Vec<u8>, mutations: &[(u8, f64, u8)]) -> Vec<u8> {
-    for (what, place, byte) in mutations {
+    for (kind, place, byte) in mutations {
         let at = (*place * bytes.len() as f64) as usize;
-        match what {
+        match kind {
             _ if at >= bytes.len() => bytes.push(*byte),
             0 => bytes[at] = *byte,
             1 => bytes.insert(at, *byte),
@@ -134,7 +137,7 @@ pub(crate) fn mutated(mut bytes: Vec<u8>, mutations: &[(u8, f64, u8)]) -> Vec<u8
     bytes
 }
 
-/// Writes a value in EDN, with noise between the tokens.
+/// Writes `value` as EDN. `noise` selects the comments, tags and white space between tokens.
 pub(crate) fn write_edn(out: &mut String, value: &Value, noise: &mut impl Iterator<Item = u8>) {
     out.push_str(match noise.next() {
         Some(0) => " #_ [gone {:a #_b c}] ",
@@ -190,12 +193,11 @@ pub(crate) fn write_edn_text(out: &mut String, text: &str, escape_all: bool) {
     out.push('"');
 }
 
-/// The numbers of EDN that stand for themselves.
+/// Generates EDN numbers whose spelling is already canonical.
 pub(crate) fn edn_number() -> impl Strategy<Value = Value> {
     let spelling =
         "-?([1-9][0-9]{19,30}|[1-9][0-9]{0,9}(\\.[0-9]{0,2}[1-9]|/[1-9])|[1-9]e-?[5-9][0-9]|##NaN)";
-    let spelling =
-        spelling.prop_filter("a sign of nothing", |spelling| !spelling.starts_with("-#"));
+    let spelling = spelling.prop_filter("NaN has no sign", |spelling| !spelling.starts_with("-#"));
     spelling.prop_map(|spelling| Value::Number(spelling.into()))
 }
 
@@ -226,8 +228,8 @@ pub(crate) fn edn_history(values: &[Value], noise: &[u8]) -> String {
     out
 }
 
-/// Reads without a guess at independent keys.
-pub(crate) fn told(bytes: &[u8], format: Format) -> Result<Recording, String> {
+/// Reads `bytes` with the detection of independent keys disabled.
+pub(crate) fn read_unkeyed(bytes: &[u8], format: Format) -> Result<Recording, String> {
     let options =
         ReadOptions { format: Some(format), keyed: Some(false), ..ReadOptions::default() };
     read_bytes_with(bytes, "h", options).map_err(|error| error.to_string())
@@ -245,7 +247,8 @@ pub(crate) fn log_history(values: &[Value]) -> String {
     out
 }
 
-/// What a client does next, if it does nothing odd, and how.
+/// A client's next step: the process, the completion type, a number that selects a special event (0
+/// for an invalid one, 1 for the nemesis), the delay, the value, and three random flags.
 type Step = (u64, EventType, u8, Option<u64>, Value, (bool, bool, bool));
 
 fn step() -> impl Strategy<Value = Step> {
@@ -255,18 +258,18 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(EventType::Fail),
         1 => Just(EventType::Info)
     ];
-    let oddity = prop_oneof![200 => 1..20u8, 1 => Just(0u8)];
+    let variant = prop_oneof![200 => 1..20u8, 1 => Just(0u8)];
     let pause = prop_oneof![
         3 => (0..3u64).prop_map(Some),
         3 => (0..2_000_000_000u64).prop_map(Some),
         1 => Just(None),
     ];
     let value = prop_oneof![3 => (0..3i64).prop_map(Value::Int), 1 => value()];
-    (process, kind, oddity, pause, value, any::<(bool, bool, bool)>())
+    (process, kind, variant, pause, value, any::<(bool, bool, bool)>())
 }
 
-/// What is done to the cluster.
-fn named(index: u64, time: u64) -> Event {
+/// Returns a nemesis event.
+fn nemesis_event(index: u64, time: u64) -> Event {
     Event {
         index,
         time: Some(time),
@@ -281,7 +284,7 @@ fn named(index: u64, time: u64) -> Event {
     }
 }
 
-/// Histories as clients make them, but for a few that make no sense.
+/// Generates realistic histories, and occasionally an invalid one.
 pub(crate) fn history() -> impl Strategy<Value = Vec<Event>> {
     let clock = prop_oneof![Just(0u8), Just(1), Just(2)];
     (vec(step(), 1..40), clock, any::<bool>()).prop_map(|(steps, clock, has_keys)| {
@@ -290,20 +293,20 @@ pub(crate) fn history() -> impl Strategy<Value = Vec<Event>> {
         let mut fresh = 100;
         let mut renamed: HashMap<u64, u64> = HashMap::new();
         let mut now = 5_000_000_000u64;
-        for (position, (client, kind, oddity, pause, value, flips)) in (0..).zip(steps) {
+        for (position, (client, kind, variant, pause, value, flags)) in (0..).zip(steps) {
             now += pause.unwrap_or(0);
-            if oddity == 1 {
-                events.push(named(position, now));
+            if variant == 1 {
+                events.push(nemesis_event(position, now));
                 continue;
             }
             let process = *renamed.entry(client).or_insert(client);
             let invoked = pending.remove(&process);
-            let (f, key, kind) = match (oddity, invoked) {
+            let (f, key, kind) = match (variant, invoked) {
                 (0, _) => ("odd", None, kind),
-                (_, Some((f, key))) => (f, key.filter(|_| flips.0), kind),
+                (_, Some((f, key))) => (f, key.filter(|_| flags.0), kind),
                 (_, None) => {
-                    let f = if flips.0 { "read" } else { "write" };
-                    let key = has_keys.then(|| Value::text(if flips.1 { "x" } else { "y" }));
+                    let f = if flags.0 { "read" } else { "write" };
+                    let key = has_keys.then(|| Value::text(if flags.1 { "x" } else { "y" }));
                     pending.insert(process, (f, key.clone()));
                     (f, key, EventType::Invoke)
                 }
@@ -314,10 +317,10 @@ pub(crate) fn history() -> impl Strategy<Value = Vec<Event>> {
             }
             events.push(Event {
                 index: position,
-                // Some clocks are late, and some are not there.
+                // The clock is exact, lags by a random amount, or is missing from some events.
                 time: match clock {
                     0 => Some(now),
-                    1 => Some(now - u64::from(oddity)),
+                    1 => Some(now - u64::from(variant)),
                     _ => pause.map(|_| now),
                 },
                 process: Process::Client(process),
@@ -325,8 +328,8 @@ pub(crate) fn history() -> impl Strategy<Value = Vec<Event>> {
                 f: f.into(),
                 key,
                 value,
-                node: flips.1.then(|| if flips.2 { "n1" } else { "n2" }.into()),
-                error: flips.2.then(|| Value::text("late")),
+                node: flags.1.then(|| if flags.2 { "n1" } else { "n2" }.into()),
+                error: flags.2.then(|| Value::text("late")),
                 line: 0,
             });
         }

@@ -1,4 +1,4 @@
-//! What is written in one format is what another would say.
+//! Tests that events written in each format are read back unchanged.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -7,7 +7,7 @@ use rashomon_checker::history::{
     visit_file,
 };
 
-use crate::strategies::{config, edn_value, event, history, told, unplaced};
+use crate::strategies::{config, edn_value, event, history, read_unkeyed, without_lines};
 
 fn written(events: &[Event], format: Format) -> Vec<u8> {
     let mut writer = Writer::new(Vec::new(), format).unwrap();
@@ -17,14 +17,14 @@ fn written(events: &[Event], format: Format) -> Vec<u8> {
 
 fn read_back(events: &[Event], format: Format) -> Vec<Event> {
     let bytes = written(events, format);
-    unplaced(&told(&bytes, format).unwrap_or_else(|error| panic!("{error}")).events)
+    without_lines(&read_unkeyed(&bytes, format).unwrap_or_else(|error| panic!("{error}")).events)
 }
 
-/// What EDN can say without being misunderstood.
+/// Generates events that EDN can represent unambiguously.
 fn edn_event() -> impl Strategy<Value = Event> {
     (event(), edn_value(), edn_value(), proptest::option::of(edn_value())).prop_map(
         |(event, key, value, error)| {
-            // What did not succeed has no text but for its error.
+            // In a `fail` or `info` event, a text value would be read as the error.
             let is_error = value.as_text().is_some()
                 && matches!(event.kind, EventType::Fail | EventType::Info);
             let present = |value: &Value| !value.is_nil();
@@ -42,16 +42,16 @@ proptest! {
     #![proptest_config(config(1_000))]
 
     #[test]
-    fn edn_says_what_was_meant(events in vec(edn_event(), 1..5)) {
+    fn edn_round_trips(events in vec(edn_event(), 1..5)) {
         prop_assert_eq!(read_back(&events, Format::Edn), events);
     }
 
     #[test]
-    fn an_array_says_what_was_meant(events in vec(event(), 1..5)) {
+    fn a_json_array_round_trips(events in vec(event(), 1..5)) {
         prop_assert_eq!(read_back(&events, Format::Json), events);
     }
 
-    /// Whatever EDN makes of it, it is a history.
+    /// The output is a readable history even if EDN cannot represent the events exactly.
     #[test]
     fn any_event_can_be_written_as_edn(events in vec(event(), 1..5)) {
         prop_assert_eq!(read_back(&events, Format::Edn).len(), events.len());
@@ -62,29 +62,29 @@ proptest! {
     #![proptest_config(config(200))]
 
     #[test]
-    fn a_visit_meets_all_events(events in history(), format in 0..4usize, strip in any::<bool>()) {
+    fn a_visitor_receives_all_events(events in history(), format in 0..4usize, strip in any::<bool>()) {
         let format = Format::WRITABLE[format];
         let mut bytes = written(&events, format);
         if strip && format == Format::Jsonl {
-            // An event without an index has all of them counted.
+            // If one event has no index, all events are renumbered.
             let text = String::from_utf8(bytes).unwrap();
             bytes = text.replacen("\"index\":3,", "", 1).into_bytes();
         }
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("history");
         std::fs::write(&path, &bytes).unwrap();
-        let mut met = Vec::new();
-        let visited = visit_file(&path, ReadOptions::default(), |some| {
-            met.extend_from_slice(some);
+        let mut received = Vec::new();
+        let visited = visit_file(&path, ReadOptions::default(), |batch| {
+            received.extend_from_slice(batch);
             Ok::<_, ReadError>(())
         });
         let recording = read_bytes_with(&bytes, "history", ReadOptions::default()).unwrap();
         prop_assert_eq!(visited.unwrap().warnings, recording.warnings);
-        prop_assert_eq!(met, recording.events);
+        prop_assert_eq!(received, recording.events);
     }
 }
 
-fn one(value: Value) -> Event {
+fn event_with(value: Value) -> Event {
     Event {
         index: 7,
         time: Some(12),
@@ -106,7 +106,7 @@ fn edn_looks_as_jepsen_prints_it() {
         Value::list([Value::Int(-1), Value::Nil, Value::text("a\"\n\0"), Value::map([pair])]);
     let map = r#"{:index 7, :time 12, :process 3, :type :ok, :f :write, :key "x", "#;
     assert_eq!(
-        String::from_utf8(written(&[one(value)], Format::Edn)).unwrap(),
+        String::from_utf8(written(&[event_with(value)], Format::Edn)).unwrap(),
         format!("{map}:value [-1 nil \"a\\\"\\n\\u0000\" {{1/3 true}}], :node \"n1\"}}\n"),
     );
     let nemesis = Event {
@@ -116,7 +116,7 @@ fn edn_looks_as_jepsen_prints_it() {
         key: None,
         node: None,
         error: Some(Value::Int(1)),
-        ..one(Value::Nil)
+        ..event_with(Value::Nil)
     };
     assert_eq!(
         String::from_utf8(written(&[nemesis], Format::Edn)).unwrap(),
@@ -125,7 +125,7 @@ fn edn_looks_as_jepsen_prints_it() {
 }
 
 #[test]
-fn what_cannot_be_written_is_refused() {
+fn unwritable_formats_and_values_are_rejected() {
     for format in Format::ALL {
         let is_writable = Format::WRITABLE.contains(&format);
         assert_eq!(Writer::new(Vec::new(), format).is_ok(), is_writable, "{format}");
@@ -136,32 +136,35 @@ fn what_cannot_be_written_is_refused() {
     let deep = |lists: usize| (0..lists).fold(Value::Nil, |inner, _| Value::list([inner]));
     for format in Format::WRITABLE {
         let mut writer = Writer::new(Vec::new(), format).unwrap();
-        writer.write_event(&one(deep(127))).unwrap();
-        let error = writer.write_event(&one(deep(129))).unwrap_err();
+        writer.write_event(&event_with(deep(127))).unwrap();
+        let error = writer.write_event(&event_with(deep(129))).unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidInput, "{format}");
-        let read = told(&writer.finish().unwrap(), format).unwrap();
+        let read = read_unkeyed(&writer.finish().unwrap(), format).unwrap();
         assert_eq!(read.events[0].value, deep(127), "{format}");
     }
 }
 
 #[test]
-fn a_visit_ends_where_nobody_takes_any_more() {
+fn a_visit_stops_at_the_first_error() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("history.jsonl");
-    std::fs::write(&path, written(&[one(Value::Nil)], Format::Jsonl)).unwrap();
+    std::fs::write(&path, written(&[event_with(Value::Nil)], Format::Jsonl)).unwrap();
     #[derive(Debug)]
-    struct Enough;
-    impl From<ReadError> for Enough {
+    struct Stop;
+    impl From<ReadError> for Stop {
         fn from(error: ReadError) -> Self {
             panic!("{error}")
         }
     }
-    visit_file(&path, ReadOptions::default(), |_| Err(Enough)).unwrap_err();
-    // What cannot be read to its end is not given away in part.
-    std::fs::write(&path, [written(&[one(Value::Nil)], Format::Jsonl), b"{?\n".to_vec()].concat())
-        .unwrap();
+    visit_file(&path, ReadOptions::default(), |_| Err(Stop)).unwrap_err();
+    // The visitor receives no events from a file that cannot be read to its end.
+    std::fs::write(
+        &path,
+        [written(&[event_with(Value::Nil)], Format::Jsonl), b"{?\n".to_vec()].concat(),
+    )
+    .unwrap();
     let visit = visit_file(&path, ReadOptions::default(), |_| -> Result<(), ReadError> {
-        panic!("there is something")
+        panic!("the visitor was called")
     });
     visit.unwrap_err();
 }

@@ -1,6 +1,6 @@
 //! Small histories in the forms that users record, checked as `rashomon check` does.
 
-use rashomon_checker::VerdictWord::{self, Unknown, Valid, Violation};
+use rashomon_checker::VerdictKind::{self, Unknown, Valid, Violation};
 use rashomon_checker::{Report, Spec};
 
 /// Returns an operation in EDN. `f` may be followed by further fields.
@@ -36,7 +36,7 @@ fn report(parts: &[String]) -> Report {
 }
 
 #[track_caller]
-fn expect(parts: &[String], verdict: VerdictWord, words: &str) {
+fn expect(parts: &[String], verdict: VerdictKind, words: &str) {
     let report = report(parts);
     assert_eq!((&*report.model, report.verdict()), ("log", verdict), "{}", report.why());
     assert!(report.why().contains(words), "{}", report.why());
@@ -116,15 +116,15 @@ fn indeterminate_polls_are_placed_by_time_if_the_history_has_times() {
 
 #[test]
 fn every_shape_of_acknowledgement_is_understood() {
-    let history = |answer, at| {
-        [op(0, "send", ":m", "ok", answer), op(1, "poll", "nil", "ok", &format!("[[{at} :m]]"))]
+    let history = |response, at| {
+        [op(0, "send", ":m", "ok", response), op(1, "poll", "nil", "ok", &format!("[[{at} :m]]"))]
     };
-    for answer in ["[3 :m]", "[3 nil]", "3", "{:offset 3, :partition 0}"] {
-        expect(&history(answer, 3), Valid, "");
-        expect(&history(answer, 4), Violation, "no-duplicates");
+    for response in ["[3 :m]", "[3 nil]", "3", "{:offset 3, :partition 0}"] {
+        expect(&history(response, 3), Valid, "");
+        expect(&history(response, 4), Violation, "no-duplicates");
     }
-    for answer in ["[nil :m]", ":m", "nil", "true"] {
-        expect(&history(answer, 4), Valid, "");
+    for response in ["[nil :m]", ":m", "nil", "true"] {
+        expect(&history(response, 4), Valid, "");
     }
     let pair = [op(0, "send", "[1 2]", "ok", "[1 2]"), op(1, "poll", "nil", "ok", "[[0 [1 2]]]")];
     expect(&pair, Valid, "");
@@ -170,7 +170,7 @@ fn event_keys_separate_logs() {
     expect(
         &[send("a", 5), poll("b", 5)],
         Violation,
-        "key b/1: process 1 read 5, which nobody sent",
+        "key b/1: process 1 read 5, which was never sent",
     );
 }
 
@@ -179,5 +179,5 @@ fn a_keyed_assign_returns_an_offset_in_its_log() {
     let resume = |start| op(2, "assign, :key 1", "nil", "ok", start);
     let history = |start| [sends(2), poll(1, "ok", &[0]), resume(start), poll(1, "ok", &[1])];
     expect(&history("1"), Valid, "");
-    expect(&history("2"), Violation, "which nobody had read");
+    expect(&history("2"), Violation, "which no consumer had read");
 }

@@ -9,7 +9,7 @@ mod thorough;
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::VerdictWord;
+use rashomon_checker::VerdictKind;
 use rashomon_checker::collections::{Collection, Property};
 use rashomon_checker::consistency::Finding;
 use rashomon_checker::history::{History, read_bytes};
@@ -17,12 +17,12 @@ use rashomon_checker::history::{History, read_bytes};
 use simulation::{End, Simulation};
 use thorough::cases;
 
-/// Returns the required properties of the history with these lines.
+/// Checks the history in `lines`, and returns the results for the required properties.
 fn check(lines: &[String]) -> Vec<Property> {
     let text = lines.join("\n") + "\n";
     let recording = read_bytes(text.as_bytes(), "case", None).expect("events");
     let history = History::from_events(&recording.events).expect("a history");
-    let properties = Collection::Log.judge(&history).expect("operations of a log");
+    let properties = Collection::Log.check(&history).expect("operations of a log");
     properties.into_iter().filter(|property| property.is_required).collect()
 }
 
@@ -31,18 +31,18 @@ fn violated(properties: &[Property]) -> Vec<&'static str> {
     violated.map(|property| property.name).collect()
 }
 
-fn verdict(properties: &[Property]) -> VerdictWord {
+fn verdict(properties: &[Property]) -> VerdictKind {
     if !violated(properties).is_empty() {
-        VerdictWord::Violation
+        VerdictKind::Violation
     } else if properties.iter().any(|it| matches!(it.finding, Finding::Unknown { .. })) {
-        VerdictWord::Unknown
+        VerdictKind::Unknown
     } else {
-        VerdictWord::Valid
+        VerdictKind::Valid
     }
 }
 
 #[test]
-fn the_verdict_equals_the_oracles() {
+fn the_verdict_matches_the_oracle() {
     let all = cases(15_000);
     let (mut verdicts, mut found) = (Vec::new(), BTreeSet::new());
     for seed in 0..all {
@@ -57,7 +57,7 @@ fn the_verdict_equals_the_oracles() {
         verdicts.push(expected);
         found.extend(violated(&properties));
     }
-    for word in [VerdictWord::Valid, VerdictWord::Violation, VerdictWord::Unknown] {
+    for word in [VerdictKind::Valid, VerdictKind::Violation, VerdictKind::Unknown] {
         let count = verdicts.iter().filter(|it| **it == word).count() as u64;
         assert!(count * 10 > all, "only {count} of {all} are {word:?}");
     }
@@ -77,7 +77,7 @@ fn a_correct_log_is_never_a_violation_and_is_valid_after_final_reads() {
         let properties = check(&lines);
         let verdict = verdict(&properties);
         assert!(
-            verdict == VerdictWord::Valid || verdict == VerdictWord::Unknown && !has_final_reads,
+            verdict == VerdictKind::Valid || verdict == VerdictKind::Unknown && !has_final_reads,
             "seed {seed}: {properties:#?}\n{}",
             lines.join("\n")
         );

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::VerdictWord;
+use rashomon_checker::VerdictKind;
 
 use crate::simulation::{Action, End, KEYS, MESSAGES, OFFSETS, Operation, Record, Step};
 
-pub(crate) fn verdict(operations: &[Operation]) -> VerdictWord {
+pub(crate) fn verdict(operations: &[Operation]) -> VerdictKind {
     let keys: Vec<_> = (0..KEYS).map(|key| Key::new(operations, key)).collect();
     if keys.iter().any(|key| key.has_loss() || !key.search(&mut Vec::new(), 0)) {
-        VerdictWord::Violation
+        VerdictKind::Violation
     } else if keys.iter().any(|key| key.unread().any(|send| key.later_reads(send).is_empty())) {
-        VerdictWord::Unknown
+        VerdictKind::Unknown
     } else {
-        VerdictWord::Valid
+        VerdictKind::Valid
     }
 }
 
@@ -23,13 +23,13 @@ struct Send<'a> {
     offset: Option<i64>,
 }
 
-/// Where a consumer is in the log.
+/// Position of a consumer in the log.
 #[derive(Clone, Copy)]
 enum Position {
     Unknown,
-    /// It was told to start here. It may repeat earlier records.
+    /// The consumer was assigned this start offset. It may repeat earlier records.
     Start(i64),
-    /// It has read this offset. After an `assign` it may also return to the first record.
+    /// The consumer has read this offset. After an `assign` it may also return to the first record.
     After {
         offset: i64,
         may_rewind: bool,
@@ -79,7 +79,8 @@ impl<'a> Key<'a> {
         self.reads.iter().any(|(by, (_, it))| *it == message && by.ret < before)
     }
 
-    /// Whether an indeterminate poll overlaps the time from the send of `message` to `before`.
+    /// Returns whether an indeterminate poll overlaps the time from the send of `message` to
+    /// `before`.
     fn may_have_been_polled(&self, message: i64, before: usize) -> bool {
         let Some(send) = self.send(message) else { return false };
         self.operations.iter().any(|it| {
@@ -90,14 +91,14 @@ impl<'a> Key<'a> {
         })
     }
 
-    /// The acknowledged sends that nobody read.
+    /// Returns the acknowledged sends that were never read.
     fn unread(&self) -> impl Iterator<Item = &Send<'a>> {
         self.sends
             .iter()
             .filter(|it| it.by.end == End::Ok && !self.was_read(it.message, usize::MAX))
     }
 
-    /// The operations that read a message that is later in the log than that of `send`.
+    /// Returns the operations that read a message later in the log than that of `send`.
     fn later_reads(&self, send: &Send<'_>) -> Vec<&'a Operation> {
         let is_later = |(offset, message): Record| match send.offset {
             Some(own) => offset > own,
@@ -123,7 +124,7 @@ impl<'a> Key<'a> {
         self.unread().any(is_passed) || self.operations.iter().any(is_incomplete)
     }
 
-    /// Whether `log` can be continued from `offset` on so that it explains the operations.
+    /// Returns whether `log` can be extended from `offset` so that it explains the operations.
     fn search(&self, log: &mut Vec<Record>, offset: i64) -> bool {
         if offset == OFFSETS {
             return self.explains_sends(log) && self.explains_reads(log);

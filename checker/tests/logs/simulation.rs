@@ -6,9 +6,9 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 pub(crate) const KEYS: usize = 2;
-/// Offsets are below this limit.
+/// Exclusive upper bound for offsets.
 pub(crate) const OFFSETS: i64 = 5;
-/// The messages of each log are below this limit.
+/// Exclusive upper bound for the messages of each log, which are integers.
 pub(crate) const MESSAGES: i64 = 4;
 
 /// An offset and its message.
@@ -16,7 +16,7 @@ pub(crate) type Record = (i64, i64);
 
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    /// `offset` is the one in the acknowledgement, if that has one.
+    /// `offset` is the acknowledged offset, if the response includes one.
     Send {
         key: usize,
         message: i64,
@@ -58,8 +58,8 @@ pub(crate) struct Operation {
 #[derive(Clone, Debug, Default)]
 struct Client {
     process: usize,
-    /// The tick at which its last operation ends.
-    busy: usize,
+    /// Tick at which the client's last operation completes.
+    busy_until: usize,
     is_subscribed: bool,
     /// The next offset to read, by key.
     positions: BTreeMap<usize, i64>,
@@ -97,11 +97,11 @@ impl Simulation {
             self.now += 4;
             let index = self.rng.random_range(0..self.clients.len());
             let mut client = self.clients[index].clone();
-            if client.busy + 1 >= self.now {
+            if client.busy_until + 1 >= self.now {
                 continue;
             }
-            let call = self.rng.random_range(client.busy + 1..self.now);
-            client.busy = self.now + self.rng.random_range(1..7);
+            let call = self.rng.random_range(client.busy_until + 1..self.now);
+            client.busy_until = self.now + self.rng.random_range(1..7);
             let end = match self.rng.random_range(0..14) {
                 0 | 1 => End::Fail,
                 2 => End::Info,
@@ -114,10 +114,10 @@ impl Simulation {
             if !takes_effect && !self.is_faulty() {
                 (client, self.logs, self.commits) = before;
             }
-            self.record(client.process, (call, client.busy), end, action);
+            self.record(client.process, (call, client.busy_until), end, action);
             if matches!(end, End::Info | End::Unfinished) {
                 let process = client.process + self.clients.len();
-                client = Client { process, busy: client.busy, ..Client::default() };
+                client = Client { process, busy_until: client.busy_until, ..Client::default() };
             }
             self.clients[index] = client;
         }
@@ -208,7 +208,7 @@ impl Simulation {
             records.truncate(self.rng.random_range(0..4));
             let next = records.last().map_or(position, |(offset, _)| offset + 1);
             client.positions.insert(key, next);
-            self.commits.push((client.busy, key, next));
+            self.commits.push((client.busy_until, key, next));
             records
         }))
     }

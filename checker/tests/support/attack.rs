@@ -1,5 +1,5 @@
-//! What must hold whatever bytes there are: for the fuzzer, which finds the bytes, and for a test
-//! that draws some. Nothing may panic but an assertion of these functions.
+//! Assertions that must hold for arbitrary input bytes, shared by the fuzz targets and a seeded
+//! test. Any panic is a bug.
 
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use rashomon_checker::linearizability::{Engine, Options, brute, check};
 use rashomon_checker::model::Model;
 
 use crate::judge::{hold, rule};
-use crate::recording::{Deed, events};
+use crate::recording::{Operation, events};
 
-/// Readers take any bytes in any format: they give events or an error that names a line of the
-/// file, and reading straight into operations gives the same as reading events first.
+/// Asserts that every reader returns either events or an error with a valid line number, and that
+/// loading operations directly gives the same result as reading events first.
 pub(crate) fn attack_readers(bytes: &[u8]) {
     attack_formats(bytes);
     attack_mappings(bytes);
@@ -37,17 +37,17 @@ fn attack_formats(bytes: &[u8]) {
                 Ok(recording) => {
                     assert!(!recording.events.is_empty());
                     let history = History::from_events(&recording.events);
-                    // Only the reader of operations supplies invocations where a file has none.
+                    // Only the direct loader synthesises invocations for a file that has none.
                     let is_call = |it: &Event| {
                         it.kind == EventType::Invoke && matches!(it.process, Process::Client(_))
                     };
                     if history.is_err() && !recording.events.iter().any(is_call) {
                         continue;
                     }
-                    let told = history.as_ref().map(History::len).map_err(ToString::to_string);
+                    let by_events = history.as_ref().map(History::len).map_err(ToString::to_string);
                     let loaded = loaded.map(|loaded| loaded.history.len());
                     let loaded = loaded.map_err(|error| error.to_string().replacen("h: ", "", 1));
-                    assert_eq!(told, loaded);
+                    assert_eq!(by_events, loaded);
                 }
                 Err(error) => {
                     let line = error.position.map_or(1, |position| position.line);
@@ -60,7 +60,7 @@ fn attack_formats(bytes: &[u8]) {
     }
 }
 
-/// Returns the operations that `bytes` hold and the warnings, or else the error.
+/// Loads `bytes`, and returns the formatted operations and warnings, or the error.
 fn loaded(bytes: &[u8], map: Option<&Mapping>) -> std::result::Result<Vec<String>, String> {
     let loaded = match map {
         Some(map) => load_mapped(bytes, "h.csv", ReadOptions::default(), map),
@@ -74,8 +74,8 @@ fn loaded(bytes: &[u8], map: Option<&Mapping>) -> std::result::Result<Vec<String
     Ok(operations.chain(loaded.warnings.iter().map(ToString::to_string)).collect())
 }
 
-/// Reads `bytes` behind the beginning of each kind of text, with and without a mapping. Their first
-/// line is tried as a mapping of the rest.
+/// Reads `bytes` after a valid start of each text format, with and without a mapping. Also tries
+/// their first line as a mapping for the rest.
 fn attack_mappings(bytes: &[u8]) {
     for (start, map) in [
         ("", "process=process|ClientId,time-unit=ms"),
@@ -95,14 +95,15 @@ fn attack_mappings(bytes: &[u8]) {
     }
 }
 
-/// Text gives the same result in UTF-16 and compressed. Also reads `bytes` as such content.
+/// Asserts that text gives the same result in UTF-16 and when compressed. Also reads `bytes` after
+/// the header of each encoding.
 fn attack_encodings(bytes: &[u8]) {
     // The headers of UTF-16, of a gzip member and of a zstd frame.
     for header in [&b"\xFF\xFE"[..], b"\x1F\x8B\x08\0\0\0\0\0\0\xFF", b"\x28\xB5\x2F\xFD\0\0"] {
         let _ = loaded(&[header, bytes].concat(), None);
     }
     let _ = read_text(bytes);
-    // The mark settles the encoding, whatever follows it.
+    // The byte order mark determines the encoding, whatever follows it.
     let text = format!("\u{FEFF}{}", String::from_utf8_lossy(bytes));
     let expected = loaded(text.as_bytes(), None);
     for unit in [u16::to_le_bytes, u16::to_be_bytes] {
@@ -115,17 +116,17 @@ fn attack_encodings(bytes: &[u8]) {
         use std::io::Write;
 
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        gzip.write_all(text.as_bytes()).expect("a vector takes everything");
-        assert_eq!(loaded(&gzip.finish().expect("a vector takes everything"), None), expected);
+        gzip.write_all(text.as_bytes()).expect("writing to a Vec cannot fail");
+        assert_eq!(loaded(&gzip.finish().expect("writing to a Vec cannot fail"), None), expected);
         let zstd = compress_to_vec(text.as_bytes(), CompressionLevel::Uncompressed);
         assert_eq!(loaded(&zstd, None), expected);
     }
 }
 
-/// Events that are written in a format which can say everything are read back as they were.
+/// Asserts that arbitrary events round-trip through each lossless format.
 pub(crate) fn attack_writers(bytes: &[u8]) {
     let mut source = Unstructured::new(bytes);
-    let Ok(events) = some(&mut source, 8, any_event) else { return };
+    let Ok(events) = non_empty_vec(&mut source, 8, any_event) else { return };
     for format in [Format::Jsonl, Format::Json, Format::Rash] {
         let bytes = written(&events, format);
         let options =
@@ -136,38 +137,47 @@ pub(crate) fn attack_writers(bytes: &[u8]) {
     }
 }
 
-/// A history in a format, which must be able to hold it.
+/// Encodes `events` in `format`, which must be able to represent them.
 pub(crate) fn written(events: &[Event], format: Format) -> Vec<u8> {
     let mut writer = Writer::new(Vec::new(), format).expect("a format that can be written");
-    events.iter().for_each(|event| writer.write_event(event).expect("a vector takes everything"));
-    writer.finish().expect("a vector takes everything")
+    events
+        .iter()
+        .for_each(|event| writer.write_event(event).expect("writing to a Vec cannot fail"));
+    writer.finish().expect("writing to a Vec cannot fail")
 }
 
-/// All engines say the same of a small history, and so does the definition. Tells whether there is
-/// an order; `None` if the bytes make no history.
+/// Asserts that all engines agree with the oracle on a small history built from `bytes`. Returns
+/// whether it is linearizable, or `None` if `bytes` give no valid history.
 pub(crate) fn attack_engines(bytes: &[u8]) -> Option<bool> {
     let mut source = Unstructured::new(bytes);
     let (model, events) = small_history(&mut source).ok()?;
-    let history = History::from_events(&events).expect("every process does one thing at a time");
+    let history =
+        History::from_events(&events).expect("the operations of a process do not overlap");
     let model: Model = model.parse().expect("a model");
-    // Some results are none that the model knows.
+    // Skip histories with results that the model cannot decode.
     check(&history, &model, &Options::default()).ok()?;
-    let truth = rule(&history, &model);
+    let expected = rule(&history, &model);
     for engine in std::iter::once(None).chain(Engine::ALL.map(Some)) {
         let options = Options { engine, ..Options::default() };
-        hold(&history, &model, &options, &truth, &format!("{model} with {engine:?}: {events:#?}"));
+        hold(
+            &history,
+            &model,
+            &options,
+            &expected,
+            &format!("{model} with {engine:?}: {events:#?}"),
+        );
     }
-    Some(truth.linearizable)
+    Some(expected.linearizable)
 }
 
-/// From one to so many things.
-fn some<T>(
+/// Generates between 1 and `max_len` items.
+fn non_empty_vec<T>(
     source: &mut Unstructured<'_>,
-    most: usize,
-    mut one: impl FnMut(&mut Unstructured<'_>) -> Result<T>,
+    max_len: usize,
+    mut generate: impl FnMut(&mut Unstructured<'_>) -> Result<T>,
 ) -> Result<Vec<T>> {
-    let count = source.int_in_range(1..=most)?;
-    (0..count).map(|_| one(source)).collect()
+    let count = source.int_in_range(1..=max_len)?;
+    (0..count).map(|_| generate(source)).collect()
 }
 
 fn any_event(source: &mut Unstructured<'_>) -> Result<Event> {
@@ -190,7 +200,7 @@ fn any_event(source: &mut Unstructured<'_>) -> Result<Event> {
     })
 }
 
-/// A number in its canonical spelling, which is what a reader gives back.
+/// Generates a number in the canonical spelling, which is the one that readers return.
 fn any_number(source: &mut Unstructured<'_>) -> Result<String> {
     let int: i64 = source.arbitrary()?;
     Ok(match source.int_in_range(0..=3)? {
@@ -201,7 +211,7 @@ fn any_number(source: &mut Unstructured<'_>) -> Result<String> {
     })
 }
 
-/// A value with others in it, so many levels deep.
+/// Generates a value that is nested at most `depth` levels deep.
 fn any_value(source: &mut Unstructured<'_>, depth: usize) -> Result<Value> {
     let inner = |source: &mut Unstructured<'_>| any_value(source, depth - 1);
     Ok(match source.int_in_range(0..=if depth == 0 { 4 } else { 6 })? {
@@ -210,12 +220,12 @@ fn any_value(source: &mut Unstructured<'_>, depth: usize) -> Result<Value> {
         2 => Value::Int(source.arbitrary()?),
         3 => Value::Number(Arc::from(any_number(source)?)),
         4 => Value::text(<&str>::arbitrary(source)?),
-        5 => Value::list(some(source, 3, inner)?),
-        _ => Value::map(some(source, 3, |source| Ok((inner(source)?, inner(source)?)))?),
+        5 => Value::list(non_empty_vec(source, 3, inner)?),
+        _ => Value::map(non_empty_vec(source, 3, |source| Ok((inner(source)?, inner(source)?)))?),
     })
 }
 
-/// What an argument or a result looks like.
+/// Type of an argument or a result.
 #[derive(Clone, Copy, Debug)]
 enum Shape {
     Nil,
@@ -229,7 +239,7 @@ enum Shape {
 }
 
 impl Shape {
-    /// A value; there are few, so that they meet.
+    /// Generates a value from a small domain, so that operations often use the same values.
     fn value(self, source: &mut Unstructured<'_>) -> Result<Value> {
         let small = |source: &mut Unstructured<'_>| Ok(Value::Int(source.int_in_range(0..=3)?));
         Ok(match self {
@@ -238,9 +248,9 @@ impl Shape {
             Shape::Int | Shape::MaybeInt => small(source)?,
             Shape::Bool => Value::Bool(source.arbitrary()?),
             Shape::Pair => Value::list([small(source)?, small(source)?]),
-            Shape::List => Value::list(some(source, 4, small)?.into_iter().skip(1)),
+            Shape::List => Value::list(non_empty_vec(source, 4, small)?.into_iter().skip(1)),
             Shape::Text => Value::text(*source.choose(&["", "a", "b", "ab", "ba", "aa", "abb"])?),
-            Shape::Transaction => Value::list(some(source, 3, |source| {
+            Shape::Transaction => Value::list(non_empty_vec(source, 3, |source| {
                 let f = Value::from(*source.choose(&["read", "write"])?);
                 Ok(Value::list([f, Value::Int(source.int_in_range(0..=1)?), small(source)?]))
             })?),
@@ -248,11 +258,11 @@ impl Shape {
     }
 }
 
-/// A function with its argument and its result.
+/// A function name with the types of its argument and its result.
 type Function = (&'static str, Shape, Shape);
 
 /// Models with their functions.
-const VOCABULARIES: [(&str, &[Function]); 15] = {
+const MODELS: [(&str, &[Function]); 15] = {
     use Shape::{Bool, Int, List, MaybeInt, Nil, Pair, Text, Transaction};
     [
         ("register", &[("read", Nil, MaybeInt), ("write", Int, Nil)]),
@@ -281,15 +291,15 @@ const VOCABULARIES: [(&str, &[Function]); 15] = {
     ]
 };
 
-/// A model and events of few operations, as the bytes have it.
+/// Builds a model name and a small history from the bytes in `source`.
 pub(crate) fn small_history(source: &mut Unstructured<'_>) -> Result<(&'static str, Vec<Event>)> {
-    let (model, functions) = *source.choose(&VOCABULARIES)?;
+    let (model, functions) = *source.choose(&MODELS)?;
     let mut rng = ChaCha8Rng::seed_from_u64(source.arbitrary()?);
-    let deeds = some(source, brute::LIMIT, |source| {
+    let operations = non_empty_vec(source, brute::LIMIT, |source| {
         let (f, input, output) = *source.choose(functions)?;
         let call = source.int_in_range(0..=2 * brute::LIMIT as u32)?;
         let kinds = [EventType::Ok, EventType::Ok, EventType::Ok, EventType::Info, EventType::Fail];
-        Ok(Deed {
+        Ok(Operation {
             f,
             key: None,
             input: input.value(source)?,
@@ -299,5 +309,5 @@ pub(crate) fn small_history(source: &mut Unstructured<'_>) -> Result<(&'static s
             ret: call + source.int_in_range(0..=brute::LIMIT as u32)?,
         })
     })?;
-    Ok((model, events(&deeds, &mut rng)))
+    Ok((model, events(&operations, &mut rng)))
 }

@@ -1,5 +1,5 @@
-//! Whatever a check says, held to the definition: the verdict, the first bad return, the witness,
-//! the proof, and the minimal sub-history.
+//! Compares the result of a check with a brute-force oracle: the verdict, the first operation that
+//! cannot be linearized, the witness, the proof and the minimal counterexample.
 
 use rashomon_checker::explain::Role;
 use rashomon_checker::history::{NEVER, OpId};
@@ -7,51 +7,57 @@ use rashomon_checker::linearizability::{Limit, Options, Resource, Verdict, brute
 use rashomon_checker::model::{Call, Model, Part, Specification, Visitor};
 use rashomon_checker::{Cause, Explanation, History};
 
-/// Asks the definition.
-struct Truth;
+/// Visitor that decides linearizability by brute force.
+struct Oracle;
 
-/// What the definition says of a history.
+/// The oracle's result for a history.
 #[derive(Debug)]
 pub(crate) struct Ruling {
     pub(crate) linearizable: bool,
-    /// For each object that is violated, the first return at which no order is left, those that
-    /// come first in the whole history first.
-    bad: Vec<OpId>,
+    /// For each object with a violation, the first operation that cannot be linearized, in
+    /// completion order.
+    first_violations: Vec<OpId>,
 }
 
-fn explained<S: Specification>(part: &Part<S>, calls: &[Call<S::Operation>]) -> bool {
+fn is_linearizable<S: Specification>(part: &Part<S>, calls: &[Call<S::Operation>]) -> bool {
     brute::linearizable(&part.specification, calls).expect("few operations")
 }
 
-/// The part as it was when the completion with this rank had just happened.
+/// Returns the calls of `part` as they were just after the completion with `rank`.
 fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
-    let begun = part.calls.iter().filter(|call| call.call < rank).cloned();
+    let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
     let cut = |call: Call<S::Operation>| Call {
         ret: if call.ret > rank { NEVER } else { call.ret },
         ..call
     };
-    let says_nothing =
+    let is_pending_read =
         |call: &Call<_>| call.ret == NEVER && part.specification.is_read(&call.operation);
-    begun.map(cut).filter(|call| !says_nothing(call)).collect()
+    invoked.map(cut).filter(|call| !is_pending_read(call)).collect()
 }
 
-impl Visitor for Truth {
+impl Visitor for Oracle {
     type Output = Ruling;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Ruling {
-        let linearizable = parts.iter().all(|part| explained(part, &part.calls));
-        let first_bad = |part: &Part<S>| {
+        let linearizable = parts.iter().all(|part| is_linearizable(part, &part.calls));
+        let first_violation = |part: &Part<S>| {
             let completed = part.calls.iter().filter(|call| call.ret != NEVER);
-            let bad = completed.filter(|call| !explained(part, &prefix(part, call.ret)));
-            bad.map(|call| (call.ret, call.id)).min()
+            let first_violations =
+                completed.filter(|call| !is_linearizable(part, &prefix(part, call.ret)));
+            first_violations.map(|call| (call.ret, call.id)).min()
         };
-        let mut bad: Vec<(u32, OpId)> = parts.iter().filter_map(first_bad).collect();
-        bad.sort_unstable();
-        Ruling { linearizable, bad: bad.into_iter().map(|(_, id)| id).collect() }
+        let mut first_violations: Vec<(u32, OpId)> =
+            parts.iter().filter_map(first_violation).collect();
+        first_violations.sort_unstable();
+        Ruling {
+            linearizable,
+            first_violations: first_violations.into_iter().map(|(_, id)| id).collect(),
+        }
     }
 }
 
-/// Whether a sub-history is a violation by definition, after the operations that come before it.
+/// Visitor that decides by brute force whether the operations `of` are a violation, starting from
+/// the state that the operations `before` produce.
 struct IsViolation<'a> {
     before: &'a [OpId],
     of: &'a [OpId],
@@ -77,9 +83,9 @@ impl Visitor for IsViolation<'_> {
     }
 }
 
-/// Whether what a cause claims is true in every order that the rest of the history allows: the
-/// unplaced operation is impossible there once its newer evidence has taken effect, or from the
-/// beginning if there is none.
+/// Visitor that verifies the claim of an explanation's cause in every order that the rest of the
+/// history allows. The marked operation must be illegal once the newer write in the proof has taken
+/// effect, or from the start if the proof has none.
 struct ClaimHolds<'a>(&'a Explanation);
 
 impl Visitor for ClaimHolds<'_> {
@@ -96,7 +102,10 @@ impl Visitor for ClaimHolds<'_> {
             return false;
         };
         let mut rest = prefix(part, rank);
-        let at = rest.iter().position(|call| call.id == self.0.operation).expect("begun");
+        let at = rest
+            .iter()
+            .position(|call| call.id == self.0.operation)
+            .expect("the operation is in its own prefix");
         let stuck = rest.remove(at);
         let in_time = |id: OpId| rest.iter().any(|call| call.id == id && call.ret < stuck.call);
         after.is_none_or(in_time)
@@ -104,7 +113,7 @@ impl Visitor for ClaimHolds<'_> {
     }
 }
 
-/// Whether an operation is impossible in all states from here on, once `after` has taken effect.
+/// Returns whether `stuck` is illegal in every reachable state in which `after` has taken effect.
 fn stays_impossible<S: Specification>(
     part: &Part<S>,
     state: &S::State,
@@ -128,15 +137,16 @@ fn stays_impossible<S: Specification>(
     })
 }
 
-/// An operation that could be left out of a minimal sub-history: that overwrites nothing, and whom
-/// nobody else there can have observed. The sub-history would still have to be a violation.
-struct Needless<'a>(&'a Explanation);
+/// Visitor that finds a redundant operation in a minimal counterexample: one that overwrites
+/// nothing, that no other operation can have observed, and without which the rest is still a
+/// violation.
+struct FindRedundant<'a>(&'a Explanation);
 
-impl Visitor for Needless<'_> {
+impl Visitor for FindRedundant<'_> {
     type Output = Option<OpId>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Option<OpId> {
-        let Needless(explanation) = self;
+        let FindRedundant(explanation) = self;
         let is_stuck = |call: &Call<S::Operation>| call.id == explanation.operation;
         let part = parts.iter().find(|part| part.calls.iter().any(is_stuck))?;
         let specification = &part.specification;
@@ -148,7 +158,7 @@ impl Visitor for Needless<'_> {
         let until = prefix(part, part.calls.iter().find(|call| is_stuck(call))?.ret);
         let minimal = until.iter().filter(|call| explanation.minimal.contains(&call.id));
         let minimal: Vec<Call<S::Operation>> = minimal.cloned().collect();
-        let could_go = |call: &&Call<S::Operation>| {
+        let is_redundant = |call: &&Call<S::Operation>| {
             let needs = |other: &Call<S::Operation>| {
                 specification.observes(&other.operation, &call.operation)
                     || specification.inseparable(&other.operation, &call.operation)
@@ -160,41 +170,49 @@ impl Visitor for Needless<'_> {
                 && !others().any(needs)
                 && brute::linearizable_from(specification, &start, &rest) == Some(false)
         };
-        minimal.iter().find(could_go).map(|call| call.id)
+        minimal.iter().find(is_redundant).map(|call| call.id)
     }
 }
 
-/// What the definition says of a history.
+/// Decides `history` by brute force.
 pub(crate) fn rule(history: &History, model: &Model) -> Ruling {
-    let truth = model.decode(history, Truth).expect("the model reads what was generated for it");
-    assert_eq!(truth.linearizable, truth.bad.is_empty(), "{truth:?}");
-    truth
+    let expected = model.decode(history, Oracle).expect("the model decodes its generated history");
+    assert_eq!(expected.linearizable, expected.first_violations.is_empty(), "{expected:?}");
+    expected
 }
 
-/// Holds a check to the definition; says whether there is an order, or `None` if the engine that
-/// was asked for cannot tell. Without time for it, the explanation is not looked at.
+/// Asserts that the check agrees with `expected`. Returns whether `history` is linearizable, or
+/// `None` if the requested engine cannot decide it. The explanation is verified unless its limit is
+/// zero steps.
 pub(crate) fn hold(
     history: &History,
     model: &Model,
     options: &Options,
-    truth: &Ruling,
+    expected: &Ruling,
     context: &str,
 ) -> Option<bool> {
     match check(history, model, options).expect(context) {
         Verdict::Valid(witness) => {
-            assert!(truth.linearizable, "{context}: the engine accepts what no order explains");
+            assert!(
+                expected.linearizable,
+                "{context}: the engine accepts a history that is not linearizable"
+            );
             certify(history, model, &witness)
                 .unwrap_or_else(|error| panic!("{context}: {error}: {witness:?}"));
             Some(true)
         }
         Verdict::Invalid(explanation) => {
-            assert!(!truth.linearizable, "{context}: an order explains what the engine rejects");
-            // One engine alone may have nothing to say of the object that is violated first.
-            let first = if options.engine.is_none() { 1 } else { truth.bad.len() };
-            let is_first = truth.bad.iter().take(first).any(|&bad| bad == explanation.operation);
-            assert!(is_first, "{context}: {truth:?} but {explanation:?}");
+            assert!(!expected.linearizable, "{context}: the engine rejects a linearizable history");
+            // A forced engine may be unable to decide the object with the earliest violation.
+            let first = if options.engine.is_none() { 1 } else { expected.first_violations.len() };
+            let is_first = expected
+                .first_violations
+                .iter()
+                .take(first)
+                .any(|&first_violations| first_violations == explanation.operation);
+            assert!(is_first, "{context}: {expected:?} but {explanation:?}");
             if options.explanation_limit != Limit::Steps(0) {
-                hold_explanation(history, model, &explanation, context);
+                check_explanation(history, model, &explanation, context);
             }
             Some(false)
         }
@@ -205,7 +223,7 @@ pub(crate) fn hold(
     }
 }
 
-fn hold_explanation(history: &History, model: &Model, explanation: &Explanation, context: &str) {
+fn check_explanation(history: &History, model: &Model, explanation: &Explanation, context: &str) {
     let is_violation = |of: &[OpId]| {
         let before = explanation.start.as_ref().map_or(&[][..], |start| &start.operations);
         model.decode(history, IsViolation { before, of }).expect(context)
@@ -213,14 +231,14 @@ fn hold_explanation(history: &History, model: &Model, explanation: &Explanation,
     assert!(explanation.is_minimal, "{context}: {explanation:?}");
     assert!(is_violation(&explanation.minimal), "{context}: {explanation:?}");
     assert!(explanation.minimal.contains(&explanation.operation), "{context}: {explanation:?}");
-    if let Some(needless) = model.decode(history, Needless(explanation)).expect(context) {
-        panic!("{context}: {needless:?} could be left out: {explanation:?}");
+    if let Some(redundant) = model.decode(history, FindRedundant(explanation)).expect(context) {
+        panic!("{context}: {redundant:?} could be left out: {explanation:?}");
     }
-    let claims = match explanation.cause {
+    let has_claim = match explanation.cause {
         Cause::ValueFromNowhere | Cause::ValueFromTheFuture | Cause::ReadOfFailedWrite => true,
         _ => explanation.proof.iter().any(|step| [Role::Newer, Role::Missed].contains(&step.role)),
     };
-    if claims {
+    if has_claim {
         let holds = model.decode(history, ClaimHolds(explanation)).expect(context);
         assert!(holds, "{context}: {explanation:?}");
     }

@@ -1,4 +1,5 @@
-//! Random small histories: some drawn blindly, some from a simulated object and then disturbed.
+//! Generates small random histories. Results are either random, or come from a simulated object and
+//! are then sometimes corrupted.
 
 mod recording;
 
@@ -7,9 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
 use rashomon_checker::history::{EventType, Value};
 
-pub(crate) use recording::{Deed, events};
+pub(crate) use recording::{Operation, events};
 
-/// The models that histories are generated for, with the name to check them by.
+/// Kind of object that a history is generated for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Workload {
     Register,
@@ -32,7 +33,8 @@ pub(crate) const WORKLOADS: [Workload; 7] = [
 ];
 
 impl Workload {
-    /// The name of the model, with options that exercise both meanings of a nil read.
+    /// Returns a model name for this workload, with random options that cover both meanings of a
+    /// nil read.
     pub(crate) fn model(self, rng: &mut impl Rng) -> &'static str {
         let pick =
             |rng: &mut dyn Rng, names: &[&'static str]| names[rng.random_range(0..names.len())];
@@ -45,34 +47,37 @@ impl Workload {
         }
     }
 
-    fn small(rng: &mut impl Rng) -> Value {
+    fn small_int(rng: &mut impl Rng) -> Value {
         Value::Int(rng.random_range(0..3))
     }
 
-    /// What is appended must not always be told apart: tokens repeat, and join ambiguously.
+    /// Returns a value to write or append. Tokens repeat, and their concatenations are ambiguous on
+    /// purpose.
     fn token(self, rng: &mut impl Rng) -> Value {
         match self {
             Workload::KvText => Value::text(["a", "b", "ab", "c"][rng.random_range(0..4)]),
-            _ => Self::small(rng),
+            _ => Self::small_int(rng),
         }
     }
 
     fn invocation(self, rng: &mut impl Rng) -> (&'static str, Value) {
-        let die = rng.random_range(0..10);
+        let roll = rng.random_range(0..10);
         match self {
-            Workload::Register if die < 5 => ("read", Value::Nil),
-            Workload::Register => ("write", Self::small(rng)),
-            Workload::CasRegister if die < 4 => ("read", Value::Nil),
-            Workload::CasRegister if die < 7 => ("write", Self::small(rng)),
-            Workload::CasRegister => ("cas", Value::list([Self::small(rng), Self::small(rng)])),
+            Workload::Register if roll < 5 => ("read", Value::Nil),
+            Workload::Register => ("write", Self::small_int(rng)),
+            Workload::CasRegister if roll < 4 => ("read", Value::Nil),
+            Workload::CasRegister if roll < 7 => ("write", Self::small_int(rng)),
+            Workload::CasRegister => {
+                ("cas", Value::list([Self::small_int(rng), Self::small_int(rng)]))
+            }
             Workload::MultiRegister => ("txn", self.transaction(rng)),
-            Workload::KvWhole if die < 5 => ("get", Value::Nil),
+            Workload::KvWhole if roll < 5 => ("get", Value::Nil),
             Workload::KvWhole => ("put", self.token(rng)),
-            Workload::KvText | Workload::KvList if die < 5 => ("get", Value::Nil),
-            Workload::KvText | Workload::KvList if die < 9 => ("append", self.token(rng)),
+            Workload::KvText | Workload::KvList if roll < 5 => ("get", Value::Nil),
+            Workload::KvText | Workload::KvList if roll < 9 => ("append", self.token(rng)),
             Workload::KvText => ("put", self.token(rng)),
             Workload::KvList => ("put", Value::list([self.token(rng)])),
-            Workload::Mutex if die < 5 => ("acquire", Value::Nil),
+            Workload::Mutex if roll < 5 => ("acquire", Value::Nil),
             Workload::Mutex => ("release", Value::Nil),
         }
     }
@@ -92,7 +97,7 @@ impl Workload {
         Value::list((0..steps).map(|_| step(rng)).collect::<Vec<_>>())
     }
 
-    /// A result drawn without looking at any state.
+    /// Returns a random result, independent of any state.
     fn random_output(self, f: &str, input: &Value, rng: &mut impl Rng) -> Value {
         match (self, f) {
             (_, "cas") => match rng.random_range(0..4) {
@@ -124,13 +129,13 @@ impl Workload {
                 (0..rng.random_range(0..3)).map(|_| self.token(rng)).collect::<Vec<_>>(),
             ),
             (_, "read" | "get") if rng.random_range(0..6) == 0 => Value::Nil,
-            (_, "read" | "get") => Self::small(rng),
+            (_, "read" | "get") => Self::small_int(rng),
             _ => input.clone(),
         }
     }
 }
 
-/// A tiny object of each kind, to simulate.
+/// Simulated object, with the state for every workload.
 #[derive(Clone, Debug, Default)]
 struct Object {
     value: Value,
@@ -140,7 +145,7 @@ struct Object {
 }
 
 impl Object {
-    /// Carries out an operation; `None` if it fails without effect.
+    /// Executes an operation. Returns `None` if it fails without effect.
     fn apply(&mut self, workload: Workload, f: &str, input: &Value) -> Option<Value> {
         match (workload, f) {
             (Workload::MultiRegister, _) => Some(self.transact(input)),
@@ -197,12 +202,16 @@ impl Object {
     }
 }
 
-/// A history of a few operations on one object.
-pub(crate) fn deeds(workload: Workload, rng: &mut ChaCha8Rng, max: usize) -> Vec<Deed> {
+/// Generates between 1 and `max` operations on one object.
+pub(crate) fn random_operations(
+    workload: Workload,
+    rng: &mut ChaCha8Rng,
+    max: usize,
+) -> Vec<Operation> {
     let count = rng.random_range(1..=max);
     let mut points: Vec<u32> = (0..2 * count as u32).collect();
     points.shuffle(rng);
-    let mut deeds: Vec<Deed> = points
+    let mut operations: Vec<Operation> = points
         .chunks(2)
         .map(|ends| {
             let (f, input) = workload.invocation(rng);
@@ -213,54 +222,57 @@ pub(crate) fn deeds(workload: Workload, rng: &mut ChaCha8Rng, max: usize) -> Vec
                 _ => EventType::Ok,
             };
             let (call, ret) = (ends[0].min(ends[1]), ends[0].max(ends[1]));
-            Deed { f, key: None, input, output, kind, call, ret }
+            Operation { f, key: None, input, output, kind, call, ret }
         })
         .collect();
     if rng.random_bool(0.6) {
-        simulate(workload, rng, &mut deeds);
+        simulate(workload, rng, &mut operations);
     }
-    deeds.sort_by_key(|deed| deed.call);
-    deeds
+    operations.sort_by_key(|operation| operation.call);
+    operations
 }
 
-/// Gives the operations the results that one object would have given, and spoils some.
-fn simulate(workload: Workload, rng: &mut ChaCha8Rng, deeds: &mut [Deed]) {
-    let point = |deed: &Deed, rng: &mut ChaCha8Rng| {
-        let late = if deed.kind == EventType::Info { 1000 } else { deed.ret * 10 };
-        rng.random_range(deed.call * 10..=late.max(deed.call * 10))
+/// Assigns the results that a real object would have returned, then corrupts one half of the time.
+fn simulate(workload: Workload, rng: &mut ChaCha8Rng, operations: &mut [Operation]) {
+    let point = |operation: &Operation, rng: &mut ChaCha8Rng| {
+        let late = if operation.kind == EventType::Info { 1000 } else { operation.ret * 10 };
+        rng.random_range(operation.call * 10..=late.max(operation.call * 10))
     };
-    let mut order: Vec<(u32, usize)> =
-        deeds.iter().enumerate().map(|(index, deed)| (point(deed, rng), index)).collect();
+    let mut order: Vec<(u32, usize)> = operations
+        .iter()
+        .enumerate()
+        .map(|(index, operation)| (point(operation, rng), index))
+        .collect();
     order.sort_unstable();
     let mut object = Object::default();
     for (_, index) in order {
-        let deed = &mut deeds[index];
-        let happens = match deed.kind {
+        let operation = &mut operations[index];
+        let happens = match operation.kind {
             EventType::Fail => false,
             EventType::Info => rng.random_bool(0.5),
             EventType::Ok | EventType::Invoke => true,
         };
         if happens {
-            match object.apply(workload, deed.f, &deed.input) {
-                Some(output) => deed.output = output,
-                None => deed.kind = EventType::Fail,
+            match object.apply(workload, operation.f, &operation.input) {
+                Some(output) => operation.output = output,
+                None => operation.kind = EventType::Fail,
             }
         }
     }
     if rng.random_bool(0.5) {
-        let deed = &mut deeds[rng.random_range(0..deeds.len())];
-        deed.output = workload.random_output(deed.f, &deed.input, rng);
+        let operation = &mut operations[rng.random_range(0..operations.len())];
+        operation.output = workload.random_output(operation.f, &operation.input, rng);
     }
 }
 
-/// A history of one or two objects from a seed.
+/// Generates a history of one or two objects from `seed`.
 pub(crate) fn history(workload: Workload, seed: u64, max: usize) -> (History, ChaCha8Rng) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let mut all = deeds(workload, &mut rng, max);
+    let mut all = random_operations(workload, &mut rng, max);
     if rng.random_bool(0.2) {
-        all.iter_mut().for_each(|deed| deed.key = Some(Value::from("x")));
-        let mut more = deeds(workload, &mut rng, max);
-        more.iter_mut().for_each(|deed| deed.key = Some(Value::from("y")));
+        all.iter_mut().for_each(|operation| operation.key = Some(Value::from("x")));
+        let mut more = random_operations(workload, &mut rng, max);
+        more.iter_mut().for_each(|operation| operation.key = Some(Value::from("y")));
         all.append(&mut more);
     }
     let events = events(&all, &mut rng);

@@ -1,4 +1,4 @@
-//! Operations with their ends in time, and the many ways in which a recorder may tell them.
+//! Converts generated operations to events, in the various ways that a recorder may write them.
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 
-/// What a generated operation does, and how it ended.
+/// A generated operation, with its outcome and its interval.
 #[derive(Clone, Debug)]
-pub(crate) struct Deed {
+pub(crate) struct Operation {
     pub(crate) f: &'static str,
     pub(crate) key: Option<Value>,
     pub(crate) input: Value,
@@ -18,19 +18,20 @@ pub(crate) struct Deed {
     pub(crate) ret: u32,
 }
 
-/// The deeds as a recording: with times or without, with equal times, in any order of lines that
-/// the times allow, and with processes that are used again.
-pub(crate) fn events(deeds: &[Deed], rng: &mut ChaCha8Rng) -> Vec<Event> {
+/// Converts `operations` to events. Chooses at random whether they have times, how coarse the clock
+/// is, and the order of events with equal times. Process IDs are reused.
+pub(crate) fn events(operations: &[Operation], rng: &mut ChaCha8Rng) -> Vec<Event> {
     let timed = rng.random_bool(0.7);
     let coarse = if timed { rng.random_range(1..4) } else { 1 };
     let mut points: Vec<(u32, u32, usize, bool)> = Vec::new();
-    for (index, deed) in deeds.iter().enumerate() {
-        let (call, ret) = (deed.call / coarse, deed.ret / coarse);
+    for (index, operation) in operations.iter().enumerate() {
+        let (call, ret) = (operation.call / coarse, operation.ret / coarse);
         let (early, late) = (rng.random_range(0..1000), rng.random_range(1000..2000));
-        // Lines of one instant come in any order, but a completion never before its invocation.
+        // Events with equal times come in any order, except that a completion follows its
+        // invocation.
         let call_line = if call == ret || rng.random_bool(0.5) { early } else { late };
         points.push((call, call_line, index, false));
-        let missing = deed.kind == EventType::Info && rng.random_bool(0.3);
+        let missing = operation.kind == EventType::Info && rng.random_bool(0.3);
         if !missing {
             points.push((
                 ret,
@@ -42,10 +43,10 @@ pub(crate) fn events(deeds: &[Deed], rng: &mut ChaCha8Rng) -> Vec<Event> {
     }
     points.sort_unstable();
     let mut free: Vec<(u32, u64)> = Vec::new();
-    let (mut process_of, mut processes) = (vec![0; deeds.len()], 0);
+    let (mut process_of, mut processes) = (vec![0; operations.len()], 0);
     let mut events = Vec::new();
     for (line, &(time, _, index, is_return)) in points.iter().enumerate() {
-        let deed = &deeds[index];
+        let operation = &operations[index];
         if !is_return {
             let reusable = free.iter().position(|&(since, _)| since < time);
             process_of[index] = match reusable {
@@ -55,17 +56,17 @@ pub(crate) fn events(deeds: &[Deed], rng: &mut ChaCha8Rng) -> Vec<Event> {
                     processes
                 }
             };
-        } else if deed.kind != EventType::Info {
+        } else if operation.kind != EventType::Info {
             free.push((time, process_of[index]));
         }
         events.push(Event {
             index: line as u64,
             time: timed.then_some(u64::from(time)),
             process: Process::Client(process_of[index]),
-            kind: if is_return { deed.kind } else { EventType::Invoke },
-            f: Arc::from(deed.f),
-            key: deed.key.clone(),
-            value: if is_return { deed.output.clone() } else { deed.input.clone() },
+            kind: if is_return { operation.kind } else { EventType::Invoke },
+            f: Arc::from(operation.f),
+            key: operation.key.clone(),
+            value: if is_return { operation.output.clone() } else { operation.input.clone() },
             node: None,
             error: None,
             line: line as u32 + 1,

@@ -1,4 +1,4 @@
-//! Random small histories of data structures: what is put in is mostly different each time.
+//! Generates small random histories of data structures. Inserted values are mostly unique.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 
-use crate::support::{Deed, events};
+use crate::support::{Operation, events};
 
 /// Data structures that histories are generated for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,33 +35,35 @@ pub(crate) const STRUCTURES: [Structure; 9] = [
     Structure::FencingToken,
 ];
 
-/// What a history is made of.
-struct Flavour {
+/// Random parameters of one history.
+struct Parameters {
     structure: Structure,
     count: i64,
-    /// How probable it is that something is put in again, or that a set does not say what changed.
-    vague: f64,
-    /// How probable it is that an operation crashes.
+    /// Probability that a value is inserted again, or that a set does not report whether it
+    /// changed.
+    ambiguity: f64,
+    /// Probability that an operation is indeterminate.
     crash: f64,
-    /// What is added to a counter.
+    /// Amounts that may be added to a counter.
     steps: Vec<i64>,
-    /// Whether additions to a counter return the sum, and if so, whether that after them.
-    tells: Option<bool>,
-    /// Whether the greatest comes out first.
+    /// Whether an addition to a counter returns the new sum (`true`), the old sum (`false`) or
+    /// neither.
+    returns_new_sum: Option<bool>,
+    /// Whether a priority queue returns its largest element first.
     max: bool,
 }
 
-impl Flavour {
+impl Parameters {
     fn new(structure: Structure, count: usize, rng: &mut impl Rng) -> Self {
         let steps: [&[i64]; 4] = [&[1], &[-2], &[0, 1], &[1, 2, -1]];
-        Flavour {
+        Parameters {
             structure,
             count: count as i64,
-            vague: [0.0, 0.0, 0.0, 0.2][rng.random_range(0..4)],
+            ambiguity: [0.0, 0.0, 0.0, 0.2][rng.random_range(0..4)],
             crash: [0.0, 0.15, 0.4][rng.random_range(0..3)],
             steps: steps[rng.random_range(0..4)].to_vec(),
             max: rng.random(),
-            tells: [None, None, Some(false), Some(true)][rng.random_range(0..4)],
+            returns_new_sum: [None, None, Some(false), Some(true)][rng.random_range(0..4)],
         }
     }
 
@@ -80,37 +82,38 @@ impl Flavour {
         }
     }
 
-    /// A function and its argument; `fresh` is an integer for it alone.
+    /// Returns a random function and argument. `fresh` is an integer that is unique to this
+    /// operation.
     fn invocation(&self, fresh: i64, rng: &mut impl Rng) -> (&'static str, Value) {
-        let again = rng.random_bool(self.vague);
+        let again = rng.random_bool(self.ambiguity);
         let item = Value::Int(if again { rng.random_range(0..self.count) } else { fresh });
-        let die = rng.random_range(0..10);
+        let roll = rng.random_range(0..10);
         match self.structure {
-            Structure::Queue if die < 5 => ("enqueue", item),
+            Structure::Queue if roll < 5 => ("enqueue", item),
             Structure::Queue => ("dequeue", Value::Nil),
-            Structure::Stack if die < 5 => ("push", item),
+            Structure::Stack if roll < 5 => ("push", item),
             Structure::Stack => ("pop", Value::Nil),
-            Structure::PriorityQueue if die < 5 => ("insert", item),
+            Structure::PriorityQueue if roll < 5 => ("insert", item),
             Structure::PriorityQueue => ("poll", Value::Nil),
             Structure::Set => {
-                let f = if die < 4 { "add" } else { ["remove", "contains"][die as usize % 2] };
+                let f = if roll < 4 { "add" } else { ["remove", "contains"][roll as usize % 2] };
                 (f, Value::Int(rng.random_range(0..2)))
             }
-            Structure::GrowOnlySet if die < 5 => ("add", Value::Int(rng.random_range(0..4))),
-            Structure::Counter if die < 6 => {
+            Structure::GrowOnlySet if roll < 5 => ("add", Value::Int(rng.random_range(0..4))),
+            Structure::Counter if roll < 6 => {
                 ("add", Value::Int(self.steps[rng.random_range(0..self.steps.len())]))
             }
             Structure::GrowOnlySet | Structure::Counter => ("read", Value::Nil),
-            Structure::OwnerLock if die == 0 => ("renew", Value::Nil),
-            Structure::Mutex | Structure::OwnerLock if die < 6 => ("acquire", Value::Nil),
-            Structure::FencingToken if die < 9 => ("acquire", Value::Nil),
+            Structure::OwnerLock if roll == 0 => ("renew", Value::Nil),
+            Structure::Mutex | Structure::OwnerLock if roll < 6 => ("acquire", Value::Nil),
+            Structure::FencingToken if roll < 9 => ("acquire", Value::Nil),
             Structure::Mutex | Structure::OwnerLock | Structure::FencingToken => {
                 ("release", Value::Nil)
             }
         }
     }
 
-    /// A result drawn without looking at any state.
+    /// Returns a random result, independent of any state.
     fn result(&self, f: &str, input: &Value, rng: &mut impl Rng) -> Value {
         match (self.structure, f) {
             (_, "dequeue" | "pop" | "poll") if rng.random_ratio(1, 5) => Value::Nil,
@@ -126,7 +129,7 @@ impl Flavour {
                 }
                 Value::list(elements)
             }
-            (Structure::Counter, f) if f == "read" || self.tells.is_some() => {
+            (Structure::Counter, f) if f == "read" || self.returns_new_sum.is_some() => {
                 Value::Int(rng.random_range(-3..5))
             }
             (Structure::FencingToken, "acquire") => Value::Int(rng.random_range(0..6)),
@@ -134,16 +137,16 @@ impl Flavour {
         }
     }
 
-    /// What a set says of a change, if it says anything.
+    /// Returns the result of an `add` or `remove` on a set, which may omit whether the set changed.
     fn change(&self, changed: bool, element: &Value, rng: &mut impl Rng) -> Value {
-        match rng.random_bool(self.vague) {
+        match rng.random_bool(self.ambiguity) {
             true => [Value::Nil, element.clone()][rng.random_range(0..2)].clone(),
             false => Value::Bool(changed),
         }
     }
 }
 
-/// A tiny structure of each kind, to simulate.
+/// Simulated object, with the state for every structure.
 #[derive(Default)]
 struct Object {
     items: Vec<i64>,
@@ -153,52 +156,52 @@ struct Object {
 }
 
 impl Object {
-    /// Carries out an operation of a process; `None` if it fails without effect.
+    /// Executes an operation for a process. Returns `None` if it fails without effect.
     fn apply(
         &mut self,
-        flavour: &Flavour,
+        parameters: &Parameters,
         (f, input, process): (&str, &Value, u64),
         rng: &mut impl Rng,
     ) -> Option<Value> {
         let argument = input.as_int().unwrap_or_default();
-        let process = if flavour.structure == Structure::Mutex { 0 } else { process };
+        let process = if parameters.structure == Structure::Mutex { 0 } else { process };
         Some(match f {
             "enqueue" | "push" | "insert" => {
                 self.items.push(argument);
                 input.clone()
             }
             "dequeue" | "pop" | "poll" => {
-                let by_urgency = |&place: &usize| match flavour.max {
-                    true => -self.items[place],
-                    false => self.items[place],
+                let priority = |&index: &usize| match parameters.max {
+                    true => -self.items[index],
+                    false => self.items[index],
                 };
                 let next = match f {
                     "dequeue" => (0..self.items.len()).next(),
                     "pop" => (0..self.items.len()).next_back(),
-                    _ => (0..self.items.len()).min_by_key(by_urgency),
+                    _ => (0..self.items.len()).min_by_key(priority),
                 };
-                next.map_or(Value::Nil, |place| Value::Int(self.items.remove(place)))
+                next.map_or(Value::Nil, |index| Value::Int(self.items.remove(index)))
             }
-            "add" if flavour.structure == Structure::Counter => {
+            "add" if parameters.structure == Structure::Counter => {
                 let before = self.sum;
                 self.sum += argument;
-                match flavour.tells {
+                match parameters.returns_new_sum {
                     None => input.clone(),
                     Some(after) => Value::Int(if after { self.sum } else { before }),
                 }
             }
             "add" => {
                 let changed = self.elements.insert(argument);
-                flavour.change(changed, input, rng)
+                parameters.change(changed, input, rng)
             }
             "remove" => {
                 let changed = self.elements.remove(&argument);
-                flavour.change(changed, input, rng)
+                parameters.change(changed, input, rng)
             }
             "contains" => Value::Bool(self.elements.contains(&argument)),
-            "read" if flavour.structure == Structure::Counter => Value::Int(self.sum),
+            "read" if parameters.structure == Structure::Counter => Value::Int(self.sum),
             "read" => Value::list(self.elements.iter().copied().map(Value::Int)),
-            "acquire" if flavour.structure == Structure::FencingToken => {
+            "acquire" if parameters.structure == Structure::FencingToken => {
                 self.sum += rng.random_range(1..3);
                 Value::Int(self.sum)
             }
@@ -216,52 +219,53 @@ impl Object {
     }
 }
 
-/// A history of a few operations from a seed, and the name of its model.
+/// Generates a history of up to `max` operations from `seed`, and returns it with the name of its
+/// model.
 pub(crate) fn structure(structure: Structure, seed: u64, max: usize) -> (History, &'static str) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let count = rng.random_range(1..=max);
-    let flavour = Flavour::new(structure, count, &mut rng);
+    let parameters = Parameters::new(structure, count, &mut rng);
     let mut points: Vec<u32> = (0..2 * count as u32).collect();
     points.shuffle(&mut rng);
     let mut fresh: Vec<i64> = (0..count as i64).collect();
     fresh.shuffle(&mut rng);
-    let mut deeds: Vec<Deed> = points
+    let mut operations: Vec<Operation> = points
         .chunks(2)
         .zip(fresh)
         .map(|(ends, fresh)| {
-            let (f, input) = flavour.invocation(fresh, &mut rng);
-            let output = flavour.result(f, &input, &mut rng);
-            let kind = match rng.random_bool(flavour.crash) {
+            let (f, input) = parameters.invocation(fresh, &mut rng);
+            let output = parameters.result(f, &input, &mut rng);
+            let kind = match rng.random_bool(parameters.crash) {
                 true => EventType::Info,
                 false if rng.random_ratio(1, 20) => EventType::Fail,
                 false => EventType::Ok,
             };
             let (call, ret) = (ends[0].min(ends[1]), ends[0].max(ends[1]));
-            Deed { f, key: None, input, output, kind, call, ret }
+            Operation { f, key: None, input, output, kind, call, ret }
         })
         .collect();
-    deeds.sort_by_key(|deed| deed.call);
+    operations.sort_by_key(|operation| operation.call);
     if rng.random_ratio(1, 10) {
-        deeds.iter_mut().for_each(|deed| deed.key = Some(Value::from("x")));
+        operations.iter_mut().for_each(|operation| operation.key = Some(Value::from("x")));
     }
-    let mut events = events(&deeds, &mut rng);
+    let mut events = events(&operations, &mut rng);
     if rng.random_bool(0.7) {
-        simulate(&flavour, &mut events, &mut rng);
+        simulate(&parameters, &mut events, &mut rng);
     }
     let history = History::from_events(&events)
         .unwrap_or_else(|error| panic!("seed {seed} of {structure:?}: {error}\n{events:#?}"));
-    (history, flavour.model())
+    (history, parameters.model())
 }
 
-/// Gives the operations the results that one object would have given, and spoils some.
-fn simulate(flavour: &Flavour, events: &mut [Event], rng: &mut ChaCha8Rng) {
-    // Invocations with their completions, each at a random instant between.
+/// Assigns the results that a real object would have returned, then may corrupt one.
+fn simulate(parameters: &Parameters, events: &mut [Event], rng: &mut ChaCha8Rng) {
+    // Pair invocations with completions, and choose a random linearization point for each pair.
     let mut operations: Vec<(usize, usize, Option<usize>)> = Vec::new();
     for (line, event) in events.iter().enumerate() {
         if event.kind == EventType::Invoke {
-            let of_it = |other: &Event| other.process == event.process;
+            let is_same_process = |other: &Event| other.process == event.process;
             let completion =
-                events[line + 1..].iter().position(of_it).map(|after| line + 1 + after);
+                events[line + 1..].iter().position(is_same_process).map(|after| line + 1 + after);
             let certain = completion.filter(|&end| events[end].kind != EventType::Info);
             let end = certain.unwrap_or(2 * events.len());
             operations.push((rng.random_range(10 * line..10 * end), line, completion));
@@ -281,7 +285,7 @@ fn simulate(flavour: &Flavour, events: &mut [Event], rng: &mut ChaCha8Rng) {
         }
         let Process::Client(process) = events[line].process else { continue };
         let invoked = (&*events[line].f.clone(), &events[line].value.clone(), process);
-        match (object.apply(flavour, invoked, rng), completion) {
+        match (object.apply(parameters, invoked, rng), completion) {
             (Some(output), Some(line)) => events[line].value = output,
             (None, Some(line)) => events[line].kind = EventType::Fail,
             (_, None) => {}
@@ -291,7 +295,7 @@ fn simulate(flavour: &Flavour, events: &mut [Event], rng: &mut ChaCha8Rng) {
         let line = rng.random_range(0..events.len());
         if events[line].kind == EventType::Ok {
             let (f, input) = (events[line].f.clone(), events[line].value.clone());
-            events[line].value = flavour.result(&f, &input, rng);
+            events[line].value = parameters.result(&f, &input, rng);
         }
     }
 }

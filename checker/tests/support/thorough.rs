@@ -1,7 +1,7 @@
-//! How many random cases are enough.
+//! Scales the number of random test cases to the build profile.
 
-/// One in 25 without optimisation, as in a plain `cargo test`; `cargo test --release` has all. The cases are
-/// the same each time, so what has not changed since the last thorough run has nothing new to show.
+/// Returns `all` in release builds, and one 25th of it in debug builds. The cases are
+/// deterministic, so repeating them on unchanged code finds nothing new.
 pub(crate) const fn cases(all: u64) -> u64 {
     if cfg!(debug_assertions) { all / 25 } else { all }
 }

@@ -1,48 +1,48 @@
-//! Random small histories of transactions, as files: from a simulated store that now and then shows
-//! old, aborted or half-done states.
+//! Generates small random transaction histories as JSON lines, from a simulated store that
+//! sometimes exposes stale, aborted or intermediate states.
 
 use std::fmt::Write;
 
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// What a case is made of.
+/// Random parameters of one history.
 #[derive(Clone, Copy, Debug)]
 struct Shape {
     is_list: bool,
     txns: usize,
     sessions: usize,
     keys: usize,
-    longest: usize,
-    /// How often a read sees another state than its transaction's, in percent.
-    mess: u32,
-    /// How often a transaction sees the present, in percent.
-    freshness: u32,
-    doubts: u32,
-    /// Whether transactions read all odd values at once, too.
-    matches: bool,
+    max_ops: usize,
+    /// Percentage of reads that see a state other than their transaction's snapshot.
+    anomaly_percent: u32,
+    /// Percentage of transactions whose snapshot is forced to be the latest state.
+    fresh_percent: u32,
+    indeterminate_percent: u32,
+    /// Whether transactions also use predicate reads, which return all odd values.
+    has_predicates: bool,
 }
 
 impl Shape {
-    fn random(rng: &mut impl Rng, most: usize) -> Self {
+    fn random(rng: &mut impl Rng, max_txns: usize) -> Self {
         Shape {
             is_list: rng.random(),
-            txns: rng.random_range(2..=most),
+            txns: rng.random_range(2..=max_txns),
             sessions: rng.random_range(2..=4),
             keys: [1, 2, 2, 3][rng.random_range(0..4)],
-            longest: rng.random_range(2..=4),
-            mess: [0, 0, 10, 50][rng.random_range(0..4)],
-            freshness: [0, 0, 50, 90][rng.random_range(0..4)],
-            doubts: [0, 0, 20][rng.random_range(0..3)],
-            matches: false,
+            max_ops: rng.random_range(2..=4),
+            anomaly_percent: [0, 0, 10, 50][rng.random_range(0..4)],
+            fresh_percent: [0, 0, 50, 90][rng.random_range(0..4)],
+            indeterminate_percent: [0, 0, 20][rng.random_range(0..3)],
+            has_predicates: false,
         }
     }
 }
 
-/// The key of a read of all odd values.
+/// Pseudo-key of a predicate read of all odd values.
 const ODD: usize = usize::MAX;
 
-/// One operation; a write has its value, a read none yet.
+/// A micro-operation: a write of `value`, or a read if it is `None`.
 #[derive(Clone, Copy)]
 struct Op {
     key: usize,
@@ -51,26 +51,26 @@ struct Op {
 
 struct Store {
     shape: Shape,
-    /// For each key the states it was in: for registers the last element counts.
+    /// The successive states of each key. A register's value is the last element of its state.
     states: Vec<Vec<Vec<u32>>>,
-    /// For each moment how many states each key had.
-    moments: Vec<Vec<usize>>,
+    /// The number of states of each key after each commit.
+    snapshots: Vec<Vec<usize>>,
     written: Vec<u32>,
     events: usize,
     text: String,
 }
 
-/// The case of a seed, with at most so many transactions: JSON lines.
-pub(crate) fn case(seed: u64, most: usize) -> String {
+/// Generates the history for `seed` as JSON lines, with at most `max_txns` transactions.
+pub(crate) fn case(seed: u64, max_txns: usize) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let shape = Shape::random(&mut rng, most);
+    let shape = Shape::random(&mut rng, max_txns);
     simulate(rng, shape)
 }
 
-/// The same with registers of which transactions also read all odd values at once.
-pub(crate) fn case_with_predicates(seed: u64, most: usize) -> String {
+/// Like [`case`], but for registers with predicate reads of all odd values.
+pub(crate) fn case_with_predicates(seed: u64, max_txns: usize) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let shape = Shape { is_list: false, matches: true, ..Shape::random(&mut rng, most) };
+    let shape = Shape { is_list: false, has_predicates: true, ..Shape::random(&mut rng, max_txns) };
     simulate(rng, shape)
 }
 
@@ -78,7 +78,7 @@ fn simulate(mut rng: ChaCha8Rng, shape: Shape) -> String {
     let mut store = Store {
         shape,
         states: vec![vec![Vec::new()]; shape.keys],
-        moments: vec![vec![1; shape.keys]],
+        snapshots: vec![vec![1; shape.keys]],
         written: vec![0; shape.keys],
         events: 0,
         text: String::new(),
@@ -94,21 +94,21 @@ fn simulate(mut rng: ChaCha8Rng, shape: Shape) -> String {
         if may_begin && (pending.is_empty() || rng.random()) {
             let process = processes[idle[rng.random_range(0..idle.len())]];
             let ops: Vec<Op> =
-                (0..rng.random_range(1..=shape.longest)).map(|_| store.op(&mut rng)).collect();
+                (0..rng.random_range(1..=shape.max_ops)).map(|_| store.op(&mut rng)).collect();
             store.event(process, "invoke", &ops, &mut |_| "null".to_owned());
-            pending.push((process, ops, store.moments.len() - 1));
+            pending.push((process, ops, store.snapshots.len() - 1));
             begun += 1;
             continue;
         }
         let (process, ops, since) = pending.swap_remove(rng.random_range(0..pending.len()));
         let outcome = match rng.random_range(0..100) {
-            dice if dice < shape.doubts => "info",
-            dice if dice < 2 * shape.doubts => "fail",
+            roll if roll < shape.indeterminate_percent => "info",
+            roll if roll < 2 * shape.indeterminate_percent => "fail",
             _ => "ok",
         };
         store.finish(&mut rng, process, &ops, outcome, since);
         if outcome == "info" {
-            // Such a process is never used again.
+            // A process is never reused after an indeterminate transaction.
             if let Some(session) = processes.iter_mut().find(|session| **session == process) {
                 *session = fresh;
                 fresh += 1;
@@ -120,7 +120,7 @@ fn simulate(mut rng: ChaCha8Rng, shape: Shape) -> String {
 
 impl Store {
     fn op(&mut self, rng: &mut impl Rng) -> Op {
-        if self.shape.matches && rng.random_ratio(1, 4) {
+        if self.shape.has_predicates && rng.random_ratio(1, 4) {
             return Op { key: ODD, value: None };
         }
         let key = rng.random_range(0..self.shape.keys);
@@ -139,8 +139,8 @@ impl Store {
         read: &mut dyn FnMut(usize) -> String,
     ) {
         let write = if self.shape.is_list { "append" } else { "w" };
-        // Keys of a map are text in JSON.
-        let quote = if self.shape.matches { "\"" } else { "" };
+        // JSON object keys must be strings.
+        let quote = if self.shape.has_predicates { "\"" } else { "" };
         let ops: Vec<String> = ops
             .iter()
             .enumerate()
@@ -157,10 +157,10 @@ impl Store {
             self.text,
             "{{\"index\":{index},\"process\":{process},\"type\":\"{kind}\",\"f\":\"txn\",\"value\":[{value}]}}"
         )
-        .expect("a string takes everything");
+        .expect("writing to a String cannot fail");
     }
 
-    fn shown(&self, state: &[u32]) -> String {
+    fn format_state(&self, state: &[u32]) -> String {
         if self.shape.is_list {
             return format!("{state:?}").replace(' ', "");
         }
@@ -175,8 +175,8 @@ impl Store {
         outcome: &str,
         since: usize,
     ) {
-        let last = self.moments.len() - 1;
-        let moment = match rng.random_range(0..100) < self.shape.freshness {
+        let last = self.snapshots.len() - 1;
+        let snapshot = match rng.random_range(0..100) < self.shape.fresh_percent {
             true => last,
             false if rng.random() => rng.random_range(since..=last),
             false => rng.random_range(0..=last),
@@ -191,9 +191,9 @@ impl Store {
             if op.key == ODD {
                 let value = |(key, own): (usize, &Vec<u32>)| {
                     let states = &self.states[key];
-                    let seen = match rng.random_range(0..100) < self.shape.mess {
+                    let seen = match rng.random_range(0..100) < self.shape.anomaly_percent {
                         true => rng.random_range(0..states.len()),
-                        false => self.moments[moment][key] - 1,
+                        false => self.snapshots[snapshot][key] - 1,
                     };
                     let value = *own.last().or(states[seen].last())?;
                     (value % 2 == 1).then(|| format!("\"{key}\":{value}"))
@@ -203,18 +203,18 @@ impl Store {
                 continue;
             }
             let states = &self.states[op.key];
-            let is_odd = rng.random_range(0..100) < self.shape.mess;
-            let seen = if is_odd {
+            let is_anomalous = rng.random_range(0..100) < self.shape.anomaly_percent;
+            let seen = if is_anomalous {
                 rng.random_range(0..states.len())
             } else {
-                self.moments[moment][op.key] - 1
+                self.snapshots[snapshot][op.key] - 1
             };
             let mut state = states[seen].clone();
             state.extend(&own[op.key]);
-            if is_odd && rng.random_range(0..4) == 0 {
+            if is_anomalous && rng.random_range(0..4) == 0 {
                 state.push(rng.random_range(1..=self.written[op.key] + 1));
             }
-            reads[position] = self.shown(&state);
+            reads[position] = self.format_state(&state);
         }
         self.event(process, outcome, ops, &mut |position| match outcome {
             "ok" => reads[position].clone(),
@@ -233,13 +233,13 @@ impl Store {
             let mut state = states[states.len() - 1].clone();
             for value in own {
                 state.push(value);
-                // Now and then half a transaction can be seen.
-                if rng.random_range(0..100) < self.shape.mess {
+                // Occasionally expose an intermediate state of the transaction.
+                if rng.random_range(0..100) < self.shape.anomaly_percent {
                     states.push(state.clone());
                 }
             }
             states.push(state);
         }
-        self.moments.push(self.states.iter().map(Vec::len).collect());
+        self.snapshots.push(self.states.iter().map(Vec::len).collect());
     }
 }

@@ -1,4 +1,4 @@
-//! Holds the checker of transactions to the definitions.
+//! Compares the transaction checker with the brute-force definitions.
 
 use rashomon_checker::transactions::{
     Answer, History, Isolation, Level, Options, Report, check, read_bytes, verify,
@@ -8,8 +8,8 @@ use crate::txn_oracle::{
     satisfies, satisfies_as_sets, satisfies_in_order, satisfies_with_predicates,
 };
 
-/// Judges a history at every level by the checker and by the definition, and gives how many levels
-/// hold; or says what is wrong.
+/// Compares the checker with the definition at every level. Returns the number of levels that hold,
+/// or a description of the disagreement.
 pub(crate) fn compare(text: &str) -> Result<usize, String> {
     let history = read_bytes(text.as_bytes(), "case").map_err(|error| error.to_string())?;
     let report = check(&history, &Options::default());
@@ -34,16 +34,17 @@ pub(crate) fn compare(text: &str) -> Result<usize, String> {
         verify(&history, witness).map_err(|error| format!("{}: {error}", witness.level))?;
     }
     for violation in &report.violations {
-        let circle = violation.steps.iter().zip(violation.steps.iter().cycle().skip(1));
-        let is_closed = circle.into_iter().all(|(step, next)| step.to == next.from);
+        let cycle = violation.steps.iter().zip(violation.steps.iter().cycle().skip(1));
+        let is_closed = cycle.into_iter().all(|(step, next)| step.to == next.from);
         if !is_closed || violation.steps.is_empty() == violation.sentence.is_none() {
-            return Err(format!("no circle and no sentence: {violation}"));
+            return Err(format!("expected either a closed cycle or a sentence: {violation}"));
         }
     }
     Ok(valid)
 }
 
-/// Judges lists as sets, and registers with each value as its own version, by the checker and by the definition.
+/// Rewrites lists as sets, or register values as versions, and compares the checker with the
+/// definition.
 pub(crate) fn compare_notation(text: &str) -> Result<(), String> {
     let read = |text: &str| read_bytes(text.as_bytes(), "case").map_err(|error| error.to_string());
     let (definition, other): (fn(&History, Level) -> bool, String) = match text.contains("append") {
@@ -63,14 +64,16 @@ pub(crate) fn compare_notation(text: &str) -> Result<(), String> {
     })
 }
 
-/// The same for a history with reads by predicate. Says whether every level was decided.
+/// Compares the checker with the definition on a history with predicate reads. Returns whether
+/// every level was decided.
 pub(crate) fn compare_predicates(text: &str) -> Result<bool, String> {
     let history = read_bytes(text.as_bytes(), "case").map_err(|error| error.to_string())?;
     let report = check(&history, &Options::default());
     agrees(&report, |level| satisfies_with_predicates(text, level))
 }
 
-/// Holds answers to a definition, from prefix consistency up. Says whether there is one for each level.
+/// Compares `report` with `definition` for prefix consistency and stronger levels. Returns whether
+/// all of them were decided.
 fn agrees(report: &Report, definition: impl Fn(Level) -> bool) -> Result<bool, String> {
     let mut is_decided = true;
     for level in Level::all().filter(|level| level.isolation >= Isolation::PrefixConsistency) {
@@ -85,7 +88,7 @@ fn agrees(report: &Report, definition: impl Fn(Level) -> bool) -> Result<bool, S
     Ok(is_decided)
 }
 
-/// `["w",0,3]` becomes `["w",0,3,3]`.
+/// Adds each written value as its own version: `["w",0,3]` becomes `["w",0,3,3]`.
 fn with_versions(line: &str) -> String {
     let mut parts = line.split(']');
     let mut all = parts.next().unwrap_or_default().to_owned();

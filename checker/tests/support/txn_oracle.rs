@@ -1,7 +1,7 @@
-//! What each isolation level means, decided by trying everything: for small histories only.
+//! Brute-force definitions of the isolation levels, for small histories only.
 //!
-//! Levels from prefix consistency up run the transactions in every order. The weaker ones follow
-//! the definitions word by word.
+//! For prefix consistency and stronger levels, the oracle executes the transactions in every order.
+//! For weaker levels, it applies the axioms directly.
 
 use std::collections::HashMap;
 
@@ -19,23 +19,25 @@ struct Txn {
     ret: Option<u32>,
 }
 
-/// Whether a history satisfies a level.
+/// Returns whether `history` satisfies `level`.
 pub(crate) fn satisfies(history: &History, level: Level) -> bool {
-    judge(history, level, Kind::Plain)
+    satisfies_as(history, level, Kind::Plain)
 }
 
-/// The same if its lists are sets: their order says nothing, and additions do not conflict. For levels from prefix
-/// consistency up.
+/// Like [`satisfies`], but treats lists as sets: element order is ignored, and additions do not
+/// conflict. Supports prefix consistency and stronger levels.
 pub(crate) fn satisfies_as_sets(history: &History, level: Level) -> bool {
-    judge(history, level, Kind::Sets)
+    satisfies_as(history, level, Kind::Sets)
 }
 
-/// The same if the values of each register are its versions, which grow. For levels from prefix consistency up.
+/// Like [`satisfies`], but treats register values as increasing versions. Supports prefix
+/// consistency and stronger levels.
 pub(crate) fn satisfies_in_order(history: &History, level: Level) -> bool {
-    judge(history, level, Kind::Versions)
+    satisfies_as(history, level, Kind::Versions)
 }
 
-/// The same of a history with reads of all odd values, `["rp", ["mod", 2, 1], {…}]`, as it is written.
+/// Like [`satisfies`], for JSON lines with predicate reads of all odd values: `["rp", ["mod", 2,
+/// 1], {…}]`.
 pub(crate) fn satisfies_with_predicates(text: &str, level: Level) -> bool {
     let mut txns: Vec<Txn> = Vec::new();
     for (at, line) in (0..).zip(text.lines()) {
@@ -54,13 +56,13 @@ pub(crate) fn satisfies_with_predicates(text: &str, level: Level) -> bool {
         let txn = txns.iter_mut().rfind(|txn| txn.session == session).expect("it was invoked");
         (txn.outcome, txn.ret) = (outcome, (outcome != Outcome::Info).then_some(at));
         let ops = event["value"].as_array().expect("a transaction").iter();
-        txn.ops = ops.map(|op| micro(op, outcome == Outcome::Ok)).collect();
+        txn.ops = ops.map(|op| parse_micro_op(op, outcome == Outcome::Ok)).collect();
     }
-    hold(&txns, level, Kind::Plain)
+    level_holds(&txns, level, Kind::Plain)
 }
 
-/// An operation as it is written; a read of odd values is one of the key [`ODD`], with a map.
-fn micro(op: &Json, is_known: bool) -> MicroOp {
+/// Parses a micro-operation. A predicate read becomes a read of the key [`ODD`] that returns a map.
+fn parse_micro_op(op: &Json, is_known: bool) -> MicroOp {
     let value = |json: &Json| json.as_i64().map_or(Value::Nil, Value::Int);
     let key = Value::text(op[1].as_str().unwrap_or(ODD));
     match op[0].as_str() {
@@ -84,7 +86,7 @@ enum Kind {
     Versions,
 }
 
-fn judge(history: &History, level: Level, kind: Kind) -> bool {
+fn satisfies_as(history: &History, level: Level, kind: Kind) -> bool {
     let txns: Vec<Txn> = history
         .transactions()
         .map(|txn| Txn {
@@ -95,19 +97,19 @@ fn judge(history: &History, level: Level, kind: Kind) -> bool {
             ret: txn.ret(),
         })
         .collect();
-    hold(&txns, level, kind)
+    level_holds(&txns, level, kind)
 }
 
-fn hold(txns: &[Txn], level: Level, kind: Kind) -> bool {
+fn level_holds(txns: &[Txn], level: Level, kind: Kind) -> bool {
     if level.isolation >= Isolation::PrefixConsistency {
-        let unsure: Vec<usize> =
+        let indeterminate: Vec<usize> =
             (0..txns.len()).filter(|txn| txns[*txn].outcome == Outcome::Info).collect();
-        // Any of the transactions with an unknown outcome may have taken effect.
-        (0..1u32 << unsure.len()).any(|effective| {
+        // Any subset of the indeterminate transactions may have taken effect.
+        (0..1u32 << indeterminate.len()).any(|effective| {
             let took_effect = |txn: usize| match txns[txn].outcome {
                 Outcome::Ok => true,
                 Outcome::Fail => false,
-                Outcome::Info => unsure
+                Outcome::Info => indeterminate
                     .iter()
                     .position(|other| *other == txn)
                     .is_some_and(|bit| effective >> bit & 1 == 1),
@@ -137,8 +139,8 @@ fn key(op: &MicroOp) -> &Value {
     }
 }
 
-/// A state that was never written, and the empty list, are one.
-fn content(value: &Value) -> Value {
+/// Normalises the empty list to nil, since both represent the initial state.
+fn normalise(value: &Value) -> Value {
     if value.as_list().is_some_and(<[_]>::is_empty) { Value::Nil } else { value.clone() }
 }
 
@@ -154,13 +156,13 @@ fn apply(op: &MicroOp, state: &mut Value) {
     }
 }
 
-/// A run of transactions, event by event.
+/// State of a backtracking search over the begin and commit events of the transactions.
 struct Run<'a> {
     txns: &'a [Txn],
     chosen: &'a [usize],
     level: Level,
     kind: Kind,
-    /// Per transaction 0 (not begun), 1 (begun) or 2 (committed).
+    /// Stage of each transaction: 0 (not begun), 1 (begun) or 2 (committed).
     stage: Vec<u8>,
     state: HashMap<&'a Value, Value>,
 }
@@ -232,7 +234,7 @@ impl<'a> Run<'a> {
                     };
                     sorted(read) == sorted(state)
                 }
-                MicroOp::Read(_, Some(read)) => content(read) == *state,
+                MicroOp::Read(_, Some(read)) => normalise(read) == *state,
                 _ => true,
             }
         })
@@ -263,7 +265,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The levels that are defined by what must come before what.
+/// Oracle for the levels that are defined by ordering constraints.
 struct Weak<'a> {
     txns: &'a [Txn],
     level: Level,
@@ -273,7 +275,7 @@ impl Weak<'_> {
     fn holds(&self) -> bool {
         let is_dirty = self.level.isolation == Isolation::ReadUncommitted;
         let committed = |txn: &usize| self.txns[*txn].outcome == Outcome::Ok;
-        if !(0..self.txns.len()).filter(committed).all(|txn| self.is_sound(txn, is_dirty)) {
+        if !(0..self.txns.len()).filter(committed).all(|txn| self.has_valid_reads(txn, is_dirty)) {
             return false;
         }
         let mut effective: Vec<bool> = (0..self.txns.len()).map(|txn| committed(&txn)).collect();
@@ -293,12 +295,12 @@ impl Weak<'_> {
                     one != other && precedes(&self.txns[one], &self.txns[other], self.level.order);
             }
         }
-        if !self.lists(&effective, &mut before) {
+        if !self.add_list_orders(&effective, &mut before) {
             return false;
         }
         if !is_dirty {
             for reader in (0..self.txns.len()).filter(committed) {
-                if !self.axiom(reader, &effective, &mut before) {
+                if !self.apply_axiom(reader, &effective, &mut before) {
                     return false;
                 }
             }
@@ -307,11 +309,11 @@ impl Weak<'_> {
         (0..self.txns.len()).all(|txn| !before[txn][txn])
     }
 
-    /// The writers of all that a read shows.
+    /// Returns the writers of all values that the read `op` returned.
     fn sources(&self, op: &MicroOp) -> Vec<usize> {
         let MicroOp::Read(key, Some(read)) = op else { return Vec::new() };
-        let shown = read.as_list().unwrap_or(std::slice::from_ref(read));
-        shown.iter().filter_map(|value| self.writer(key, value)).collect()
+        let observed = read.as_list().unwrap_or(std::slice::from_ref(read));
+        observed.iter().filter_map(|value| self.writer(key, value)).collect()
     }
 
     fn writer(&self, wanted: &Value, value: &Value) -> Option<usize> {
@@ -336,9 +338,9 @@ impl Weak<'_> {
         written.collect()
     }
 
-    /// Reads see what was written, their own transaction's last write, and unless dirty reads are
-    /// allowed, what other transactions left when they took effect.
-    fn is_sound(&self, txn: usize, is_dirty: bool) -> bool {
+    /// Returns whether the reads of `txn` return only written values and include its own latest
+    /// writes. Unless `is_dirty`, they must also avoid aborted and intermediate writes.
+    fn has_valid_reads(&self, txn: usize, is_dirty: bool) -> bool {
         let ops = &self.txns[txn].ops;
         ops.iter().enumerate().all(|(position, op)| {
             let MicroOp::Read(key, Some(read)) = op else { return true };
@@ -354,20 +356,20 @@ impl Weak<'_> {
                 })
                 .collect();
             let is_list = read.as_list().is_some();
-            let shown = match (read.as_list(), read.is_nil()) {
+            let observed = match (read.as_list(), read.is_nil()) {
                 (Some(list), _) => list.to_vec(),
                 (None, true) => Vec::new(),
                 (None, false) => vec![read.clone()],
             };
             if !is_list && !before.is_empty() {
-                return shown.last() == before.last().copied();
+                return observed.last() == before.last().copied();
             }
-            if !shown.iter().collect::<Vec<_>>().ends_with(&before) {
+            if !observed.iter().collect::<Vec<_>>().ends_with(&before) {
                 return false;
             }
-            let others = &shown[..shown.len() - before.len()];
+            let others = &observed[..observed.len() - before.len()];
             let is_repeated =
-                |value: &Value| shown.iter().filter(|other| *other == value).count() > 1;
+                |value: &Value| observed.iter().filter(|other| *other == value).count() > 1;
             let is_known =
                 |value: &Value| self.writer(key, value).is_some_and(|writer| writer != txn);
             if !others.iter().all(|value| is_known(value) && !is_repeated(value)) {
@@ -383,11 +385,12 @@ impl Weak<'_> {
         })
     }
 
-    /// The order that lists show; false if they contradict each other.
-    fn lists(&self, effective: &[bool], before: &mut [Vec<bool>]) -> bool {
+    /// Adds the write order that list reads reveal to `before`. Returns `false` if they contradict
+    /// each other.
+    fn add_list_orders(&self, effective: &[bool], before: &mut [Vec<bool>]) -> bool {
         let is_dirty = self.level.isolation == Isolation::ReadUncommitted;
         let mut longest: HashMap<&Value, Vec<Value>> = HashMap::new();
-        let mut torn: Vec<&Value> = Vec::new();
+        let mut divergent: Vec<&Value> = Vec::new();
         for txn in self.txns.iter().filter(|txn| txn.outcome == Outcome::Ok) {
             for (position, op) in txn.ops.iter().enumerate() {
                 let MicroOp::Read(key, Some(Value::List(read))) = op else { continue };
@@ -398,20 +401,21 @@ impl Weak<'_> {
                 let known = longest.entry(key).or_default();
                 let common = known.len().min(read.len());
                 if known[..common] != read[..common] {
-                    torn.push(key);
+                    divergent.push(key);
                 } else if read.len() > known.len() {
                     *known = read.to_vec();
                 }
             }
         }
-        if !torn.is_empty() && !is_dirty {
+        if !divergent.is_empty() && !is_dirty {
             return false;
         }
-        for (key, list) in longest.into_iter().filter(|(key, _)| !torn.contains(key)) {
+        for (key, list) in longest.into_iter().filter(|(key, _)| !divergent.contains(key)) {
             let writers = list.iter().filter_map(|value| Some((self.writer(key, value)?, value)));
-            let shown: Vec<(usize, &Value)> = writers.filter(|(txn, _)| effective[*txn]).collect();
-            let mut all = shown.clone();
-            // What no read shows comes last; a transaction's own in its order.
+            let observed: Vec<(usize, &Value)> =
+                writers.filter(|(txn, _)| effective[*txn]).collect();
+            let mut all = observed.clone();
+            // Appends that were never read come last, in program order within each transaction.
             for txn in (0..self.txns.len()).filter(|txn| effective[*txn]) {
                 let rest = self.written(txn, key).into_iter().filter(|value| !list.contains(value));
                 all.extend(rest.map(|value| (txn, value)));
@@ -426,7 +430,7 @@ impl Weak<'_> {
                     return false;
                 }
             }
-            for (position, (one, _)) in shown.iter().enumerate() {
+            for (position, (one, _)) in observed.iter().enumerate() {
                 for (other, _) in &all[position..] {
                     before[*one][*other] |= one != other;
                 }
@@ -435,9 +439,10 @@ impl Weak<'_> {
         true
     }
 
-    /// Where a transaction reads a version and could see another writer of the key, that one comes
-    /// before the version's; false if the version is the initial one.
-    fn axiom(&self, reader: usize, effective: &[bool], before: &mut [Vec<bool>]) -> bool {
+    /// Applies the level's axiom: if `reader` reads a version while another writer of the key is
+    /// visible to it, that writer precedes the version's writer. Returns `false` if the version is
+    /// the initial one.
+    fn apply_axiom(&self, reader: usize, effective: &[bool], before: &mut [Vec<bool>]) -> bool {
         let ops = &self.txns[reader].ops;
         let mut past = vec![vec![false; self.txns.len()]; self.txns.len()];
         for one in (0..self.txns.len()).filter(|txn| effective[*txn]) {
@@ -488,7 +493,7 @@ impl Weak<'_> {
     }
 }
 
-/// Adds what follows by transitivity.
+/// Computes the transitive closure of `before` in place.
 fn close(before: &mut [Vec<bool>]) {
     for middle in 0..before.len() {
         let beyond = before[middle].clone();

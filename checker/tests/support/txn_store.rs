@@ -1,4 +1,5 @@
-//! Large histories of transactions from a simulated store, valid at the level that it promises.
+//! Generates large transaction histories from a simulated store. They are valid at the store's
+//! isolation level.
 
 use std::io::{self, Write};
 
@@ -6,55 +7,55 @@ use clap::{Parser, ValueEnum};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// What the simulated store promises.
+/// Isolation level of the simulated store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Store {
-    /// Each transaction takes effect at once.
+    /// Each transaction takes effect atomically.
     Strict,
-    /// Transactions read a snapshot, and abort where another wrote their keys since.
+    /// Transactions read a snapshot, and abort if a concurrent one wrote the same key.
     Snapshot,
 }
 
-/// The notation.
+/// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// As Jepsen writes it.
+    /// Jepsen's EDN format.
     Edn,
     /// r(key,value,session,transaction); registers only, without aborted transactions.
     Text,
 }
 
-/// Simulate a store and print what its clients saw
+/// Simulate a store and print the history of its clients
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
-    /// How many transactions
+    /// Number of transactions
     #[arg(long, default_value_t = 100_000)]
     transactions: usize,
-    /// How many clients
+    /// Number of clients
     #[arg(long, default_value_t = 20)]
     sessions: usize,
-    /// The fewest operations in a transaction
+    /// Minimum number of operations in a transaction
     #[arg(long, default_value_t = 1)]
     shortest: usize,
-    /// The most operations in a transaction
+    /// Maximum number of operations in a transaction
     #[arg(long, default_value_t = 4)]
     longest: usize,
-    /// How many keys are in use at one time
+    /// Number of keys in use at any time
     #[arg(long, default_value_t = 10)]
     keys: usize,
-    /// Writes to a key before another takes its place
+    /// Number of writes to a key before a new key replaces it
     #[arg(long, default_value_t = 32)]
     writes: u32,
-    /// Registers instead of lists
+    /// Use registers instead of lists
     #[arg(long)]
     registers: bool,
-    /// What the store promises
+    /// Isolation level of the store
     #[arg(long, value_enum, default_value_t = Store::Strict)]
     store: Store,
-    /// The notation
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Edn)]
     format: Format,
-    /// Seed of the randomness
+    /// Random seed
     #[arg(long, default_value_t = 0)]
     seed: u64,
 }
@@ -65,14 +66,15 @@ struct Op {
     write: Option<u32>,
 }
 
-/// What a client is doing.
+/// State of a client's current transaction.
 enum Stage {
     Idle,
-    /// It has asked.
-    Asked(Vec<Op>),
-    /// It reads from its snapshot: the number of values in each key, and the moment.
+    /// The transaction has been invoked.
+    Invoked(Vec<Op>),
+    /// The transaction has a snapshot: the number of visible values for each operation, and the
+    /// commit count.
     Reading(Vec<Op>, Vec<usize>, usize),
-    /// It will be answered, with what it read.
+    /// The transaction has finished, and its response is pending. The flag is whether it committed.
     Done(Vec<Op>, Vec<usize>, bool),
 }
 
@@ -80,7 +82,7 @@ struct Simulation<W> {
     arguments: Arguments,
     out: W,
     rng: ChaCha8Rng,
-    /// For each key all values ever written, and when the last was.
+    /// For each key, all committed values and the commit count at the last write.
     values: Vec<(Vec<u32>, usize)>,
     live: Vec<(usize, u32)>,
     events: usize,
@@ -122,12 +124,12 @@ impl<W: Write> Simulation<W> {
         (0..length).map(op).collect()
     }
 
-    /// What a transaction sees: for each of its operations the length of the key's history.
+    /// Returns the current number of values in the key of each of `ops`.
     fn snapshot(&self, ops: &[Op]) -> Vec<usize> {
         ops.iter().map(|op| self.values[op.key].0.len()).collect()
     }
 
-    /// Commits, unless the store forbids it.
+    /// Commits `ops` unless there is a write conflict. Returns whether it committed.
     fn commit(&mut self, ops: &[Op], since: usize) -> bool {
         let writes = || ops.iter().filter_map(|op| Some((op.key, op.write?)));
         if self.arguments.store == Store::Snapshot
@@ -210,9 +212,9 @@ impl<W: Write> Simulation<W> {
                     if !is_text {
                         self.event(process, "invoke", &ops, &[])?;
                     }
-                    Stage::Asked(ops)
+                    Stage::Invoked(ops)
                 }
-                Stage::Asked(ops) => {
+                Stage::Invoked(ops) => {
                     let seen = self.snapshot(&ops);
                     match self.arguments.store {
                         Store::Strict => {

@@ -1,11 +1,12 @@
-//! Random small histories whose values are mostly made once each, for engines that need that.
+//! Generates small random histories in which most values are written only once, as some engines
+//! require.
 
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
 use rashomon_checker::history::{EventType, Value};
 
-use super::support::{Deed, events};
+use super::support::{Operation, events};
 
 /// Objects that histories with unique values are generated for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +19,7 @@ pub(crate) enum Unique {
 }
 
 impl Unique {
-    /// The name of a model, with options.
+    /// Returns a model name for this object, with random options.
     pub(crate) fn model(self, rng: &mut impl Rng) -> &'static str {
         let names = match self {
             Unique::Register => ["register", "register(0)", "register(nil=unknown)"],
@@ -30,22 +31,22 @@ impl Unique {
         names[rng.random_range(0..names.len())]
     }
 
-    /// A function, with an argument that makes the value `fresh`, if it makes one.
+    /// Returns a random function and argument. Updates write the value `fresh`.
     fn invocation(self, fresh: i64, count: usize, rng: &mut impl Rng) -> (&'static str, Value) {
-        let die = rng.random_range(0..10);
+        let roll = rng.random_range(0..10);
         match self {
-            Unique::Register if die < 5 => ("read", Value::Nil),
-            Unique::CasRegister if die < 4 => ("read", Value::Nil),
-            Unique::CasRegister if die < 8 => {
+            Unique::Register if roll < 5 => ("read", Value::Nil),
+            Unique::CasRegister if roll < 4 => ("read", Value::Nil),
+            Unique::CasRegister if roll < 8 => {
                 let expected = rng.random_range(0..=count as i64);
                 ("cas", Value::list([Value::Int(expected), Value::Int(fresh)]))
             }
             Unique::Register | Unique::CasRegister => ("write", Value::Int(fresh)),
-            _ if die < 5 => ("get", Value::Nil),
+            _ if roll < 5 => ("get", Value::Nil),
             Unique::KvWhole => ("put", Value::Int(fresh)),
-            Unique::KvText if die < 9 => ("append", token(fresh)),
+            Unique::KvText if roll < 9 => ("append", token(fresh)),
             Unique::KvText => ("put", token(fresh)),
-            Unique::KvList if die < 9 => ("append", Value::Int(fresh)),
+            Unique::KvList if roll < 9 => ("append", Value::Int(fresh)),
             Unique::KvList => {
                 let more = [Value::Int(fresh), Value::Int(fresh + 100)];
                 ("put", Value::list(more.into_iter().take(rng.random_range(1..=2))))
@@ -53,7 +54,7 @@ impl Unique {
         }
     }
 
-    /// A result drawn without looking at any state.
+    /// Returns a random result, independent of any state.
     fn result(self, f: &str, input: &Value, count: usize, rng: &mut impl Rng) -> Value {
         let any = |rng: &mut dyn Rng| rng.random_range(1..=count as i64);
         match (self, f) {
@@ -64,8 +65,8 @@ impl Unique {
                 Value::text(tokens.iter().filter_map(Value::as_text).collect::<String>())
             }
             (Unique::KvList, "get") => {
-                let far = if rng.random_ratio(1, 5) { 100 } else { 0 };
-                let items = (0..rng.random_range(0..3)).map(|_| Value::Int(any(rng) + far));
+                let offset = if rng.random_ratio(1, 5) { 100 } else { 0 };
+                let items = (0..rng.random_range(0..3)).map(|_| Value::Int(any(rng) + offset));
                 Value::list(items.collect::<Vec<_>>())
             }
             (_, "read" | "get") => Value::Int(rng.random_range(0..=count as i64)),
@@ -74,7 +75,8 @@ impl Unique {
         }
     }
 
-    /// What an operation on a value gives, and leaves; `None` if it fails.
+    /// Applies an operation to `state`. Returns its result and the next state, or `None` if it
+    /// fails.
     fn apply(self, f: &str, input: &Value, state: &Value) -> Option<[Value; 2]> {
         Some(match (f, input.as_list(), state) {
             ("read" | "get", ..) => [state.clone(), state.clone()],
@@ -96,12 +98,12 @@ impl Unique {
     }
 }
 
-/// A piece of text; the first begins one of the later ones.
+/// Returns a short string. Some tokens are prefixes of others.
 fn token(number: i64) -> Value {
     Value::text(["a", "b", "c1", "c2", "d", "ef", "bc", "cc"][(number % 8) as usize])
 }
 
-/// A history of a few operations from a seed. Now and then a value is made twice after all.
+/// Generates a history of up to `max` operations from `seed`. One history in ten may repeat values.
 pub(crate) fn unique(object: Unique, seed: u64, max: usize) -> (History, ChaCha8Rng) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let count = rng.random_range(1..=max);
@@ -109,7 +111,7 @@ pub(crate) fn unique(object: Unique, seed: u64, max: usize) -> (History, ChaCha8
     points.shuffle(&mut rng);
     let repeats = rng.random_ratio(1, 10);
     let ends = points.chunks(2).zip(1..);
-    let mut deeds: Vec<Deed> = ends
+    let mut operations: Vec<Operation> = ends
         .map(|(ends, number)| {
             let fresh = if repeats { rng.random_range(0..=number) } else { number };
             let (f, input) = object.invocation(fresh, count, &mut rng);
@@ -120,47 +122,49 @@ pub(crate) fn unique(object: Unique, seed: u64, max: usize) -> (History, ChaCha8
             };
             let output = object.result(f, &input, count, &mut rng);
             let (call, ret) = (ends[0].min(ends[1]), ends[0].max(ends[1]));
-            Deed { f, key: None, input, output, kind, call, ret }
+            Operation { f, key: None, input, output, kind, call, ret }
         })
         .collect();
     if rng.random_bool(0.6) {
-        simulate(object, &mut deeds, &mut rng);
+        simulate(object, &mut operations, &mut rng);
     }
-    deeds.sort_by_key(|deed| deed.call);
-    let events = events(&deeds, &mut rng);
+    operations.sort_by_key(|operation| operation.call);
+    let events = events(&operations, &mut rng);
     (History::from_events(&events).unwrap_or_else(|error| panic!("seed {seed}: {error}")), rng)
 }
 
-/// Gives the operations the results that one object would have given, and spoils some.
-fn simulate(object: Unique, deeds: &mut [Deed], rng: &mut ChaCha8Rng) {
+/// Assigns the results that a real object would have returned, then corrupts one half of the time.
+fn simulate(object: Unique, operations: &mut [Operation], rng: &mut ChaCha8Rng) {
     let mut order: Vec<(u32, usize)> = Vec::new();
-    for (index, deed) in deeds.iter().enumerate() {
-        let late = if deed.kind == EventType::Info { 100 } else { deed.ret };
-        order.push((rng.random_range(10 * deed.call..=10 * late), index));
+    for (index, operation) in operations.iter().enumerate() {
+        let late = if operation.kind == EventType::Info { 100 } else { operation.ret };
+        order.push((rng.random_range(10 * operation.call..=10 * late), index));
     }
     order.sort_unstable();
     let starts_at_zero = matches!(object, Unique::Register | Unique::CasRegister) && rng.random();
     let mut state = if starts_at_zero { Value::Int(0) } else { Value::Nil };
     for (_, index) in order {
-        let deed = &mut deeds[index];
-        if deed.kind == EventType::Fail || deed.kind == EventType::Info && rng.random_bool(0.5) {
+        let operation = &mut operations[index];
+        if operation.kind == EventType::Fail
+            || operation.kind == EventType::Info && rng.random_bool(0.5)
+        {
             continue;
         }
-        // Let most find what they look for, or little else would happen.
-        if let Some([_, new]) = deed.input.as_list()
-            && deed.f == "cas"
+        // Make most compare-and-sets succeed; otherwise the state would rarely change.
+        if let Some([_, new]) = operation.input.as_list()
+            && operation.f == "cas"
             && rng.random_bool(0.8)
         {
-            deed.input = Value::list([state.clone(), new.clone()]);
+            operation.input = Value::list([state.clone(), new.clone()]);
         }
-        match object.apply(deed.f, &deed.input, &state) {
-            Some([output, next]) => (deed.output, state) = (output, next),
-            None => deed.kind = EventType::Fail,
+        match object.apply(operation.f, &operation.input, &state) {
+            Some([output, next]) => (operation.output, state) = (output, next),
+            None => operation.kind = EventType::Fail,
         }
     }
     if rng.random_bool(0.5) {
-        let count = deeds.len();
-        let deed = &mut deeds[rng.random_range(0..count)];
-        deed.output = object.result(deed.f, &deed.input, count, rng);
+        let count = operations.len();
+        let operation = &mut operations[rng.random_range(0..count)];
+        operation.output = object.result(operation.f, &operation.input, count, rng);
     }
 }

@@ -1,4 +1,4 @@
-//! k and Δ against their definitions.
+//! Compares k and Δ with their definitions.
 
 use std::ops::Range;
 
@@ -9,23 +9,23 @@ use rashomon_checker::consistency::{Bounds, Options};
 use rashomon_checker::history::EventType;
 use rayon::prelude::*;
 
-use super::{definitions, feeder};
+use super::{definitions, generator};
 use crate::scribe::history;
 
-/// Compares the histories of some seeds, of at most seven reads and writes, and counts those of which
-/// k is known, is above 1, does not exist, and is within bounds only.
+/// Compares one history of at most seven reads and writes per seed. Returns the number of histories
+/// for which k is known exactly, is above 1, does not exist, and is only bounded.
 ///
 /// # Panics
 ///
-/// If what is said of one disagrees with the definitions.
+/// Panics if a result disagrees with the definitions.
 pub(crate) fn compare_all(seeds: Range<u64>) -> [u64; 4] {
     let counts = seeds.into_par_iter().map(compare);
     counts.reduce(|| [0; 4], |a, b| std::array::from_fn(|at| a[at] + b[at]))
 }
 
-/// What one history adds: whether k is known, above 1, and nothing is enough.
+/// Compares the history of `seed`, and returns its contribution to the counts of [`compare_all`].
 fn compare(seed: u64) -> [u64; 4] {
-    let mut ops = feeder::feed(&mut ChaCha8Rng::seed_from_u64(seed), 7);
+    let mut ops = generator::generate(&mut ChaCha8Rng::seed_from_u64(seed), 7);
     ops.retain(|op| matches!(op.f, "read" | "write") && op.kind == EventType::Ok);
     let mut written: Vec<_> =
         ops.iter().filter(|op| op.f == "write").map(|op| (op.key, op.input.clone())).collect();
@@ -36,7 +36,7 @@ fn compare(seed: u64) -> [u64; 4] {
         return [0; 4];
     }
     let found = atomicity(&history(&ops, None), &Options::default());
-    let (k, delta) = (definitions::least_k(&ops), definitions::least_delta(&ops));
+    let (k, delta) = (definitions::min_k(&ops), definitions::min_delta(&ops));
     assert_eq!(found.delta_ns, delta, "seed {seed}: {ops:#?}");
     let Bounds { at_least, at_most } = found.k;
     let is_within = k.is_none_or(|k| at_least <= k) && at_most.is_none_or(|most| k <= Some(most));

@@ -1,8 +1,8 @@
-//! The rungs as their authors define them, tried out on small histories: some order, or some order
-//! for each process or operation, of all orders there are.
+//! Brute-force versions of the published definitions of the consistency models. They search all
+//! orders of a small history for one that explains it, globally or per process or operation.
 //!
-//! A compare-and-set is a read and then a write, but one step of a sequential order. Crashed
-//! operations happened or did not, failed ones did not.
+//! A compare-and-set is a read followed by a write, but a single step in a sequential order.
+//! Indeterminate operations may or may not have taken effect; failed ones did not.
 
 use std::collections::HashSet;
 
@@ -23,55 +23,61 @@ struct Node {
     ret: u64,
 }
 
-/// Nodes, and for each the set of those that come before it.
+/// A set of nodes with a partial order. `before[i]` is the bit set of the predecessors of node `i`.
 #[derive(Clone, Debug)]
-struct Frame {
+struct PartialOrder {
     nodes: Vec<Node>,
     before: Vec<u32>,
 }
 
-/// Whether some choice of what crashed operations did makes the rung hold.
-pub(crate) fn holds(ops: &[Op], rung: Guarantee) -> bool {
+/// Returns whether `model` holds for some choice of the indeterminate operations that took effect.
+pub(crate) fn holds(ops: &[Op], model: Guarantee) -> bool {
     let mut ops: Vec<Op> = ops.iter().filter(|op| op.kind != EventType::Fail).cloned().collect();
     ops.retain(|op| op.f != "read" || op.kind == EventType::Ok);
     ops.sort_by_key(|op| (op.process, op.call));
-    let crashed: Vec<usize> =
+    let indeterminate: Vec<usize> =
         (0..ops.len()).filter(|at| ops[*at].kind == EventType::Info).collect();
-    (0..1u32 << crashed.len()).any(|dropped| {
+    (0..1u32 << indeterminate.len()).any(|dropped| {
         let is_dropped = |at: &usize| {
-            crashed.iter().position(|it| it == at).is_some_and(|bit| dropped & (1 << bit) != 0)
+            indeterminate
+                .iter()
+                .position(|it| it == at)
+                .is_some_and(|bit| dropped & (1 << bit) != 0)
         };
         let kept = (0..ops.len()).filter(|at| !is_dropped(at)).map(|at| ops[at].clone());
-        happened(&kept.collect::<Vec<_>>(), rung)
+        holds_for_all(&kept.collect::<Vec<_>>(), model)
     })
 }
 
-/// The same of operations that all happened.
-fn happened(ops: &[Op], rung: Guarantee) -> bool {
-    let whole = Frame::of(ops, false);
-    let split = Frame::of(ops, true);
-    match rung {
+/// Returns whether `model` holds if all of `ops` took effect.
+fn holds_for_all(ops: &[Op], model: Guarantee) -> bool {
+    let whole = PartialOrder::of(ops, false);
+    let split = PartialOrder::of(ops, true);
+    match model {
         Guarantee::Sequential => whole.has_order(whole.all(), whole.all()),
         Guarantee::Pram => split.processes().into_iter().all(|process| {
-            let own = split.those(|node| node.process == process);
-            split.has_order(split.those(|node| node.write.is_some()) | own, own)
+            let own = split.nodes_where(|node| node.process == process);
+            split.has_order(split.nodes_where(|node| node.write.is_some()) | own, own)
         }),
         Guarantee::Coherence => split.nodes.iter().all(|of| {
-            let own = split.those(|node| node.key == of.key);
+            let own = split.nodes_where(|node| node.key == of.key);
             split.has_order(own, own)
         }),
-        Guarantee::Causal => split.causal_orders().iter().any(Frame::is_causal),
-        Guarantee::CausalMemory => split.causal_orders().iter().any(Frame::is_causal_memory),
-        Guarantee::CausalConvergence => split.causal_orders().iter().any(Frame::is_convergent),
+        Guarantee::Causal => split.causal_orders().iter().any(PartialOrder::is_causal),
+        Guarantee::CausalMemory => split.causal_orders().iter().any(PartialOrder::is_causal_memory),
+        Guarantee::CausalConvergence => {
+            split.causal_orders().iter().any(PartialOrder::is_convergent)
+        }
         Guarantee::Regular => (0..split.nodes.len()).all(|read| split.is_regular(read, ops)),
         Guarantee::Safe => (0..split.nodes.len())
-            .all(|read| split.is_disturbed(read) || split.is_regular(read, ops)),
-        _ => panic!("{rung} is no rung"),
+            .all(|read| split.overlaps_a_write(read) || split.is_regular(read, ops)),
+        _ => panic!("{model} is not a model of the hierarchy"),
     }
 }
 
-impl Frame {
-    /// Operations by process, with the order of each.
+impl PartialOrder {
+    /// Orders `ops`, which are sorted by process, by program order. If `splits`, a compare-and-set
+    /// becomes two nodes.
     fn of(ops: &[Op], splits: bool) -> Self {
         let mut nodes: Vec<Node> = Vec::new();
         for (at, op) in ops.iter().enumerate() {
@@ -95,16 +101,16 @@ impl Frame {
             (0..at).filter(is_own).map(|other| 1 << other).sum()
         };
         let before = (0..nodes.len()).map(earlier).collect();
-        Frame { nodes, before }
+        PartialOrder { nodes, before }
     }
 
     fn all(&self) -> u32 {
         (1 << self.nodes.len()) - 1
     }
 
-    fn those(&self, of: impl Fn(&Node) -> bool) -> u32 {
-        let is_one = |at: &usize| of(&self.nodes[*at]);
-        (0..self.nodes.len()).filter(is_one).map(|at| 1 << at).sum()
+    fn nodes_where(&self, predicate: impl Fn(&Node) -> bool) -> u32 {
+        let is_selected = |at: &usize| predicate(&self.nodes[*at]);
+        (0..self.nodes.len()).filter(is_selected).map(|at| 1 << at).sum()
     }
 
     fn processes(&self) -> Vec<u64> {
@@ -113,25 +119,26 @@ impl Frame {
         processes
     }
 
-    /// Whether there is an order of these nodes in which each of the visible reads sees the last
-    /// write of its key.
+    /// Returns whether `nodes` have an order in which each read in `visible` returns the last write
+    /// to its key.
     fn has_order(&self, nodes: u32, visible: u32) -> bool {
         self.extend(nodes, visible, 0, &mut Vec::new(), &mut HashSet::new())
     }
 
-    /// `held` are the last writes of each key so far.
+    /// Tries to extend the order of the nodes in `done`. `last_writes` has the last write to each
+    /// key.
     fn extend(
         &self,
         nodes: u32,
         visible: u32,
         done: u32,
-        held: &mut Vec<(&'static str, usize)>,
+        last_writes: &mut Vec<(&'static str, usize)>,
         seen: &mut HashSet<(u32, Vec<(&'static str, usize)>)>,
     ) -> bool {
         if done == nodes {
             return true;
         }
-        if !seen.insert((done, held.clone())) {
+        if !seen.insert((done, last_writes.clone())) {
             return false;
         }
         for (at, node) in self.nodes.iter().enumerate() {
@@ -139,13 +146,13 @@ impl Frame {
             if nodes & bit == 0 || done & bit != 0 || self.before[at] & nodes & !done != 0 {
                 continue;
             }
-            let last = held.iter().find(|(key, _)| *key == node.key).map(|(_, last)| *last);
+            let last = last_writes.iter().find(|(key, _)| *key == node.key).map(|(_, last)| *last);
             let value = last.and_then(|last| self.nodes[last].write.clone());
             let fits = |read: &Value| *read == value.unwrap_or(Value::Nil);
             if visible & bit != 0 && !node.read.as_ref().is_none_or(fits) {
                 continue;
             }
-            let mut next = held.clone();
+            let mut next = last_writes.clone();
             if node.write.is_some() {
                 next.retain(|(key, _)| *key != node.key);
                 next.push((node.key, at));
@@ -158,9 +165,9 @@ impl Frame {
         false
     }
 
-    /// The least causal orders: one for each way to say which write a read saw. Whatever explains a
-    /// history has one of them in it, and if that does, so does the least one.
-    fn causal_orders(&self) -> Vec<Frame> {
+    /// Returns the minimal causal orders, one for each assignment of reads to writes. Every causal
+    /// order that explains the history contains one of them, which then also explains it.
+    fn causal_orders(&self) -> Vec<PartialOrder> {
         let mut orders = vec![self.clone()];
         for (at, node) in self.nodes.iter().enumerate() {
             let Some(value) = &node.read else { continue };
@@ -172,7 +179,7 @@ impl Frame {
             if value.is_nil() {
                 sources.push(0);
             }
-            let with = |order: &Frame, source: &u32| {
+            let with = |order: &PartialOrder, source: &u32| {
                 let mut order = order.clone();
                 order.before[at] |= source;
                 order
@@ -182,7 +189,7 @@ impl Frame {
                 .flat_map(|order| sources.iter().map(move |source| with(order, source)))
                 .collect();
         }
-        orders.iter_mut().for_each(Frame::close);
+        orders.iter_mut().for_each(PartialOrder::close);
         orders.retain(|order| (0..order.nodes.len()).all(|at| order.before[at] & (1 << at) == 0));
         orders
     }
@@ -197,20 +204,21 @@ impl Frame {
         }
     }
 
-    /// CC: of each operation there is an order of its causal past that explains what it saw.
+    /// CC: for each operation, some order of its causal past explains its result.
     fn is_causal(&self) -> bool {
         (0..self.nodes.len()).all(|at| self.has_order(self.before[at] | 1 << at, 1 << at))
     }
 
-    /// CM: one that explains also what the process saw before.
+    /// CM: like CC, but the order must also explain the earlier results of the same process.
     fn is_causal_memory(&self) -> bool {
         (0..self.nodes.len()).all(|at| {
-            let own = self.those(|node| node.process == self.nodes[at].process);
+            let own = self.nodes_where(|node| node.process == self.nodes[at].process);
             self.has_order(self.before[at] | 1 << at, own & ((2 << at) - 1))
         })
     }
 
-    /// CCv: one order of all that explains what each operation saw, as to its causal past.
+    /// CCv: one total order of the writes, restricted to each operation's causal past, explains its
+    /// result.
     fn is_convergent(&self) -> bool {
         let writes: Vec<usize> =
             (0..self.nodes.len()).filter(|at| self.nodes[*at].write.is_some()).collect();
@@ -244,26 +252,27 @@ impl Frame {
         *value == last.and_then(|last| self.nodes[*last].write.clone()).unwrap_or(Value::Nil)
     }
 
-    /// Whether some order of all writes that agrees with real time explains what a read saw that was
-    /// answered.
+    /// Returns whether some order of the writes that respects real time explains `read`. Only
+    /// successful reads are checked.
     fn is_regular(&self, read: usize, ops: &[Op]) -> bool {
         let node = &self.nodes[read];
         if node.read.is_none() || ops[node.op].kind != EventType::Ok {
             return true;
         }
-        let mut frame = self.clone();
+        let mut partial = self.clone();
         for (at, later) in self.nodes.iter().enumerate() {
-            let is_over = |other: &usize| self.nodes[*other].ret < later.call;
-            frame.before[at] = (0..self.nodes.len()).filter(is_over).map(|it| 1 << it).sum();
+            let has_completed = |other: &usize| self.nodes[*other].ret < later.call;
+            partial.before[at] =
+                (0..self.nodes.len()).filter(has_completed).map(|it| 1 << it).sum();
             if later.op == node.op && at > read {
-                frame.before[at] |= 1 << read;
+                partial.before[at] |= 1 << read;
             }
         }
-        let writes = frame.those(|other| other.write.is_some() && other.key == node.key);
-        frame.has_order(writes | 1 << read, 1 << read)
+        let writes = partial.nodes_where(|other| other.write.is_some() && other.key == node.key);
+        partial.has_order(writes | 1 << read, 1 << read)
     }
 
-    fn is_disturbed(&self, read: usize) -> bool {
+    fn overlaps_a_write(&self, read: usize) -> bool {
         let node = &self.nodes[read];
         self.nodes.iter().any(|other| {
             let is_other = other.write.is_some() && other.op != node.op && other.key == node.key;
@@ -272,20 +281,22 @@ impl Frame {
     }
 }
 
-/// The least k for which some order that agrees with real time lets every read return one of the last
-/// k writes of its key, what was there at first being one; `None` if there is none.
-pub(crate) fn least_k(ops: &[Op]) -> Option<u32> {
-    let frame = Frame::in_time(ops);
-    let most = frame.nodes.len() as u32 + 1;
-    (1..=most).find(|k| frame.has_stale_order(*k, 0, &mut Vec::new(), &mut HashSet::new()))
+/// Returns the smallest k for which some order that respects real time lets every read return one
+/// of the last k writes to its key, or `None` if there is no such k. The initial value counts as a
+/// write.
+pub(crate) fn min_k(ops: &[Op]) -> Option<u32> {
+    let partial = PartialOrder::by_real_time(ops);
+    let max_k = partial.nodes.len() as u32 + 1;
+    (1..=max_k).find(|k| partial.has_stale_order(*k, 0, &mut Vec::new(), &mut HashSet::new()))
 }
 
-/// The least time by which all reads must have begun earlier to be linearizable; `None` if none is
-/// enough.
-pub(crate) fn least_delta(ops: &[Op]) -> Option<u64> {
+/// Returns the smallest Δ for which the history is linearizable if every read is invoked Δ earlier,
+/// or `None` if there is no such Δ.
+pub(crate) fn min_delta(ops: &[Op]) -> Option<u64> {
     let ends = ops.iter().map(|op| op.ret);
     let reads = || ops.iter().filter(|op| op.f == "read");
-    // What touches is concurrent, so a read need not begin before the end of anything.
+    // Intervals that touch are concurrent, so the candidates are the gaps between completions and
+    // reads.
     let gaps = ends.flat_map(|end| reads().map(move |read| read.call.saturating_sub(end)));
     let mut candidates: Vec<u64> = gaps.chain([0]).collect();
     candidates.sort_unstable();
@@ -296,34 +307,35 @@ pub(crate) fn least_delta(ops: &[Op]) -> Option<u64> {
             Op { call: op.call.saturating_sub(by), ..op.clone() }
         };
         let ops: Vec<Op> = ops.iter().map(earlier).collect();
-        let frame = Frame::in_time(&ops);
-        frame.has_stale_order(1, 0, &mut Vec::new(), &mut HashSet::new())
+        let partial = PartialOrder::by_real_time(&ops);
+        partial.has_stale_order(1, 0, &mut Vec::new(), &mut HashSet::new())
     })
 }
 
-impl Frame {
-    /// Operations that were all answered, with real time.
-    fn in_time(ops: &[Op]) -> Self {
-        let mut frame = Frame::of(ops, false);
-        for at in 0..frame.nodes.len() {
-            let call = frame.nodes[at].call;
-            frame.before[at] = frame.those(|other| other.ret < call);
+impl PartialOrder {
+    /// Orders `ops`, which all succeeded, by real time.
+    fn by_real_time(ops: &[Op]) -> Self {
+        let mut partial = PartialOrder::of(ops, false);
+        for at in 0..partial.nodes.len() {
+            let call = partial.nodes[at].call;
+            partial.before[at] = partial.nodes_where(|other| other.ret < call);
         }
-        frame
+        partial
     }
 
-    /// Whether an order lets every read return one of the last k writes; `held` are the writes so far.
+    /// Returns whether some order lets every read return one of the last `k` writes. `last_writes`
+    /// has the writes ordered so far.
     fn has_stale_order(
         &self,
         k: u32,
         done: u32,
-        held: &mut Vec<usize>,
+        last_writes: &mut Vec<usize>,
         seen: &mut HashSet<(u32, Vec<usize>)>,
     ) -> bool {
         if done == self.all() {
             return true;
         }
-        if !seen.insert((done, held.clone())) {
+        if !seen.insert((done, last_writes.clone())) {
             return false;
         }
         (0..self.nodes.len()).any(|at| {
@@ -332,16 +344,16 @@ impl Frame {
                 return false;
             }
             if let Some(value) = &node.read {
-                let own = held.iter().filter(|write| self.nodes[**write].key == node.key);
+                let own = last_writes.iter().filter(|write| self.nodes[**write].key == node.key);
                 let values =
                     own.map(|write| self.nodes[*write].write.clone().unwrap_or(Value::Nil));
                 let all: Vec<Value> = [Value::Nil].into_iter().chain(values).collect();
                 return all.iter().rev().take(k as usize).any(|it| it == value)
-                    && self.has_stale_order(k, done | bit, held, seen);
+                    && self.has_stale_order(k, done | bit, last_writes, seen);
             }
-            held.push(at);
-            let found = self.has_stale_order(k, done | bit, held, seen);
-            held.pop();
+            last_writes.push(at);
+            let found = self.has_stale_order(k, done | bit, last_writes, seen);
+            last_writes.pop();
             found
         })
     }

@@ -1,6 +1,6 @@
-//! Small histories of a few processes and keys, such that every rung is often kept and often broken:
-//! from stores that keep some order and no more, with a read spoilt now and then, and with reads of
-//! anything.
+//! Generates small histories of a few processes and keys, in which each consistency model often
+//! holds and is often violated. They come from simulated replicas with various delivery orders,
+//! with occasional corrupted reads.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -10,49 +10,50 @@ use crate::scribe::{NODES, Op};
 
 const KEYS: [&str; 3] = ["x", "y", "z"];
 
-/// How the writes of others come to a process.
+/// Policy for delivering other processes' writes to a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Delivery {
-    /// All in one order, at once.
-    AtOnce,
-    /// All in one order, later.
-    Later,
-    /// In the order of each process, or of causality as far as the luck goes.
-    Apart,
+    /// In one global order, immediately.
+    Immediate,
+    /// In one global order, with a delay.
+    Delayed,
+    /// In the order of each writer. Causal order holds only by chance.
+    PerWriter,
     /// In any order.
-    Anyhow,
-    /// A read returns anything.
-    Nonsense,
+    Unordered,
+    /// In any order, and reads return random values.
+    RandomReads,
 }
 
-/// A replica: how much of what it has taken, and the last write of each key.
+/// A replica: the indices of the writes that it has applied, and the value of each key.
 #[derive(Clone, Default)]
 struct Replica {
-    taken: Vec<usize>,
-    held: [Value; 3],
+    applied: Vec<usize>,
+    values: [Value; 3],
 }
 
 impl Replica {
-    fn take(&mut self, number: usize, (key, value): &(usize, Value)) {
-        if !self.taken.contains(&number) {
-            self.taken.push(number);
-            self.held[*key] = value.clone();
+    fn apply(&mut self, number: usize, (key, value): &(usize, Value)) {
+        if !self.applied.contains(&number) {
+            self.applied.push(number);
+            self.values[*key] = value.clone();
         }
     }
 }
 
-/// Generates a history of bounded length. Values are unique unless repeats are requested.
-pub(crate) fn feed(rng: &mut ChaCha8Rng, most: usize) -> Vec<Op> {
+/// Generates a history of 4 to `max_ops` operations. In one history out of ten, written values may
+/// repeat.
+pub(crate) fn generate(rng: &mut ChaCha8Rng, max_ops: usize) -> Vec<Op> {
     let delivery = match rng.random_range(0..10) {
-        0 => Delivery::AtOnce,
-        1..3 => Delivery::Later,
-        3..6 => Delivery::Apart,
-        6..8 => Delivery::Anyhow,
-        _ => Delivery::Nonsense,
+        0 => Delivery::Immediate,
+        1..3 => Delivery::Delayed,
+        3..6 => Delivery::PerWriter,
+        6..8 => Delivery::Unordered,
+        _ => Delivery::RandomReads,
     };
     let keys = [1, 2, 2, 3][rng.random_range(0..4)];
     // The smallest violations have four operations; most need more.
-    let count = rng.random_range(4..=most).max(rng.random_range(4..=most));
+    let count = rng.random_range(4..=max_ops).max(rng.random_range(4..=max_ops));
     let mut processes: Vec<u64> = (0..rng.random_range(2..5)).collect();
     let mut replicas = vec![Replica::default(); processes.len()];
     let mut writes: Vec<(usize, usize, Value)> = Vec::new();
@@ -63,10 +64,10 @@ pub(crate) fn feed(rng: &mut ChaCha8Rng, most: usize) -> Vec<Op> {
         let client = rng.random_range(0..processes.len());
         let key = rng.random_range(0..keys);
         deliver(rng, delivery, client, &mut replicas, &writes);
-        let seen = replicas[client].held[key].clone();
+        let seen = replicas[client].values[key].clone();
         let seen = match delivery {
-            Delivery::Nonsense => some(rng, key, &writes),
-            _ if rng.random_bool(0.15) => some(rng, key, &writes),
+            Delivery::RandomReads => random_value(rng, key, &writes),
+            _ if rng.random_bool(0.15) => random_value(rng, key, &writes),
             _ => seen,
         };
         let fresh = if repeats { rng.random_range(1..4) } else { number as i64 + 1 };
@@ -88,7 +89,7 @@ pub(crate) fn feed(rng: &mut ChaCha8Rng, most: usize) -> Vec<Op> {
         if f != "read" && (kind == EventType::Ok || rng.random_bool(0.3)) {
             let value = if f == "delete" { Value::Nil } else { fresh };
             writes.push((client, key, value.clone()));
-            replicas[client].take(writes.len() - 1, &(key, value));
+            replicas[client].apply(writes.len() - 1, &(key, value));
         }
         let node = NODES[client % NODES.len()];
         let (process, key, error) = (processes[client], KEYS[key], None);
@@ -101,8 +102,9 @@ pub(crate) fn feed(rng: &mut ChaCha8Rng, most: usize) -> Vec<Op> {
     ops
 }
 
-/// A value of a key that may have been written, or nothing.
-fn some(rng: &mut ChaCha8Rng, key: usize, writes: &[(usize, usize, Value)]) -> Value {
+/// Returns a random value for `key`: usually one that was written, sometimes nil or an unwritten
+/// one.
+fn random_value(rng: &mut ChaCha8Rng, key: usize, writes: &[(usize, usize, Value)]) -> Value {
     let own: Vec<&Value> = writes.iter().filter(|it| it.1 == key).map(|it| &it.2).collect();
     match rng.random_range(0..40) {
         0 => Value::Int(99),
@@ -112,7 +114,7 @@ fn some(rng: &mut ChaCha8Rng, key: usize, writes: &[(usize, usize, Value)]) -> V
     }
 }
 
-/// What a process hears of before it does something.
+/// Delivers some of the pending writes to the replica of `client`, before its next operation.
 fn deliver(
     rng: &mut ChaCha8Rng,
     delivery: Delivery,
@@ -120,48 +122,48 @@ fn deliver(
     replicas: &mut [Replica],
     writes: &[(usize, usize, Value)],
 ) {
-    let taken = |replica: &Replica, number: usize| replica.taken.contains(&number);
+    let applied = |replica: &Replica, number: usize| replica.applied.contains(&number);
     let mut new: Vec<usize> =
-        (0..writes.len()).filter(|number| !taken(&replicas[client], *number)).collect();
-    let kept = match delivery {
-        Delivery::AtOnce => new.len(),
+        (0..writes.len()).filter(|number| !applied(&replicas[client], *number)).collect();
+    let count = match delivery {
+        Delivery::Immediate => new.len(),
         _ => rng.random_range(0..=new.len()),
     };
     match delivery {
-        Delivery::AtOnce | Delivery::Later => new.truncate(kept),
-        Delivery::Apart => {
-            // Of some processes all, of others nothing yet.
-            let heard: Vec<bool> = replicas.iter().map(|_| rng.random_bool(0.5)).collect();
-            new.retain(|number| heard[writes[*number].0]);
+        Delivery::Immediate | Delivery::Delayed => new.truncate(count),
+        Delivery::PerWriter => {
+            // Deliver only the writes of a random subset of the processes.
+            let is_delivered: Vec<bool> = replicas.iter().map(|_| rng.random_bool(0.5)).collect();
+            new.retain(|number| is_delivered[writes[*number].0]);
             if rng.random_bool(0.5) {
-                new.truncate(kept);
+                new.truncate(count);
             }
             new.sort_by_key(|number| (writes[*number].0 + client) % replicas.len());
         }
-        Delivery::Anyhow | Delivery::Nonsense => {
-            for place in (1..new.len()).rev() {
-                new.swap(place, rng.random_range(0..=place));
+        Delivery::Unordered | Delivery::RandomReads => {
+            for index in (1..new.len()).rev() {
+                new.swap(index, rng.random_range(0..=index));
             }
-            new.truncate(kept);
+            new.truncate(count);
         }
     }
     for number in new {
         let (_, key, value) = &writes[number];
-        replicas[client].take(number, &(*key, value.clone()));
+        replicas[client].apply(number, &(*key, value.clone()));
     }
 }
 
-/// Gives the operations times: about one after the other, overlapping more or less.
+/// Assigns times to `ops`, roughly in sequence, with a random amount of overlap.
 fn set_times(rng: &mut ChaCha8Rng, ops: &mut [Op]) {
-    let wide = [1, 5, 30][rng.random_range(0..3)];
+    let max_overlap = [1, 5, 30][rng.random_range(0..3)];
     let mut free: Vec<(u64, u64)> = Vec::new();
     for (number, op) in (1..).zip(ops) {
         let since = free.iter().rfind(|(process, _)| *process == op.process);
         let since = since.map_or(0, |(_, since)| *since);
-        let early = rng.random_range(0..=wide);
+        let early = rng.random_range(0..=max_overlap);
         let call = (number * 1_000u64).saturating_sub(early * 1_000).max(since + 1_000);
-        let ret = call.max(number * 1_000) + rng.random_range(0..=wide) * 1_000;
-        // All times are different: those of an operation end in its number.
+        let ret = call.max(number * 1_000) + rng.random_range(0..=max_overlap) * 1_000;
+        // The low digits encode the operation's number, which makes all times unique.
         (op.call, op.ret) = (call + number * 2, ret + number * 2 + 1);
         free.push((op.process, ret));
     }

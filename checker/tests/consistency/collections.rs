@@ -1,36 +1,36 @@
-//! Lists, sets and counters against what they are: everything that was put in stays in.
+//! Compares the checks of lists, sets and counters with their definition: every insertion persists.
 
 use std::collections::BTreeSet;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Finding, Guarantee, Options, judge};
+use rashomon_checker::consistency::{Finding, Guarantee, Options, check};
 use rashomon_checker::history::{EventType, Value};
 
 use crate::scribe::{NODES, Op, history};
 use crate::{CASES, Tally};
 
-/// How things are put in.
-const WAYS: [&str; 3] = ["append", "add", "increment"];
+/// The functions that insert into a list, a set and a counter.
+const INSERT_FUNCTIONS: [&str; 3] = ["append", "add", "increment"];
 
-/// A small history, and when its clients were done.
-fn small(rng: &mut ChaCha8Rng, put: &'static str) -> (Vec<Op>, u64) {
+/// Returns a small random history, and the time at which its final reads start.
+fn random_history(rng: &mut ChaCha8Rng, insert: &'static str) -> (Vec<Op>, u64) {
     let mut ops: Vec<Op> = Vec::new();
-    let mut free = [0; 3];
+    let mut idle_from = [0; 3];
     for number in 0..rng.random_range(2..7i64) {
-        let client = rng.random_range(0..free.len());
-        let call = free[client] + rng.random_range(1..30) * 100 + number as u64 * 2;
+        let client = rng.random_range(0..idle_from.len());
+        let call = idle_from[client] + rng.random_range(1..30) * 100 + number as u64 * 2;
         let ret = call + rng.random_range(1..60) * 100 + 1;
-        free[client] = ret - ret % 100 + 100;
-        let f = if rng.random_bool(0.5) { put } else { "read" };
+        idle_from[client] = ret - ret % 100 + 100;
+        let f = if rng.random_bool(0.5) { insert } else { "read" };
         let kind = match rng.random_range(0..10) {
             0 if f != "read" => EventType::Fail,
             1 if f != "read" => EventType::Info,
             _ => EventType::Ok,
         };
-        // Whose fate is unknown does nothing more.
+        // A client stops after an indeterminate operation.
         if kind == EventType::Info {
-            free[client] = 1_000_000;
+            idle_from[client] = 1_000_000;
         }
         let input = if f == "read" { Value::Nil } else { Value::Int(number + 1) };
         let (process, output) = (client as u64, input.clone());
@@ -47,22 +47,23 @@ fn small(rng: &mut ChaCha8Rng, put: &'static str) -> (Vec<Op>, u64) {
         ops.push(Op { process, node, f, key, input, output, kind, error, call, ret });
     }
     ops.sort_by_key(|op| op.call);
-    let puts: Vec<Op> = ops.iter().filter(|op| op.f == put).cloned().collect();
-    // Mostly right, so that each fault also comes alone.
-    let wild = rng.random_bool(0.5);
+    let inserts: Vec<Op> = ops.iter().filter(|op| op.f == insert).cloned().collect();
+    // Keep most reads correct, so that each kind of error also occurs on its own.
+    let is_noisy = rng.random_bool(0.5);
     for read in ops.iter_mut().filter(|op| op.f == "read") {
-        let begun = |op: &&Op| op.call < read.ret && op.kind != EventType::Fail;
-        let chance = if wild { 0.3 } else { 0.05 };
-        let mut seen: Vec<Value> = puts.iter().filter(begun).map(|op| op.input.clone()).collect();
+        let is_invoked = |op: &&Op| op.call < read.ret && op.kind != EventType::Fail;
+        let chance = if is_noisy { 0.3 } else { 0.05 };
+        let mut seen: Vec<Value> =
+            inserts.iter().filter(is_invoked).map(|op| op.input.clone()).collect();
         seen.retain(|_| !rng.random_bool(chance));
         if rng.random_bool(chance / 4.0) {
-            seen.extend(puts.get(rng.random_range(0..6)).map(|op| op.input.clone()));
+            seen.extend(inserts.get(rng.random_range(0..6)).map(|op| op.input.clone()));
             seen.dedup();
         }
         if rng.random_bool(chance / 2.0) {
             seen.reverse();
         }
-        read.output = match put {
+        read.output = match insert {
             "increment" => Value::Int(seen.iter().filter_map(Value::as_int).sum()),
             _ => Value::list(seen),
         };
@@ -70,9 +71,9 @@ fn small(rng: &mut ChaCha8Rng, put: &'static str) -> (Vec<Op>, u64) {
     (ops, end)
 }
 
-/// What the definitions need.
+/// The parts of a history that the definitions use.
 struct Facts {
-    puts: Vec<Op>,
+    inserts: Vec<Op>,
     reads: Vec<Op>,
     end: u64,
 }
@@ -83,7 +84,7 @@ impl Facts {
             let kept = |op: &&Op| (op.f == "read") == is_read && op.kind != EventType::Fail;
             ops.iter().filter(kept).cloned().collect()
         };
-        Facts { puts: part(false), reads: part(true), end }
+        Facts { inserts: part(false), reads: part(true), end }
     }
 
     fn finals(&self) -> Vec<&Op> {
@@ -91,39 +92,39 @@ impl Facts {
     }
 
     fn converged(&self) -> bool {
-        let answers = self.finals().into_iter().map(|read| match self.puts.first() {
+        let results = self.finals().into_iter().map(|read| match self.inserts.first() {
             Some(op) if op.f == "add" => Value::list(elements(&read.output)),
             _ => read.output.clone(),
         });
-        answers.collect::<BTreeSet<Value>>().len() == 1
+        results.collect::<BTreeSet<Value>>().len() == 1
     }
 
-    /// What was surely put in, and what may have been, by some time.
+    /// Returns the sums of the increments that certainly and that possibly took effect before `by`.
     fn bounds(&self, by: u64) -> (i64, i64) {
         let sum = |of: &dyn Fn(&&Op) -> bool| -> i64 {
-            self.puts.iter().filter(of).filter_map(|op| op.input.as_int()).sum()
+            self.inserts.iter().filter(of).filter_map(|op| op.input.as_int()).sum()
         };
-        let is_sure = |op: &&Op| op.kind == EventType::Ok && op.ret < by;
-        (sum(&is_sure), sum(&|op| op.call < by))
+        let is_certain = |op: &&Op| op.kind == EventType::Ok && op.ret < by;
+        (sum(&is_certain), sum(&|op| op.call < by))
     }
 
     fn nothing_lost(&self) -> bool {
         let finals = self.finals();
         let seen: Vec<Value> = finals.iter().flat_map(|read| elements(&read.output)).collect();
-        let in_the_end = self.puts.iter().filter(|op| op.kind == EventType::Ok);
+        let acknowledged = self.inserts.iter().filter(|op| op.kind == EventType::Ok);
         let mut sums = vec![self.bounds(u64::MAX).0];
-        for op in self.puts.iter().filter(|op| op.kind != EventType::Ok) {
+        for op in self.inserts.iter().filter(|op| op.kind != EventType::Ok) {
             let amount = op.input.as_int().unwrap_or(0);
             sums = sums.iter().flat_map(|sum| [*sum, sum + amount]).collect();
         }
         let is_possible = |read: &&Op| read.output.as_int().is_some_and(|it| sums.contains(&it));
-        match self.counts() {
+        match self.is_counter() {
             true => finals.iter().any(is_possible),
-            false => in_the_end.into_iter().all(|op| seen.contains(&op.input)),
+            false => acknowledged.into_iter().all(|op| seen.contains(&op.input)),
         }
     }
 
-    fn counts(&self) -> bool {
+    fn is_counter(&self) -> bool {
         self.reads.iter().any(|read| read.output.as_int().is_some())
     }
 
@@ -131,12 +132,12 @@ impl Facts {
         self.reads.iter().all(|read| match read.output.as_int() {
             Some(sum) => (0..=self.bounds(read.ret).1).contains(&sum),
             None => elements(&read.output).iter().all(|element| {
-                self.puts.iter().any(|op| op.input == *element && op.call < read.ret)
+                self.inserts.iter().any(|op| op.input == *element && op.call < read.ret)
             }),
         })
     }
 
-    fn stays(&self, known: impl Fn(&Op) -> Vec<Value>) -> bool {
+    fn reads_contain(&self, known: impl Fn(&Op) -> Vec<Value>) -> bool {
         self.reads.iter().all(|read| {
             let seen = elements(&read.output);
             known(read).iter().all(|element| seen.contains(element))
@@ -144,21 +145,21 @@ impl Facts {
     }
 
     fn read_your_writes(&self) -> bool {
-        self.stays(|read| {
-            let own = self.puts.iter().filter(|op| {
+        self.reads_contain(|read| {
+            let own = self.inserts.iter().filter(|op| {
                 op.process == read.process && op.ret < read.call && op.kind == EventType::Ok
             });
             own.map(|op| op.input.clone()).collect()
         })
     }
 
-    /// What nobody may have put in need not stay.
+    /// Elements that were never inserted are allowed to disappear.
     fn monotonic_reads(&self) -> bool {
-        self.stays(|read| {
+        self.reads_contain(|read| {
             let earlier =
                 self.reads.iter().filter(|it| it.process == read.process && it.ret < read.call);
             let seen = earlier.flat_map(|it| elements(&it.output));
-            seen.filter(|element| self.puts.iter().any(|op| op.input == *element)).collect()
+            seen.filter(|element| self.inserts.iter().any(|op| op.input == *element)).collect()
         })
     }
 }
@@ -170,37 +171,44 @@ fn elements(list: &Value) -> Vec<Value> {
 }
 
 #[test]
-fn what_is_put_in_stays_in() {
+fn lists_sets_and_counters_match_the_definitions() {
     let mut tally = Tally::default();
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(3 * CASES + seed);
-        let put = WAYS[seed as usize % WAYS.len()];
-        let (ops, end) = small(&mut rng, put);
+        let insert = INSERT_FUNCTIONS[seed as usize % INSERT_FUNCTIONS.len()];
+        let (ops, end) = random_history(&mut rng, insert);
         let facts = Facts::of(&ops, end);
-        // What it is that is read shows in what is done.
-        if !ops.iter().any(|op| op.f == put) {
+        // The checker infers the data type from the insertions, so it needs at least one.
+        if !ops.iter().any(|op| op.f == insert) {
             continue;
         }
-        let rows = judge(&history(&ops, Some(end)), Guarantee::beside(), &Options::default());
+        let rows =
+            check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &Options::default());
         for row in &rows {
-            let is_sum = put == "increment";
+            let is_sum = insert == "increment";
             let holds = match row.promise {
                 Guarantee::Convergence => facts.converged(),
                 Guarantee::NoLostWrites => facts.nothing_lost(),
                 Guarantee::NoValuesFromNowhere => facts.nothing_from_nowhere(),
                 Guarantee::ReadYourWrites => is_sum || facts.read_your_writes(),
                 Guarantee::MonotonicReads => is_sum || facts.monotonic_reads(),
-                // There is nothing to be seen of these.
+                // These guarantees cannot be violated here.
                 _ => {
                     let is_violated = matches!(row.finding, Finding::Violated(_));
                     assert!(!is_violated, "seed {seed}: {row:?}");
                     continue;
                 }
             };
-            tally.compare(row.promise, &row.finding, holds, false, &format!("seed {seed}, {put}"));
+            tally.compare(
+                row.promise,
+                &row.finding,
+                holds,
+                false,
+                &format!("seed {seed}, {insert}"),
+            );
         }
     }
-    tally.has_both(&[
+    tally.assert_both_verdicts(&[
         Guarantee::Convergence,
         Guarantee::NoLostWrites,
         Guarantee::NoValuesFromNowhere,
