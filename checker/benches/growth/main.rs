@@ -117,7 +117,7 @@ fn measure(case: &Case, file: &Path) -> Measurement {
     let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));
     let seconds = cpu_seconds() - started;
     let verdict = if case.is_valid { VerdictWord::Valid } else { VerdictWord::Violation };
-    let is_reported = |level: &str| report.proof.contains(&format!("breaks {level}\n"));
+    let is_reported = |level: &str| report.proof.contains(&format!("violates {level}\n"));
     let is_expected = report.verdict() == verdict && case.violated_level.is_none_or(is_reported);
     let mismatch =
         (!is_expected).then(|| format!("UNEXPECTED {:?}: {:.200}", report.verdict(), report.why()));

@@ -243,7 +243,7 @@ fn siblings_match_the_definitions() {
     tally.assert_both_verdicts(&checked.collect::<Vec<_>>());
 }
 
-/// Compares every consistency model on random histories. `cargo run --release --example rungs` runs
+/// Compares every consistency model on random histories. `cargo run --release --example fuzz_consistency` runs
 /// more cases.
 #[test]
 fn consistency_models_match_the_definitions() {

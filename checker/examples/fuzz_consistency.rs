@@ -1,5 +1,5 @@
 //! Compares the check of every consistency model with its definition, on random small histories:
-//! `cargo run --release -p rashomon-checker --example rungs -- 1000000`.
+//! `cargo run --release -p rashomon-checker --example fuzz_consistency -- 1000000`.
 //!
 //! The generator is shared with the tests. Each verdict is compared with an exhaustive search over
 //! all orders. Each counterexample must be a violation on its own, and a model may hold only if all
@@ -8,15 +8,15 @@
 //! A disagreement causes a panic that names the seed, with exit code 101. The optional second
 //! argument is the first seed.
 
-#[path = "../tests/consistency/rungs/mod.rs"]
-mod rungs;
+#[path = "../tests/consistency/hierarchy/mod.rs"]
+mod hierarchy;
 #[path = "../tests/consistency/scribe.rs"]
 mod scribe;
 
 use std::time::Instant;
 
 use clap::Parser;
-use rungs::{Tally, compare_all};
+use hierarchy::{Tally, compare_all};
 
 /// Compare the check of every consistency model with its definition
 #[derive(Debug, Parser)]
@@ -37,7 +37,7 @@ fn main() {
     for (model, [held, violated, unknown]) in &tally {
         println!("{model:20} {held:>10} {violated:>10} {unknown:>10}");
     }
-    let [exact, stale, none, bounded] = rungs::atomicity::compare_all(first..first + count);
+    let [exact, stale, none, bounded] = hierarchy::atomicity::compare_all(first..first + count);
     println!(
         "k-atomic: {exact} exact, {bounded} only bounded, {stale} with k > 1, {none} not k-atomic for any k"
     );
