@@ -50,7 +50,7 @@ impl Choices {
         let parsed: Store = store.parse().ok()?;
         let stores = if store.contains(':') { vec![parsed] } else { parsed.variants() };
         let sizes =
-            given_or(nodes.or(parsed.is_alone().then_some(1)), &[2, 3, 3, 3, 4, 5, 5, 5, 7]);
+            given_or(nodes.or(parsed.is_single_node().then_some(1)), &[2, 3, 3, 3, 4, 5, 5, 5, 7]);
         let with_sizes = |store: Store| {
             sizes
                 .iter()

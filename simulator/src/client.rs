@@ -199,7 +199,7 @@ fn classify_output(output: Output, spec: &Operation) -> Attempt {
     match output {
         Output::Done | Output::Cas { applied: true, .. } => Attempt::Done(spec.value.clone()),
         Output::Value(value) => Attempt::Done(history_value(&value)),
-        Output::Reads(values) => Attempt::Done(transactions::done(spec, &values)),
+        Output::Reads(values) => Attempt::Done(transactions::result_value(spec, &values)),
         // Concurrently written values are returned together, as siblings.
         Output::Siblings(values) => Attempt::Done(Value::list(values.iter().map(history_value))),
         Output::Causal { output, .. } => classify_output(*output, spec),

@@ -13,10 +13,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use serde::{Deserialize, Serialize};
 
 use super::system::{Simulated, Stores};
-use super::verdict::{Seed, SeedError, run_seed_of};
-use super::{Hardship, RecordOptions, Settings, Traffic, pool};
+use super::verdict::{CheckedRun, SeedError, run_system_seed};
+use super::{FaultStats, RecordOptions, Settings, Traffic, pool};
 use rashomon_harness::guarantees::{self, Row};
 use rashomon_harness::results::VerdictWord;
+
+pub use crate::deprecated::explore::*;
 
 /// Test coverage, summed over seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +50,7 @@ pub struct Coverage {
     /// Network statistics.
     pub traffic: Traffic,
     /// Statistics on node faults.
-    pub hardship: Hardship,
+    pub hardship: FaultStats,
     /// Coverage counters: how often each situation of interest occurred.
     pub sometimes: BTreeMap<Cow<'static, str>, u64>,
     /// Total virtual time, in nanoseconds.
@@ -58,7 +60,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    fn of(seed: &Seed) -> Self {
+    fn of(seed: &CheckedRun) -> Self {
         let results = &seed.judged.results;
         let [operations, ok, fail, info] = results.totals().map(|count| count as u64);
         let is = |word: VerdictWord| u64::from(results.verdict == word);
@@ -127,18 +129,18 @@ impl Coverage {
 pub struct Exploration {
     /// Coverage summed over the seeds.
     pub coverage: Coverage,
-    /// The seeds with a violation, in order. Has at most one element unless [`Manner::keep_going`]
-    /// is set.
+    /// The seeds with a violation, in order. Has at most one element unless
+    /// [`ExploreOptions::keep_going`] is set.
     pub violations: Vec<u64>,
     /// The undecided seeds, each with the reason.
     pub unknown: Vec<(u64, String)>,
     /// The run of the lowest seed with a violation.
-    pub first: Option<Box<Seed>>,
+    pub first: Option<Box<CheckedRun>>,
 }
 
 impl Exploration {
     /// Adds a run, identified by `number`: its seed, or its position in a search.
-    pub fn add(&mut self, number: u64, run: Seed) {
+    pub fn add(&mut self, number: u64, run: CheckedRun) {
         let results = &run.judged.results;
         self.coverage.add(Coverage::of(&run));
         match results.verdict {
@@ -163,7 +165,7 @@ impl Exploration {
 
 /// Options for [`explore`].
 #[derive(Clone, Copy, Debug)]
-pub struct Manner<'a> {
+pub struct ExploreOptions<'a> {
     /// Number of threads that run seeds.
     pub jobs: usize,
     /// Whether to continue after a violation.
@@ -182,20 +184,20 @@ pub struct Manner<'a> {
 pub fn explore(
     settings: &Settings,
     seeds: RangeInclusive<u64>,
-    options: Manner<'_>,
+    options: ExploreOptions<'_>,
 ) -> Result<Exploration, SeedError> {
-    explore_of(&Stores, settings, seeds, options)
+    explore_system(&Stores, settings, seeds, options)
 }
 
 /// Like [`explore`], but for any system.
 ///
 /// # Errors
 /// See [`explore`].
-pub fn explore_of(
+pub fn explore_system(
     system: &dyn Simulated,
     settings: &Settings,
     seeds: RangeInclusive<u64>,
-    options: Manner<'_>,
+    options: ExploreOptions<'_>,
 ) -> Result<Exploration, SeedError> {
     // Seeds start in order, so when one ends the exploration, all lower seeds have already started.
     let has_ended = AtomicBool::new(false);
@@ -203,7 +205,7 @@ pub fn explore_of(
     let is_last = |partial: &Exploration| !options.keep_going && !partial.violations.is_empty();
     let lowest_violation = AtomicU64::new(u64::MAX);
     let explore_seed = |seed| {
-        let result = run_seed_of(system, settings, seed, RecordOptions::NOTHING).map(|run| {
+        let result = run_system_seed(system, settings, seed, RecordOptions::NOTHING).map(|run| {
             let mut partial = Exploration::default();
             partial.add(seed, run);
             // Results may wait for earlier seeds. Keep a whole run only if it may be the first.
@@ -274,7 +276,7 @@ mod tests {
         let sequential = |last| {
             let mut sum = Exploration::default();
             for seed in 1..=last {
-                let run = run_seed_of(&Stores, &settings, seed, RecordOptions::NOTHING);
+                let run = run_system_seed(&Stores, &settings, seed, RecordOptions::NOTHING);
                 sum.add(seed, run.expect("the seed runs"));
             }
             (sum.coverage, sum.violations, sum.unknown, sum.first.map(|run| run.seed))
@@ -285,8 +287,8 @@ mod tests {
         for jobs in [1, 2, 7] {
             let parallel = |failing, keep_going| {
                 let (stop, done) = (&AtomicBool::new(false), &AtomicU64::new(0));
-                let options = Manner { jobs, keep_going, stop, done };
-                explore_of(&FailsFrom(failing), &settings, 1..=12, options).map(|found| {
+                let options = ExploreOptions { jobs, keep_going, stop, done };
+                explore_system(&FailsFrom(failing), &settings, 1..=12, options).map(|found| {
                     (
                         found.coverage,
                         found.violations,

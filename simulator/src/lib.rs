@@ -16,6 +16,7 @@
 //! | `snapshots` | consistent snapshots during a run |
 //! | [`verdict`], [`explore`] | checks one run, or many in parallel |
 //! | [`replay`] | replays stored runs, which may behave differently in another version |
+//! | [`labels`] | display labels for coverage counters and invariants |
 //! | [`pool`] | the threads that run seeds in parallel |
 //! | [`shrink`], [`checkpoints`] | minimises a failing scenario, resuming runs from checkpoints |
 //! | `labs` | the lab tests of MIT's distributed systems course; needs the feature `labs` |
@@ -36,6 +37,7 @@ pub mod environment;
 mod event_log;
 pub mod explore;
 mod guard;
+pub mod labels;
 #[cfg(any(test, feature = "labs"))]
 pub mod labs;
 mod network;
@@ -71,7 +73,9 @@ pub use scenario::Scenario;
 pub use snapshots::Snapshots;
 pub use system::{Simulated, Stores, Subject};
 pub use values::Values;
-pub use world::{Hardship, Stretch};
+pub use world::{FaultStats, TimeRange};
+
+pub use crate::deprecated::root::*;
 
 /// Simulation settings shared by all seeds. [`Scenario::generate`] combines them with a seed.
 #[derive(Clone, Debug, PartialEq)]

@@ -19,6 +19,8 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{FaultKind, FaultKinds, Moment};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+pub use crate::deprecated::random_faults::*;
+
 /// A fault that affects one node at random times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RandomFault {
@@ -112,7 +114,7 @@ pub struct RandomFaults([Option<u64>; RandomFault::ALL.len()]);
 
 /// An error from parsing the name or interval of a [`RandomFault`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MishapError {
+pub enum ParseRandomFaultError {
     /// The name is unknown.
     #[error("unknown random fault {0:?}; known: {known}", known = known())]
     Unknown(String),
@@ -135,7 +137,7 @@ impl RandomFaults {
     }
 
     /// Returns the mean interval between occurrences of `fault` on a node, in nanoseconds.
-    pub fn every(&self, fault: RandomFault) -> Option<u64> {
+    pub fn interval(&self, fault: RandomFault) -> Option<u64> {
         self.0[fault as usize]
     }
 
@@ -148,7 +150,7 @@ impl RandomFaults {
     ///
     /// If a kind has several faults, a random subset of them is enabled. Clock jumps are excluded
     /// if `leases` is set, and bit rot is excluded if `kinds` includes membership changes.
-    pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
+    pub fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         let mut faults = RandomFaults::NONE;
         for fault in RandomFault::ALL {
             // With bit rot, removing members could leave only a minority with intact disks.
@@ -166,7 +168,7 @@ impl RandomFaults {
     }
 
     fn enabled(&self) -> impl Iterator<Item = (RandomFault, u64)> {
-        RandomFault::ALL.into_iter().filter_map(|fault| Some((fault, self.every(fault)?)))
+        RandomFault::ALL.into_iter().filter_map(|fault| Some((fault, self.interval(fault)?)))
     }
 }
 
@@ -198,19 +200,19 @@ impl<'de> Deserialize<'de> for RandomFaults {
 }
 
 impl FromStr for RandomFault {
-    type Err = MishapError;
+    type Err = ParseRandomFaultError;
 
-    fn from_str(text: &str) -> Result<Self, MishapError> {
+    fn from_str(text: &str) -> Result<Self, ParseRandomFaultError> {
         let found = RandomFault::ALL.into_iter().find(|fault| fault.name() == text);
-        found.ok_or_else(|| MishapError::Unknown(text.to_owned()))
+        found.ok_or_else(|| ParseRandomFaultError::Unknown(text.to_owned()))
     }
 }
 
-fn parse_interval(text: &str) -> Result<u64, MishapError> {
+fn parse_interval(text: &str) -> Result<u64, ParseRandomFaultError> {
     const MAX_INTERVAL: u64 = 3_600_000 * MILLISECOND;
     let time = text.parse::<Moment>().ok().and_then(|time| u64::try_from(time.0.as_nanos()).ok());
     time.filter(|time| (MILLISECOND..=MAX_INTERVAL).contains(time))
-        .ok_or_else(|| MishapError::Time(text.to_owned()))
+        .ok_or_else(|| ParseRandomFaultError::Time(text.to_owned()))
 }
 
 #[cfg(test)]
@@ -224,7 +226,7 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut count = |kinds: &str, leases, fault| {
             let kinds: FaultKinds = kinds.parse().expect("valid fault kinds");
-            let mut generate = || RandomFaults::draw(&kinds, leases, &mut rng).every(fault);
+            let mut generate = || RandomFaults::generate(&kinds, leases, &mut rng).interval(fault);
             (0..50).filter(|_| generate().is_some()).count()
         };
         assert_eq!(count("all", true, RandomFault::ClockJump), 0);

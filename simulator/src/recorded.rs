@@ -5,9 +5,9 @@ use rashomon_harness::results::MessageLine;
 use rashomon_harness::run::Recovery;
 use rashomon_nemesis::Step;
 use rashomon_stores::replica::NodeId;
-use rashomon_stores::witness::Breach;
+use rashomon_stores::witness::InvariantViolation;
 
-use crate::{Hardship, Snapshots, Stretch, Traffic};
+use crate::{FaultStats, Snapshots, TimeRange, Traffic};
 
 /// Selects the output to record in addition to the history. None of it affects the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct RecordOptions {
     /// If set, consistent snapshots are taken and passed to the invariant checker.
     pub snapshots: Option<Snapshots>,
     /// If set, messages between nodes are recorded during this interval.
-    pub messages: Option<Stretch>,
+    pub messages: Option<TimeRange>,
 }
 
 impl RecordOptions {
@@ -27,7 +27,7 @@ impl RecordOptions {
     pub const NOTHING: RecordOptions =
         RecordOptions { story: false, node_traces: false, snapshots: None, messages: None };
     /// Also records the event log.
-    pub const STORY: RecordOptions = RecordOptions { story: true, ..RecordOptions::NOTHING };
+    pub const EVENT_LOG: RecordOptions = RecordOptions { story: true, ..RecordOptions::NOTHING };
     /// Also records node traces.
     pub const NODE_TRACES: RecordOptions =
         RecordOptions { node_traces: true, ..RecordOptions::NOTHING };
@@ -41,11 +41,11 @@ pub struct Recorded {
     /// Whether and how fast the store recovered after healing.
     pub recovery: Recovery,
     /// The first invariant violation, if any.
-    pub breach: Option<Breach>,
+    pub breach: Option<InvariantViolation>,
     /// Network statistics.
     pub traffic: Traffic,
     /// Statistics on node faults.
-    pub hardship: Hardship,
+    pub hardship: FaultStats,
     /// Coverage counters of the invariant checker and the simulator, including those that are zero.
     pub sightings: Vec<(&'static str, u64)>,
     /// Duration of the run, in nanoseconds of virtual time.

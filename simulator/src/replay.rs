@@ -15,7 +15,7 @@ use rashomon_harness::run::run_dir::RunDir;
 
 use crate::scenario::ScenarioFile;
 use crate::shrink::Symptom;
-use crate::verdict::{Seed, SeedError, run_scenario, write_history};
+use crate::verdict::{CheckedRun, SeedError, run_scenario, write_history};
 use crate::{RecordOptions, Scenario, Simulated};
 
 /// The search ends after this many seeds or this many simulated events, which takes a few seconds.
@@ -91,7 +91,7 @@ impl Stored {
 
     /// Returns the first line of the stored history that differs from the history of `run`, counted
     /// from 1.
-    pub fn first_difference(&self, run: &Seed) -> Option<usize> {
+    pub fn first_difference(&self, run: &CheckedRun) -> Option<usize> {
         let stored = String::from_utf8_lossy(self.history.as_ref()?);
         let mut replayed = Vec::new();
         write_history(&run.recorded.events, &mut replayed).ok()?;
@@ -117,7 +117,7 @@ impl Stored {
     pub fn search(
         &self,
         system: &dyn Simulated,
-        run: &mut Seed,
+        run: &mut CheckedRun,
     ) -> Result<Option<Search>, SeedError> {
         let Some(violation) = self.violation.clone().filter(|it| !has_violation(run, it)) else {
             return Ok(None);
@@ -150,13 +150,13 @@ impl Stored {
     }
 }
 
-fn is_violation(run: &Seed) -> bool {
+fn is_violation(run: &CheckedRun) -> bool {
     run.judged.results.verdict == VerdictWord::Violation
 }
 
 /// Returns `true` if `run` has this kind of violation. An invariant violation counts even if
 /// clients also saw an anomaly.
-fn has_violation(run: &Seed, violation: &str) -> bool {
+fn has_violation(run: &CheckedRun, violation: &str) -> bool {
     Symptom::of(run).is_some_and(|symptom| symptom.to_string() == violation)
         || run.recorded.breach.as_ref().is_some_and(|breach| breach.invariant == violation)
 }

@@ -19,8 +19,8 @@ use rashomon_harness::run::{
 use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
 use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
-use rashomon_stores::witness::{Breach, Witness};
-use rashomon_systems::builtin::agree::{agree, member, state};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
+use rashomon_systems::builtin::agree::{agree, member, progress_hash};
 
 use super::Scenario;
 use super::budget::Budget;
@@ -64,7 +64,7 @@ pub(super) struct Run<R: Replica, W> {
     /// Number of requests that nodes rejected as busy.
     busy_rejections: u64,
     checker: W,
-    violation: Option<Breach>,
+    violation: Option<InvariantViolation>,
     events: Vec<Event>,
     /// Cached node names.
     names: Vec<Arc<str>>,
@@ -86,7 +86,7 @@ pub(super) struct Run<R: Replica, W> {
 /// Interval between checks of the cluster-wide invariants, in nanoseconds.
 const CLUSTER_CHECK_INTERVAL: u64 = 250_000_000;
 
-impl<R: Replica, W: Witness<R>> Run<R, W> {
+impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     /// Creates a run without starting it.
     pub(super) fn new(
         scenario: &Scenario,
@@ -187,7 +187,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     ///
     /// # Errors
     /// If a core fails, or the final invariant check does.
-    fn run_phases(&mut self) -> Result<(), Breach> {
+    fn run_phases(&mut self) -> Result<(), InvariantViolation> {
         if let Some(why) = self.run_until(u64::MAX)? {
             self.record(chronicle::over_budget(&why));
             return Ok(());
@@ -197,7 +197,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         self.check_cluster(true)
     }
 
-    fn start(&mut self) -> Result<(), Breach> {
+    fn start(&mut self) -> Result<(), InvariantViolation> {
         for id in self.world.ids() {
             self.world.start(id)?;
         }
@@ -209,7 +209,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     }
 
     /// Processes all events before time `end`. Returns the reason if the run exceeds its budget.
-    fn run_until(&mut self, end: u64) -> Result<Option<String>, Breach> {
+    fn run_until(&mut self, end: u64) -> Result<Option<String>, InvariantViolation> {
         if !std::mem::replace(&mut self.has_started, true) {
             self.start()?;
         }
@@ -235,7 +235,10 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     }
 
     /// Resumes from a checkpoint if possible, then runs to the next checkpoint time and saves one.
-    fn resume_from_checkpoint(&mut self, checkpoints: &mut Checkpoints) -> Result<(), Breach> {
+    fn resume_from_checkpoint(
+        &mut self,
+        checkpoints: &mut Checkpoints,
+    ) -> Result<(), InvariantViolation> {
         let earlier = checkpoints.latest::<Self>(&self.scenario);
         if let Some(run) = earlier.and_then(|run| run.replanned(&self.scenario)) {
             *self = run;
@@ -279,7 +282,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         })
     }
 
-    fn handle_event(&mut self, event: WorldEvent<Wake>) -> Result<(), Breach> {
+    fn handle_event(&mut self, event: WorldEvent<Wake>) -> Result<(), InvariantViolation> {
         match event {
             WorldEvent::Step(id) => self.check_step(id)?,
             WorldEvent::Response(id, response) if id.0 & CLIENT_MASK == ADMIN_CLIENT => {
@@ -303,7 +306,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
 
     /// Passes `input` and then any queued inputs to the harness, and executes the resulting
     /// effects.
-    fn feed(&mut self, input: Input) -> Result<(), Breach> {
+    fn feed(&mut self, input: Input) -> Result<(), InvariantViolation> {
         let mut next = Some(input);
         while let Some(input) = next {
             self.run.step(self.world.now(), input);
@@ -313,7 +316,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         Ok(())
     }
 
-    fn execute_effects(&mut self) -> Result<(), Breach> {
+    fn execute_effects(&mut self) -> Result<(), InvariantViolation> {
         while let Some(effect) = self.run.next_effect() {
             match effect {
                 Effect::Record(entry) => self.record(entry),
@@ -425,7 +428,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         action: &Action,
         fault: Option<u64>,
         ends: &[u64],
-    ) -> Result<Applied, Breach> {
+    ) -> Result<Applied, InvariantViolation> {
         let disrupted_messages = self.disrupted_messages();
         let mut affected = 0;
         match action {
@@ -543,7 +546,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     }
 
     /// Checks a node's invariants after a step, and the cluster-wide invariants periodically.
-    fn check_step(&mut self, id: NodeId) -> Result<(), Breach> {
+    fn check_step(&mut self, id: NodeId) -> Result<(), InvariantViolation> {
         let mut result = self.world.check_step(id, &mut self.checker);
         if self.run.awaits_leader() {
             let (leader, took_effect) = (self.leader(), self.took_effect());
@@ -563,21 +566,21 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         self.checker.crashed(id);
     }
 
-    fn check_cluster(&mut self, whole: bool) -> Result<(), Breach> {
+    fn check_cluster(&mut self, whole: bool) -> Result<(), InvariantViolation> {
         let cores: Vec<(NodeId, &R)> = self.world.cores().collect();
         self.checker.glanced(&cores, whole)
     }
 
     /// Keeps the first invariant violation. The run continues, because clients may still observe
     /// its effects.
-    fn keep_first_violation(&mut self, result: Result<(), Breach>) {
+    fn keep_first_violation(&mut self, result: Result<(), InvariantViolation>) {
         if let Err(violation) = result {
             self.world.log(|| format!("invariant violated: {violation}"));
             self.violation.get_or_insert(violation);
         }
     }
 
-    fn wake(&mut self, wake: Wake) -> Result<(), Breach> {
+    fn wake(&mut self, wake: Wake) -> Result<(), InvariantViolation> {
         match wake {
             Wake::Alarm(alarm) => self.feed(Input::Alarm(alarm)),
             Wake::Retry { client, generation } => {
@@ -599,7 +602,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     }
 
     /// Polls the snapshot collector and passes a completed snapshot to the invariant checker.
-    fn poll_snapshot(&mut self) -> Result<(), Breach> {
+    fn poll_snapshot(&mut self) -> Result<(), InvariantViolation> {
         let nodes = self.living_members();
         let outcome = self.snapshot_collector.poll(&nodes, &mut self.world);
         if let Some(SnapshotOutcome::Complete(cut)) = &outcome {
@@ -643,11 +646,11 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
             Some(SnapshotOutcome::Inconsistent) => Err("a node crashed during the snapshot".into()),
             Some(SnapshotOutcome::TimedOut) | None => Err("no snapshot is complete in time".into()),
         };
-        converged.map_err(|why| Unsettled { why, state: state(&self.statuses()) })
+        converged.map_err(|why| Unsettled { why, state: progress_hash(&self.statuses()) })
     }
 
     /// Invokes an operation on a client.
-    fn invoke(&mut self, client: usize, operation: Operation) -> Result<(), Breach> {
+    fn invoke(&mut self, client: usize, operation: Operation) -> Result<(), InvariantViolation> {
         let deadline = self.world.now() + nanoseconds(self.scenario.operation_timeout);
         let name = self.name(self.clients[client].home);
         let entry = self.clients[client].worker.begins(&operation, name);
@@ -666,7 +669,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         client: usize,
         id: RequestId,
         response: Response,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let now = self.world.now();
         self.busy_rejections += u64::from(matches!(response, Response::Reply(Err(Refusal::Busy))));
         let pending = self.clients[client].operation.as_mut();
@@ -703,7 +706,7 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         }
     }
 
-    fn perform(&mut self, client: usize, next: Next) -> Result<(), Breach> {
+    fn perform(&mut self, client: usize, next: Next) -> Result<(), InvariantViolation> {
         match next {
             Next::Ask => self.send_request(client),
             Next::AskLater => {
@@ -716,7 +719,11 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         Ok(())
     }
 
-    fn complete_operation(&mut self, number: usize, mut answer: Answer) -> Result<(), Breach> {
+    fn complete_operation(
+        &mut self,
+        number: usize,
+        mut answer: Answer,
+    ) -> Result<(), InvariantViolation> {
         let name = self.name(answer.node);
         let client = &mut self.clients[number];
         client.generation += 1;

@@ -6,6 +6,7 @@
 
 mod file;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,6 +27,8 @@ use super::random_faults::RandomFault;
 use super::{Recorded, Settings, Values, churn, schedules};
 
 pub use file::ScenarioFile;
+
+pub use crate::deprecated::scenario::*;
 
 /// The complete description of a simulated run. It is stored as TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -81,7 +84,9 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub small_limits: bool,
     /// The environment: network, disk and clock conditions that apply throughout the run.
-    #[serde(default)]
+    ///
+    /// Its key is `environment` in scenario files and `climate` in JSON. Either can be read.
+    #[serde(default, alias = "environment")]
     pub climate: Environment,
 }
 
@@ -96,7 +101,7 @@ pub enum ScenarioError {
     Form(PathBuf, #[source] Box<toml::de::Error>),
     /// The scenario fails validation.
     #[error("{} cannot be run: {}", .0.display(), .1)]
-    Sense(PathBuf, Nonsense),
+    Sense(PathBuf, InvalidScenario),
 }
 
 fn read_schedule<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Schedule, D::Error> {
@@ -107,7 +112,7 @@ fn read_schedule<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Sc
 
 /// The reason why a scenario is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Nonsense {
+pub enum InvalidScenario {
     /// The number of nodes is zero or too large.
     #[error("`nodes` must be from 1 to {INITIAL_NODES_MAX}")]
     Nodes,
@@ -155,7 +160,7 @@ impl Scenario {
         let mut rng = stream(seed, Stream::LinkFault);
         let kinds = draw_kinds(&settings.nemesis, &mut rng);
         let profile = &settings.profile;
-        let mut environment = Environment::draw(&kinds, profile.trusts_clocks, &mut rng);
+        let mut environment = Environment::generate(&kinds, profile.trusts_clocks, &mut rng);
         if !profile.survives_disk_loss {
             environment.every.set(RandomFault::BitRot, None);
         }
@@ -220,7 +225,7 @@ impl Scenario {
     }
 
     /// Converts the plan of a live run into a scenario with a fault-free environment.
-    pub fn of(plan: &Plan) -> Self {
+    pub fn from_plan(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
             FaultPlan::Drawn { seed, .. } => {
@@ -245,7 +250,7 @@ impl Scenario {
             values: Values::Integers,
             sessionless: 0,
             small_limits: false,
-            climate: Environment::FAIR,
+            climate: Environment::FAULT_FREE,
         }
     }
 
@@ -261,35 +266,44 @@ impl Scenario {
     ///
     /// # Errors
     /// Returns the first problem found.
-    pub fn check(&self) -> Result<(), Nonsense> {
+    pub fn check(&self) -> Result<(), InvalidScenario> {
         if !(1..=INITIAL_NODES_MAX).contains(&self.nodes) {
-            return Err(Nonsense::Nodes);
+            return Err(InvalidScenario::Nodes);
         }
         if self.schedule.last_added(self.nodes) > NODES_MAX {
-            return Err(Nonsense::Added);
+            return Err(InvalidScenario::Added);
         }
         if self.time_limit.is_zero() || self.time_limit > MAX_TIME_LIMIT + WARM_UP {
-            return Err(Nonsense::TimeLimit);
+            return Err(InvalidScenario::TimeLimit);
         }
         let timeout = self.operation_timeout;
         if !(Duration::from_millis(1)..=Duration::from_secs(60)).contains(&timeout) {
-            return Err(Nonsense::Timeout);
+            return Err(InvalidScenario::Timeout);
         }
         if self.climate.drift_ppm > Environment::DRIFT_PPM_MAX {
-            return Err(Nonsense::Drift);
+            return Err(InvalidScenario::Drift);
         }
         self.schedule.check(self.nodes)?;
         let step = self.schedule.steps().iter().find(|step| step.at > self.time_limit);
         let planned = self.operations.operations().iter().find(|op| op.at > self.time_limit);
         match (step.map(ToString::to_string), planned.map(ToString::to_string)) {
-            (Some(late), _) | (_, Some(late)) => Err(Nonsense::Late(late)),
+            (Some(late), _) | (_, Some(late)) => Err(InvalidScenario::Late(late)),
             (None, None) => Ok(()),
         }
     }
 
     /// Returns the scenario as TOML.
     pub fn to_toml(&self) -> String {
-        toml::to_string_pretty(self).expect("a scenario can be serialized as TOML")
+        const EXPECT: &str = "a scenario can be serialized as TOML";
+        // Serde cannot name a field differently in TOML and JSON. The environment is the last
+        // field, so its tables are replaced at the end of the text.
+        let section =
+            |key| toml::to_string_pretty(&BTreeMap::from([(key, &self.climate)])).expect(EXPECT);
+        let text = toml::to_string_pretty(self).expect(EXPECT);
+        match text.strip_suffix(&section("climate")) {
+            Some(rest) => rest.to_owned() + &section("environment"),
+            None => text,
+        }
     }
 
     /// Returns an explicit version of the `recorded` run: it has only the operations that were

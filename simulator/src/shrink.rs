@@ -19,7 +19,7 @@ use super::checkpoints::Checkpoints;
 use super::environment::{Chance, Environment};
 use super::random_faults::RandomFault;
 use super::system::Simulated;
-use super::verdict::{Seed, SeedError, check_recorded, run_scenario};
+use super::verdict::{CheckedRun, SeedError, check_recorded, run_scenario};
 use super::{RecordOptions, Scenario, Values};
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::script::{Planned, Script};
@@ -51,7 +51,7 @@ impl fmt::Display for Symptom {
 
 impl Symptom {
     /// Returns the symptom of `run`, or `None` if it has no violation.
-    pub fn of(run: &Seed) -> Option<Self> {
+    pub fn of(run: &CheckedRun) -> Option<Self> {
         let results = &run.judged.results;
         if let Some(row) = results.broken() {
             return Some(match &results.finding {
@@ -101,7 +101,7 @@ impl Size {
 #[derive(Debug)]
 pub struct Shrunk {
     /// The run of the smallest scenario found.
-    pub run: Seed,
+    pub run: CheckedRun,
     /// The violation that the smallest scenario still shows.
     pub symptom: Symptom,
     /// Size of the original scenario, after [`Scenario::resolved`].
@@ -165,7 +165,7 @@ const EXTRA_SEEDS: usize = 7;
 struct Shrinker<'a> {
     system: &'a dyn Simulated,
     symptom: Symptom,
-    best: Seed,
+    best: CheckedRun,
     checkpoints: Checkpoints,
     tries: usize,
     tries_max: usize,
@@ -271,18 +271,18 @@ impl Shrinker<'_> {
 
     /// Tries to remove the environment's faults: first all at once, then one by one.
     fn simplify_environment(&mut self) {
-        const FAIR: Environment = Environment::FAIR;
+        const FAULT_FREE: Environment = Environment::FAULT_FREE;
         let changes: [fn(&mut Environment); 10] = [
-            |environment| *environment = FAIR,
+            |environment| *environment = FAULT_FREE,
             |environment| environment.loss = Chance::NEVER,
             |environment| environment.duplication = Chance::NEVER,
             |environment| environment.holding = Chance::NEVER,
-            |environment| environment.held_max = FAIR.held_max,
-            |environment| environment.uneven = FAIR.uneven,
+            |environment| environment.held_max = FAULT_FREE.held_max,
+            |environment| environment.uneven = FAULT_FREE.uneven,
             |environment| environment.power_loss = Chance::NEVER,
             |environment| environment.drift_ppm = 0,
-            |environment| environment.fsync = FAIR.fsync,
-            |environment| environment.latency = FAIR.latency,
+            |environment| environment.fsync = FAULT_FREE.fsync,
+            |environment| environment.latency = FAULT_FREE.latency,
         ];
         for change in changes {
             let mut candidate = self.best.scenario.clone();

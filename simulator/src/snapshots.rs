@@ -152,7 +152,7 @@ impl<R: Replica> SnapshotCollector<R> {
         match assemble(snapshot, &nodes, parts) {
             Ok(cut) => {
                 self.complete += 1;
-                self.with_messages += u64::from(cut.on_its_way().next().is_some());
+                self.with_messages += u64::from(cut.in_flight().next().is_some());
                 world.log(|| format!("snapshot {snapshot} is complete"));
                 Some(SnapshotOutcome::Complete(cut))
             }

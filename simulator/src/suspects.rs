@@ -1,10 +1,10 @@
 //! Maps invariant violations of the built-in stores to their likely causes.
 
-use rashomon_stores::witness::{Breach, Occasion};
+use rashomon_stores::witness::{InvariantViolation, Occasion};
 
 /// Returns the mechanisms that may have caused `violation`, most likely first, by their names in
 /// [`suspects`](rashomon_harness::cause::suspects).
-pub(crate) fn likely_causes(violation: &Breach) -> &'static [&'static str] {
+pub(crate) fn likely_causes(violation: &InvariantViolation) -> &'static [&'static str] {
     match violation.invariant {
         _ if violation.occasion() == Some(Occasion::Restart) => &["amnesia", "unsynced"],
         _ if violation.occasion() == Some(Occasion::Vote) => &["election", "unsynced"],
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn suspects_depend_on_the_occasion_and_not_on_the_wording() {
-        let violation = || Breach::new("durable promises", "the vote of n1 comes back");
+        let violation = || InvariantViolation::new("durable promises", "the vote of n1 comes back");
         assert_eq!(likely_causes(&violation())[0], "unsynced");
         assert_eq!(likely_causes(&violation().at(Occasion::Restart))[0], "amnesia");
         assert_eq!(likely_causes(&violation().at(Occasion::Vote))[0], "election");

@@ -7,7 +7,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 use rashomon_stores::catalogue::{Store, UnknownName};
 use rashomon_stores::replica::Replica;
 use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
-use rashomon_stores::witness::{NoWitness, Witness};
+use rashomon_stores::witness::{InvariantChecker, NoInvariants};
 use rashomon_systems::builtin;
 
 use super::checkpoints::Checkpoints;
@@ -15,6 +15,8 @@ use super::random_faults::RandomFault;
 use super::recorded::{RecordOptions, Recorded};
 use super::run::Run;
 use super::{Scenario, churn};
+
+pub use crate::deprecated::system::*;
 
 /// A system that scenarios can run against.
 pub trait Simulated: Sync {
@@ -49,8 +51,8 @@ pub trait Simulated: Sync {
 pub trait Subject: Sync {
     /// The protocol core.
     type Core: Replica;
-    /// The invariant checker. Use [`NoWitness`] to check only the client history.
-    type Witness: Witness<Self::Core>;
+    /// The invariant checker. Use [`NoInvariants`] to check only the client history.
+    type Witness: InvariantChecker<Self::Core>;
 
     /// Returns the options that every node starts with.
     fn options(&self) -> <Self::Core as Replica>::Options;
@@ -124,9 +126,9 @@ impl Simulated for Stores {
 
 /// The built-in stores without invariant checks, so that only the client history is checked.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Unwatched;
+pub struct StoresWithoutInvariants;
 
-impl Simulated for Unwatched {
+impl Simulated for StoresWithoutInvariants {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
         Stores.profile(name, nodes)
     }
@@ -158,7 +160,7 @@ fn simulate(
         changes_members: churn::changes_members(&scenario.schedule),
         drift_ppm: scenario.climate.drift_ppm,
         // A quorum must remain after a minority has lost its disks permanently.
-        loses_disks: scenario.climate.every.every(RandomFault::BitRot).is_some(),
+        loses_disks: scenario.climate.every.interval(RandomFault::BitRot).is_some(),
         timeout: scenario.operation_timeout,
         bulk: scenario.values.relative_size(),
         small_limits: scenario.small_limits.then(|| scenario.operations.clients().into()),
@@ -179,12 +181,16 @@ struct RunVisitor<'a> {
 impl Visitor for RunVisitor<'_> {
     type Output = Recorded;
 
-    fn visit<R: Replica, W: Witness<R>>(self, options: R::Options, witness: W) -> Recorded {
+    fn visit<R: Replica, W: InvariantChecker<R>>(
+        self,
+        options: R::Options,
+        checker: W,
+    ) -> Recorded {
         let RunVisitor { scenario, profile, record, check_invariants, checkpoints } = self;
         if check_invariants {
-            Run::<R, W>::new(scenario, profile, options, witness, record).run_to_end(checkpoints)
+            Run::<R, W>::new(scenario, profile, options, checker, record).run_to_end(checkpoints)
         } else {
-            Run::<R, NoWitness>::new(scenario, profile, options, NoWitness, record)
+            Run::<R, NoInvariants>::new(scenario, profile, options, NoInvariants, record)
                 .run_to_end(checkpoints)
         }
     }

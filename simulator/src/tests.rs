@@ -19,16 +19,16 @@ use rashomon_stores::replica::{
     Effects, Input, NodeId, RecoverError, Replica, Role, Setup, Slot, Status, Time, Write,
 };
 
-use super::explore::{Exploration, Manner, explore, explore_of};
+use super::explore::{Exploration, ExploreOptions, explore, explore_system};
 use super::run::Run;
 use super::shrink::{Size, Symptom, shrink};
-use super::verdict::{Seed, run_scenario, run_seed, write_history};
+use super::verdict::{CheckedRun, run_scenario, run_seed, write_history};
 use super::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
 use rashomon_harness::judge::{Scope, judge_events};
 use rashomon_harness::results::VerdictWord;
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_stores::witness::{Breach, NoWitness, Witness};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 /// Returns the number of seeds to run: `all` in release builds, and a third of that in debug
 /// builds.
@@ -62,7 +62,7 @@ fn settings(workload: WorkloadName, nemesis: &str, bug: Option<&str>) -> Setting
     }
 }
 
-fn history(run: &Seed) -> Vec<u8> {
+fn history(run: &CheckedRun) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_history(&run.recorded.events, &mut bytes).expect("writing to memory succeeds");
     bytes
@@ -70,7 +70,7 @@ fn history(run: &Seed) -> Vec<u8> {
 
 fn explore_seeds(settings: &Settings, seeds: u64, jobs: usize, keep_going: bool) -> Exploration {
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-    let options = Manner { jobs, keep_going, stop: &stop, done: &done };
+    let options = ExploreOptions { jobs, keep_going, stop: &stop, done: &done };
     explore(settings, 1..=seeds, options).expect("every seed can be run")
 }
 
@@ -79,13 +79,14 @@ fn same_seed_produces_identical_history() {
     let settings = settings(workload("register"), "all", None);
     let mut histories = BTreeSet::new();
     for seed in 1..=seeds(24) {
-        let options = [RecordOptions::STORY, RecordOptions::NOTHING];
+        let options = [RecordOptions::EVENT_LOG, RecordOptions::NOTHING];
         let runs =
             options.map(|record| run_seed(&settings, seed, record).expect("the run completes"));
         let [once, again] = runs.each_ref().map(history);
         assert_eq!(once, again, "seed {seed}: the event log changes the history");
         let scenario = Scenario::generate(seed, &settings);
-        let rerun = Stores.simulate(&scenario, RecordOptions::STORY).expect("the run completes");
+        let rerun =
+            Stores.simulate(&scenario, RecordOptions::EVENT_LOG).expect("the run completes");
         assert_eq!(runs[0].recorded.story, rerun.story, "seed {seed}");
         assert!(rerun.story.is_some_and(|story| story.lines().count() > 500));
         assert!(histories.insert(once), "seed {seed} repeats another seed's history");
@@ -114,8 +115,8 @@ fn paxos_guarantees_hold_under_faults() {
         }
         assert_eq!(found.coverage.sometimes["mishaps of leaders"], 0);
     }
-    let run =
-        run_seed(&paxos(workload("delete")), 1, RecordOptions::STORY).expect("the run completes");
+    let run = run_seed(&paxos(workload("delete")), 1, RecordOptions::EVENT_LOG)
+        .expect("the run completes");
     let again =
         run_seed(&paxos(workload("delete")), 1, RecordOptions::NOTHING).expect("the run completes");
     assert_eq!(history(&run), history(&again));
@@ -152,7 +153,7 @@ fn resolved_scenario_reproduces_the_client_history() {
         let again = again.expect("the run completes");
         // Nemesis events may differ: they record the targets as requested, and the leader lookups
         // of faults that had no effect. Client events must be identical.
-        let client_events = |run: &Seed| -> Vec<_> {
+        let client_events = |run: &CheckedRun| -> Vec<_> {
             let clients = |event: &&Event| matches!(event.process, Process::Client(_));
             let events = run.recorded.events.iter().filter(clients).cloned();
             events.map(|event| Event { index: 0, line: 0, ..event }).collect()
@@ -191,15 +192,15 @@ fn passing_scenario_is_not_shrunk() {
 }
 
 /// Runs three nodes with no faults except `schedule`, and records the event log.
-fn run_schedule(schedule: &str) -> Seed {
+fn run_schedule(schedule: &str) -> CheckedRun {
     let given = Some(schedule.parse().expect("a valid schedule"));
     let settings = settings(workload("register"), "none", None);
-    run_seed(&Settings { schedule: given, nodes: 3, ..settings }, 1, RecordOptions::STORY)
+    run_seed(&Settings { schedule: given, nodes: 3, ..settings }, 1, RecordOptions::EVENT_LOG)
         .expect("the run completes")
 }
 
 /// Returns the times, in seconds, of the event log lines that contain `words`.
-fn log_times(run: &Seed, words: &str) -> Vec<f64> {
+fn log_times(run: &CheckedRun, words: &str) -> Vec<f64> {
     let lines = run.recorded.story.as_deref().expect("the event log was recorded").lines();
     let time = |line: &str| line.trim().split(' ').next().and_then(|time| time.parse().ok());
     lines.filter(|line| line.contains(words)).map(|line| time(line).expect(line)).collect()
@@ -257,7 +258,7 @@ fn scheduled_clock_jumps_and_disk_stalls_take_effect() {
     // A follower whose clock jumps past its election timeout starts an election.
     assert!(elected("at 2s leap rest by 10s").len() > baseline.len());
     let run = run_schedule("at 2s stall everyone by 60ms; at 4s clear");
-    let latency = |run: &Seed| {
+    let latency = |run: &CheckedRun| {
         let functions = run.judged.results.functions.iter();
         functions.filter_map(|it| Some(it.latency?.max_ns)).max().expect("an operation succeeded")
     };
@@ -543,14 +544,14 @@ struct FaultySubject(bool);
 
 impl Subject for FaultySubject {
     type Core = Faulty;
-    type Witness = NoWitness;
+    type Witness = NoInvariants;
 
     fn options(&self) -> bool {
         self.0
     }
 
-    fn witness(&self) -> NoWitness {
-        NoWitness
+    fn witness(&self) -> NoInvariants {
+        NoInvariants
     }
 }
 
@@ -562,8 +563,8 @@ fn panic_or_failed_recovery_is_a_violation_and_shrinks() {
     {
         let system = FaultySubject(ignores_requests);
         let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-        let options = Manner { jobs: 2, keep_going: true, stop: &stop, done: &done };
-        let found = explore_of(&system, &settings, 1..=4, options).expect("every seed runs");
+        let options = ExploreOptions { jobs: 2, keep_going: true, stop: &stop, done: &done };
+        let found = explore_system(&system, &settings, 1..=4, options).expect("every seed runs");
         let first = found.first.expect("there is a violation");
         assert!(first.judged.results.why.contains(words), "{}", first.judged.results.why);
         assert!(first.judged.results.reproduce.contains("--seed"));
@@ -578,20 +579,20 @@ fn panic_or_failed_recovery_is_a_violation_and_shrinks() {
 #[derive(Clone)]
 struct FailAfterCrash(bool);
 
-impl Witness<Idle> for FailAfterCrash {
-    fn noted(&mut self, _: NodeId, _: &String, _: &Idle) -> Result<(), Breach> {
+impl InvariantChecker<Idle> for FailAfterCrash {
+    fn noted(&mut self, _: NodeId, _: &String, _: &Idle) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
-    fn stepped(&mut self, node: NodeId, _: &Idle) -> Result<(), Breach> {
-        if self.0 { Err(Breach::new("no crashes", node.to_string())) } else { Ok(()) }
+    fn stepped(&mut self, node: NodeId, _: &Idle) -> Result<(), InvariantViolation> {
+        if self.0 { Err(InvariantViolation::new("no crashes", node.to_string())) } else { Ok(()) }
     }
 
     fn crashed(&mut self, _: NodeId) {
         self.0 = true;
     }
 
-    fn glanced(&mut self, _: &[(NodeId, &Idle)], _: bool) -> Result<(), Breach> {
+    fn glanced(&mut self, _: &[(NodeId, &Idle)], _: bool) -> Result<(), InvariantViolation> {
         Ok(())
     }
 

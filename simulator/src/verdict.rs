@@ -18,7 +18,9 @@ use rashomon_harness::run::run_dir::RunDir;
 use super::scenario::ScenarioFile;
 use super::suspects::likely_causes;
 use super::system::{SimError, Simulated, Stores};
-use super::{RecordOptions, Recorded, Scenario, Settings, Stretch};
+use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange};
+
+pub use crate::deprecated::verdict::*;
 
 /// The reason why a run has no verdict.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +35,7 @@ pub enum SeedError {
 
 /// A scenario that has been run and checked.
 #[derive(Debug)]
-pub struct Seed {
+pub struct CheckedRun {
     /// The seed.
     pub seed: u64,
     /// The scenario that was run.
@@ -48,20 +50,24 @@ pub struct Seed {
 ///
 /// # Errors
 /// If the store or bug is unknown, or if an internal error prevents simulating or checking the run.
-pub fn run_seed(settings: &Settings, seed: u64, record: RecordOptions) -> Result<Seed, SeedError> {
-    run_seed_of(&Stores, settings, seed, record)
+pub fn run_seed(
+    settings: &Settings,
+    seed: u64,
+    record: RecordOptions,
+) -> Result<CheckedRun, SeedError> {
+    run_system_seed(&Stores, settings, seed, record)
 }
 
 /// Like [`run_seed`], but for any system.
 ///
 /// # Errors
 /// See [`run_seed`].
-pub fn run_seed_of(
+pub fn run_system_seed(
     system: &dyn Simulated,
     settings: &Settings,
     seed: u64,
     record: RecordOptions,
-) -> Result<Seed, SeedError> {
+) -> Result<CheckedRun, SeedError> {
     let mut run = run_scenario(system, Scenario::generate(seed, settings), record)?;
     run.judged.results.reproduce = settings.command(seed);
     Ok(run)
@@ -75,7 +81,7 @@ pub fn run_scenario(
     system: &dyn Simulated,
     scenario: Scenario,
     record: RecordOptions,
-) -> Result<Seed, SeedError> {
+) -> Result<CheckedRun, SeedError> {
     let recorded = system.simulate(&scenario, record);
     check_recorded(system, scenario, recorded)
 }
@@ -85,8 +91,8 @@ pub fn run_scenario(
 ///
 /// # Errors
 /// See [`run_scenario`].
-pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<Seed, SeedError> {
-    let scenario = Scenario::of(plan);
+pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<CheckedRun, SeedError> {
+    let scenario = Scenario::from_plan(plan);
     let recorded = system.simulate(&scenario, RecordOptions::NOTHING);
     let recorded = recorded.map_err(|error| SeedError::Simulate(plan.seed, error))?;
     check(plan, scenario, recorded, &Scope::simulated(true))
@@ -97,7 +103,7 @@ pub(crate) fn check_recorded(
     system: &dyn Simulated,
     scenario: Scenario,
     recorded: Result<Recorded, SimError>,
-) -> Result<Seed, SeedError> {
+) -> Result<CheckedRun, SeedError> {
     let seed = scenario.seed;
     let failed = |error| SeedError::Simulate(seed, error);
     let profile = system.profile(&scenario.store, scenario.nodes).map_err(failed)?;
@@ -109,7 +115,7 @@ fn check(
     scenario: Scenario,
     recorded: Recorded,
     scope: &Scope,
-) -> Result<Seed, SeedError> {
+) -> Result<CheckedRun, SeedError> {
     let seed = scenario.seed;
     let mut judged = judge_events(plan, &recorded.events, recorded.recovery.clone(), scope)
         .map_err(|error| SeedError::Judge(seed, error))?;
@@ -126,7 +132,7 @@ fn check(
         }
         let mut message = violation.to_string();
         if results.verdict != VerdictWord::Violation {
-            message += "; no client has seen anything of it";
+            message += "; no client observed an anomaly";
             results.cause = Cause::suspecting(match violation.invariant {
                 // Many bugs violate this invariant, so these suspects apply only if clients saw no
                 // anomaly that is more specific.
@@ -137,7 +143,7 @@ fn check(
         results
             .add_finding(Finding::new(FindingKind::Invariant, message).named(violation.invariant));
     }
-    Ok(Seed { seed, scenario, recorded, judged })
+    Ok(CheckedRun { seed, scenario, recorded, judged })
 }
 
 /// Writes `events` in the format of a live run's history file.
@@ -151,7 +157,7 @@ pub fn write_history(events: &[Event], out: &mut impl Write) -> io::Result<()> {
 /// Maximum number of messages attached to a violation.
 const MAX_MESSAGES: usize = 30;
 
-impl Seed {
+impl CheckedRun {
     /// Adds to a violation's results the last messages between the nodes involved, up to the
     /// operation that exposes it. This reruns the scenario with message recording enabled.
     ///
@@ -168,7 +174,7 @@ impl Seed {
         let nodes: BTreeSet<&String> = responding.chain(named).collect();
         let is_between =
             |line: &MessageLine| nodes.contains(&line.from) && nodes.contains(&line.to);
-        let interval = Some(Stretch { from_ns, to_ns });
+        let interval = Some(TimeRange { from_ns, to_ns });
         let record = RecordOptions { messages: interval, ..RecordOptions::NOTHING };
         let recorded = system.simulate(&self.scenario, record);
         let recorded = recorded.map_err(|error| SeedError::Simulate(self.seed, error))?;

@@ -38,16 +38,16 @@ use super::queue::{Queue, SlotIndex};
 use super::random_faults::RandomFault;
 use core_failures::{InputKind, LivelockDetector};
 use event::Event;
-pub use fault_stats::Hardship;
+pub use fault_stats::FaultStats;
 use invariants::ReadStage;
 pub(super) use messages::MessageRecorder;
-pub use messages::Stretch;
+pub use messages::TimeRange;
 use node_faults::ScheduledFaults;
 pub(super) use observers::ObserverOptions;
 pub(super) use outputs::{Response, WorldEvent};
 use random_faults::random_drift;
 pub(super) use random_faults::{FaultChange, FaultEvent};
-use rashomon_stores::witness::{Breach, Promise};
+use rashomon_stores::witness::{InvariantViolation, Promise};
 
 #[derive(Clone, Debug)]
 struct Node<R: Replica> {
@@ -158,7 +158,7 @@ pub(super) struct World<R: Replica, W> {
     reads: Vec<(NodeId, RequestId, ReadStage)>,
     /// Nodes that started, not yet passed to the invariant checker.
     started: Vec<NodeId>,
-    pub(super) stats: Hardship,
+    pub(super) stats: FaultStats,
     /// Number of events processed so far.
     pub(super) events: u64,
     livelock_detector: LivelockDetector,
@@ -200,7 +200,7 @@ impl<R: Replica, W> World<R, W> {
             promises: Vec::new(),
             reads: Vec::new(),
             started: Vec::new(),
-            stats: Hardship::default(),
+            stats: FaultStats::default(),
             events: 0,
             livelock_detector: LivelockDetector::default(),
             event_log: None,
@@ -279,7 +279,7 @@ impl<R: Replica, W> World<R, W> {
     ///
     /// # Errors
     /// If the core fails or panics while recovering from its disk.
-    pub(super) fn start(&mut self, id: NodeId) -> Result<(), Breach> {
+    pub(super) fn start(&mut self, id: NodeId) -> Result<(), InvariantViolation> {
         if self.nodes[index(id)].running.is_some() || self.detect_corruption(id) {
             return Ok(());
         }
@@ -294,7 +294,9 @@ impl<R: Replica, W> World<R, W> {
         let recovered = guarded_at(id, || R::recover(setup, options, disk, now, &mut effects));
         let core = match recovered {
             Ok(Ok(core)) => core,
-            Ok(Err(error)) => return Err(Breach::new("recovery", format!("{id}: {error}"))),
+            Ok(Err(error)) => {
+                return Err(InvariantViolation::new("recovery", format!("{id}: {error}")));
+            }
             Err(panic_message) => {
                 return Err(core_failures::panic_violation(
                     id,
@@ -544,7 +546,7 @@ impl<R: Replica, W> World<R, W> {
         };
         running.requests.push(id);
         self.track_read_request(node, id, &request);
-        self.observe(node, |observer, now| observer.asked(now, id, &request));
+        self.observe(node, |observer, now| observer.request_received(now, id, &request));
         self.step(node, Input::Request { id, request })
     }
 

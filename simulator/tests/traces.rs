@@ -7,8 +7,8 @@ use petgraph::visit::Dfs;
 use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
 use rashomon_stores::observe::trace::{Event, Kind};
 use rashomon_stores::replica::NodeId;
-use rashomon_systems::builtin::trace::verify::{Wrong, graph, verify};
-use rashomon_systems::builtin::trace::{Name, Order, Traces, order, shiviz};
+use rashomon_systems::builtin::trace::verify::{VerifyError, graph, verify};
+use rashomon_systems::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
 fn recorded(store: &str, seed: u64, record: RecordOptions) -> Recorded {
     let settings = Settings {
@@ -79,7 +79,7 @@ fn clocks_survive_crashes_and_can_be_recomputed() {
             kind.split(' ').next().expect("a word").to_owned()
         }));
         restarts += merged.iter().filter(|event| event.incarnation > 1).count();
-        assert_eq!(traces.get(Name::of(merged[7])), Some(merged[7]));
+        assert_eq!(traces.get(EventId::of(merged[7])), Some(merged[7]));
     }
     assert!(restarts > 0);
     let all = ["Crash", "Note", "Persisted", "Receive", "Reply", "Request", "Send", "Start"];
@@ -89,7 +89,8 @@ fn clocks_survive_crashes_and_can_be_recomputed() {
 #[test]
 fn tracing_is_deterministic_and_does_not_affect_the_run() {
     for store in ["raft", "eventual"] {
-        let runs = [RecordOptions::NODE_TRACES, RecordOptions::NODE_TRACES, RecordOptions::STORY];
+        let runs =
+            [RecordOptions::NODE_TRACES, RecordOptions::NODE_TRACES, RecordOptions::EVENT_LOG];
         let [once, again, other] = runs.map(|record| recorded(store, 5, record));
         assert_eq!(once.traces, again.traces);
         assert!(once.events == other.events && once.traffic == other.traffic, "{store}");
@@ -111,19 +112,19 @@ fn damaged_traces_are_detected() {
     };
     assert!(verify(&traces_from(&original)).is_ok());
     let missing = damaged(&|events| drop(events.remove(index)));
-    assert!(matches!(missing, Wrong::Trace(_)), "{missing}");
+    assert!(matches!(missing, VerifyError::Trace(_)), "{missing}");
     let unsent = damaged(&|events| {
         if let Kind::Receive { number, .. } = &mut events[index].kind {
             *number += 1_000_000;
         }
     });
-    assert!(matches!(unsent, Wrong::NeverSent(_)), "{unsent}");
+    assert!(matches!(unsent, VerifyError::NeverSent(_)), "{unsent}");
     let wrong_clock = damaged(&|events| {
         let clock = &mut events[index].clock;
         let other = clock.iter().find(|(other, _)| *other != node).expect("its sender").0;
         clock.tick(other);
     });
-    assert!(matches!(wrong_clock, Wrong::Clock { .. }), "{wrong_clock}");
+    assert!(matches!(wrong_clock, VerifyError::Clock { .. }), "{wrong_clock}");
     let only = [(node, original[&node].clone())].into();
     assert!(verify(&traces_from(&only)).expect("a partial trace is accepted").believed > 0);
 }

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{eventual, paxos, raft};
 
+pub use crate::deprecated::catalogue::*;
+
 /// A store that a node can run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -74,7 +76,7 @@ impl Store {
     }
 
     /// Returns `true` if the store always runs on exactly one node.
-    pub fn is_alone(self) -> bool {
+    pub fn is_single_node(self) -> bool {
         match self {
             Store::Single => true,
             Store::Raft(_) | Store::Paxos(_) | Store::Eventual(_) => false,
@@ -92,7 +94,7 @@ impl Store {
     }
 
     /// Returns `true` if the store supports leadership transfer.
-    pub fn hands_over(self) -> bool {
+    pub fn transfers_leadership(self) -> bool {
         matches!(self, Store::Raft(_))
     }
 
@@ -105,7 +107,7 @@ impl Store {
     }
 
     /// Returns `true` if the store supports multi-key transactions.
-    pub fn transacts(self) -> bool {
+    pub fn supports_transactions(self) -> bool {
         matches!(self, Store::Raft(_) | Store::Single)
     }
 
@@ -115,20 +117,20 @@ impl Store {
     }
 
     /// Returns this store with the settings needed to expose the planted bug `mutant`.
-    pub fn hunted_with(self, mutant: &Mutant) -> Store {
+    pub fn with_settings_for(self, mutant: &Mutant) -> Store {
         match self {
             Store::Raft(settings) => {
                 let reads = mutant.hunt.reads.parse().unwrap_or_default();
                 let isolation = raft::mutants::isolation(mutant.name).or(settings.isolation);
                 Store::Raft(raft::Settings { reads, isolation, ..settings })
             }
-            Store::Eventual(_) => Store::Eventual(eventual::mutants::hunted_in(mutant.name)),
+            Store::Eventual(_) => Store::Eventual(eventual::mutants::settings_for(mutant.name)),
             other => other,
         }
     }
 
     /// Returns a fault schedule that exposes `mutant`, if random schedules trigger it too rarely.
-    pub fn hunted_under(self, mutant: &Mutant) -> Option<&'static str> {
+    pub fn schedule_for(self, mutant: &Mutant) -> Option<&'static str> {
         match self {
             Store::Raft(_) => raft::mutants::schedule(mutant.name),
             _ => None,
@@ -137,7 +139,7 @@ impl Store {
 
     /// Returns `true` if acknowledged writes survive the loss of a minority of the disks in a
     /// cluster of `nodes` nodes.
-    pub fn outlives_disks(self, nodes: u16) -> bool {
+    pub fn survives_minority_disk_loss(self, nodes: u16) -> bool {
         match self {
             Store::Eventual(settings) => settings.writes > nodes.saturating_sub(1) / 2,
             Store::Paxos(settings) => settings.quorums(usize::from(nodes)).is_ok_and(|quorums| {
@@ -153,11 +155,11 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the settings need a different number of nodes, or if quorums might not intersect.
-    pub fn check_nodes(self, nodes: usize) -> Result<(), UnfitNodes> {
+    pub fn check_nodes(self, nodes: usize) -> Result<(), ClusterSizeError> {
         match self {
             Store::Eventual(settings) => Ok(settings.check(nodes)?),
             Store::Paxos(settings) => Ok(settings.quorums(nodes).map(drop)?),
-            Store::Single if nodes != 1 => Err(UnfitNodes::Alone),
+            Store::Single if nodes != 1 => Err(ClusterSizeError::Alone),
             Store::Raft(_) | Store::Single => Ok(()),
         }
     }
@@ -275,7 +277,7 @@ pub struct Mutant {
     /// Real-world occurrence of the bug, or the protocol rule that it violates.
     pub wild: &'static str,
     /// Symptom of the bug.
-    pub shows: Shows,
+    pub shows: BugSymptom,
     /// Description of the fault that triggers the bug, or that stresses the control.
     pub fault: &'static str,
     /// Test configuration in which to search for the bug.
@@ -285,7 +287,7 @@ pub struct Mutant {
 impl Mutant {
     /// Returns `true` for a control. Any violation reported for a control is a false positive.
     pub fn is_control(&self) -> bool {
-        matches!(self.shows, Shows::Nothing(_))
+        matches!(self.shows, BugSymptom::Nothing(_))
     }
 }
 
@@ -345,7 +347,7 @@ impl Area {
 /// The symptom of a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Shows {
+pub enum BugSymptom {
     /// Clients observe the described anomaly, so checking the history must detect it.
     Anomaly(&'static str),
     /// Clients observe a violation of the named guarantee, such as `convergence` or
@@ -378,22 +380,24 @@ impl Hunt {
 
 /// Error for a cluster size that a store does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnfitNodes {
+pub enum ClusterSizeError {
     /// The store supports only one node.
     #[error("the store `single` runs on exactly one node")]
     Alone,
     /// The store's settings need more nodes.
     #[error(transparent)]
-    TooMany(#[from] eventual::settings::TooMany),
+    TooMany(#[from] eventual::settings::QuorumTooLarge),
     /// Quorums might not intersect, or are larger than the cluster.
     #[error(transparent)]
     Quorums(#[from] paxos::QuorumError),
 }
 
-/// Error for a name that is not in the catalogue.
+/// Error for a name that is not in the catalogue, or a setting that is given twice.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown {kind} {name:?}{hint}")]
+#[error("{problem} {kind} {name:?}{hint}")]
 pub struct UnknownName {
+    /// First word of the message: `unknown` or `duplicate`.
+    problem: &'static str,
     kind: &'static str,
     name: String,
     /// Message suffix with the closest known name and, if there are few, all known names.
@@ -420,7 +424,13 @@ impl UnknownName {
             1..=LISTED_MAX => hint += &format!("; known: {}", known.join(", ")),
             _ => {}
         }
-        UnknownName { kind, name: name.to_owned(), hint }
+        UnknownName { problem: "unknown", kind, name: name.to_owned(), hint }
+    }
+
+    /// Creates the error for a setting `name` that repeats or contradicts the setting `earlier`.
+    pub(crate) fn duplicate(kind: &'static str, name: &str, earlier: &str) -> Self {
+        let hint = format!("; {earlier:?} is already given, so remove one of them");
+        UnknownName { problem: "duplicate", kind, name: name.to_owned(), hint }
     }
 }
 
@@ -458,10 +468,10 @@ pub(crate) mod checks {
             assert!(names.insert(mutant.name), "{} is listed twice", mutant.name);
             controls += usize::from(mutant.is_control());
             let shows = match mutant.shows {
-                Shows::Anomaly(what)
-                | Shows::Broken(what)
-                | Shows::Invariant(what)
-                | Shows::Nothing(what) => what,
+                BugSymptom::Anomaly(what)
+                | BugSymptom::Broken(what)
+                | BugSymptom::Invariant(what)
+                | BugSymptom::Nothing(what) => what,
             };
             for text in [mutant.broken, mutant.wild, shows, mutant.fault] {
                 assert!(text.len() > 2 && !text.ends_with('.'), "{}: {text:?}", mutant.name);
@@ -501,7 +511,9 @@ mod tests {
         let uneven: Store = uneven.parse().expect("a store");
         assert!(uneven.check_nodes(5).is_ok() && uneven.check_nodes(6).is_err());
         assert!(!uneven.changes_members() && Store::ALL[1].changes_members());
-        assert!(!uneven.outlives_disks(5) && Store::ALL[1].outlives_disks(5));
+        assert!(
+            !uneven.survives_minority_disk_loss(5) && Store::ALL[1].survives_minority_disk_loss(5)
+        );
         let json =
             serde_json::to_string(&quorums.parse::<Store>().expect("a store")).expect("JSON");
         assert_eq!(json, format!("{quorums:?}"));

@@ -6,15 +6,15 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalogue::{Store, UnfitNodes, UnknownName};
+use crate::catalogue::{ClusterSizeError, Store, UnknownName};
 use crate::eventual::Eventual;
-use crate::invariants::{EventualWitness, PaxosWitness, RaftWitness};
+use crate::invariants::{EventualInvariants, PaxosInvariants, RaftInvariants};
 use crate::paxos::{self, Paxos};
 use crate::raft::mutants::Bug;
 use crate::raft::{Options, Raft, ReadMode};
 use crate::replica::Replica;
 use crate::single::Single;
-use crate::witness::{NoWitness, Witness};
+use crate::witness::{InvariantChecker, NoInvariants};
 use crate::{eventual, single};
 
 /// The properties of a simulated run that constrain its node settings.
@@ -45,7 +45,11 @@ pub trait Visitor {
     type Output;
 
     /// Runs the computation with the settings for all nodes and the run's invariant checker.
-    fn visit<R: Replica, W: Witness<R>>(self, options: R::Options, witness: W) -> Self::Output;
+    fn visit<R: Replica, W: InvariantChecker<R>>(
+        self,
+        options: R::Options,
+        checker: W,
+    ) -> Self::Output;
 }
 
 /// Error for a store that cannot be simulated under the given conditions.
@@ -56,7 +60,7 @@ pub enum TuningError {
     Unknown(#[from] UnknownName),
     /// The store does not support the cluster size.
     #[error(transparent)]
-    Nodes(#[from] UnfitNodes),
+    Nodes(#[from] ClusterSizeError),
 }
 
 impl Store {
@@ -85,8 +89,8 @@ impl Store {
                     sessions_max: small_limits,
                     ..options
                 };
-                let witness = RaftWitness::new(options.reads);
-                visitor.visit::<Raft, _>(options, witness)
+                let checker = RaftInvariants::new(options.reads);
+                visitor.visit::<Raft, _>(options, checker)
             }
             Store::Paxos(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
@@ -102,10 +106,10 @@ impl Store {
                     options.requests_max = rng.random_range(1..=4);
                     options.sessions_max = small_limits;
                 }
-                visitor.visit::<Paxos, _>(options, PaxosWitness::default())
+                visitor.visit::<Paxos, _>(options, PaxosInvariants::default())
             }
             // A single node has no peers, so there are no protocol invariants to check.
-            Store::Single => visitor.visit::<Single, _>(single(rng), NoWitness),
+            Store::Single => visitor.visit::<Single, _>(single(rng), NoInvariants),
             Store::Eventual(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
                 let mut options = eventual(settings, bug, timeout, rng);
@@ -114,7 +118,7 @@ impl Store {
                     options.hints_max = rng.random_range(1..=4);
                     options.siblings_max = rng.random_range(2..=3);
                 }
-                visitor.visit::<Eventual, _>(options, EventualWitness::new(settings))
+                visitor.visit::<Eventual, _>(options, EventualInvariants::new(settings))
             }
         })
     }

@@ -9,19 +9,21 @@ use crate::replica::{NodeId, Replica, RequestId, Slot};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
+pub use crate::deprecated::witness::*;
+
 /// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Breach {
+pub struct InvariantViolation {
     /// The invariant's name.
     pub invariant: &'static str,
     /// Description of the violation.
     pub what: String,
 }
 
-impl Breach {
+impl InvariantViolation {
     /// Creates a violation of `invariant` with the description `what`.
     pub fn new(invariant: &'static str, what: impl Into<String>) -> Self {
-        Breach { invariant, what: what.into() }
+        InvariantViolation { invariant, what: what.into() }
     }
 
     /// Records when the violation was detected, as a tag at the end of [`what`](Self::what).
@@ -56,7 +58,7 @@ impl Occasion {
     }
 }
 
-impl fmt::Display for Breach {
+impl fmt::Display for InvariantViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.invariant, self.what)
     }
@@ -65,20 +67,20 @@ impl fmt::Display for Breach {
 /// An invariant checker that checks nothing, for cores that are tested only through client
 /// histories.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoWitness;
+pub struct NoInvariants;
 
-impl<R: Replica> Witness<R> for NoWitness {
-    fn noted(&mut self, _: NodeId, _: &R::Note, _: &R) -> Result<(), Breach> {
+impl<R: Replica> InvariantChecker<R> for NoInvariants {
+    fn noted(&mut self, _: NodeId, _: &R::Note, _: &R) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
-    fn stepped(&mut self, _: NodeId, _: &R) -> Result<(), Breach> {
+    fn stepped(&mut self, _: NodeId, _: &R) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
     fn crashed(&mut self, _: NodeId) {}
 
-    fn glanced(&mut self, _: &[(NodeId, &R)], _: bool) -> Result<(), Breach> {
+    fn glanced(&mut self, _: &[(NodeId, &R)], _: bool) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -104,21 +106,21 @@ pub type Records<R> = FxHashMap<Slot, <R as Replica>::Record>;
 /// An invariant checker that inspects the cores during a run without influencing it.
 ///
 /// The checker is cloned together with its run when a scenario is shrunk.
-pub trait Witness<R: Replica>: Clone + 'static {
+pub trait InvariantChecker<R: Replica>: Clone + 'static {
     /// Called for each event that a node emitted in its latest step.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
-    fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> Result<(), Breach>;
+    fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> Result<(), InvariantViolation>;
 
     /// Called after each step of a node.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
-    fn stepped(&mut self, node: NodeId, core: &R) -> Result<(), Breach>;
+    fn stepped(&mut self, node: NodeId, core: &R) -> Result<(), InvariantViolation>;
 
     /// Returns `true` if the message asserts state that must survive a crash of its sender. Such
-    /// messages are passed to [`Witness::promised`]. The default is `false`.
+    /// messages are passed to [`InvariantChecker::promised`]. The default is `false`.
     fn is_promise(_message: &R::Message) -> bool {
         false
     }
@@ -126,8 +128,8 @@ pub trait Witness<R: Replica>: Clone + 'static {
     /// Called when a [`Promise`] has left its sender, which may have crashed since.
     fn said(&mut self, _promise: &Promise<R::Message>) {}
 
-    /// Returns `true` if the checker needs the read callbacks, [`Witness::asked`] and
-    /// [`Witness::answered`].
+    /// Returns `true` if the checker needs the read callbacks, [`InvariantChecker::asked`] and
+    /// [`InvariantChecker::answered`].
     fn watches_reads(&self) -> bool {
         false
     }
@@ -139,7 +141,12 @@ pub trait Witness<R: Replica>: Clone + 'static {
     ///
     /// # Errors
     /// Returns any invariant violation detected.
-    fn answered(&mut self, _node: NodeId, _read: RequestId, _core: &R) -> Result<(), Breach> {
+    fn answered(
+        &mut self,
+        _node: NodeId,
+        _read: RequestId,
+        _core: &R,
+    ) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -152,7 +159,7 @@ pub trait Witness<R: Replica>: Clone + 'static {
         _promise: &Promise<R::Message>,
         _core: &R,
         _disk: &Records<R>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -160,7 +167,7 @@ pub trait Witness<R: Replica>: Clone + 'static {
     ///
     /// # Errors
     /// Returns any invariant violation detected.
-    fn recovered(&mut self, _node: NodeId, _core: &R) -> Result<(), Breach> {
+    fn recovered(&mut self, _node: NodeId, _core: &R) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -172,13 +179,13 @@ pub trait Witness<R: Replica>: Clone + 'static {
     ///
     /// # Errors
     /// Returns any invariant violation detected across the nodes.
-    fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> Result<(), Breach>;
+    fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> Result<(), InvariantViolation>;
 
     /// Called when a consistent snapshot of the cluster is complete, in runs that take snapshots.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
-    fn cut(&mut self, _cut: &Cut<R, R::Message>) -> Result<(), Breach> {
+    fn cut(&mut self, _cut: &Cut<R, R::Message>) -> Result<(), InvariantViolation> {
         Ok(())
     }
 

@@ -224,7 +224,7 @@ mod tests {
         assert!(
             aarch64
                 .observed
-                .starts_with("skipped: clocks of foreign processes can be moved on x86-64 only")
+                .starts_with("skipped: clock faults for external processes need x86-64")
         );
         let source = std::io::ErrorKind::Unsupported.into();
         assert!(skip(ProcessError::End { node: Node(1), source }.into()).is_ok());

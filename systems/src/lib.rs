@@ -21,6 +21,7 @@ mod command_line;
 mod configuration;
 #[cfg(target_os = "linux")]
 mod connecting;
+mod deprecated;
 mod described;
 pub mod embedded;
 #[cfg(all(target_os = "linux", feature = "etcd"))]
@@ -67,9 +68,11 @@ use std::sync::Arc;
 
 use rashomon_harness::system::System;
 
+pub use crate::deprecated::root::*;
+
 /// An entry in the registry of systems.
 #[derive(Clone, Copy, Debug)]
-pub struct Listed {
+pub struct SystemEntry {
     /// The system's name on the command line.
     pub name: &'static str,
     /// A one-line description.
@@ -81,7 +84,7 @@ pub struct Listed {
 }
 
 /// All systems in this build.
-pub static ALL: &[Listed] = &[
+pub static ALL: &[SystemEntry] = &[
     builtin::RAFT,
     builtin::PAXOS,
     builtin::SINGLE,

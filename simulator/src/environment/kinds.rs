@@ -50,7 +50,7 @@ pub(crate) fn draw(kinds: &FaultKinds, rng: &mut ChaCha8Rng) -> FaultKinds {
 ///
 /// # Errors
 /// If an unsupported kind was requested by name.
-pub fn suiting(requested: FaultKinds, profile: &Profile) -> Result<FaultKinds, String> {
+pub fn supported_kinds(requested: FaultKinds, profile: &Profile) -> Result<FaultKinds, String> {
     let name = &profile.name;
     let is_unsupported = |kind: &FaultKind| {
         let is_missing = match kind {
@@ -90,17 +90,20 @@ mod tests {
 
     #[test]
     fn unsupported_kinds_are_dropped_from_all_and_rejected_by_name() {
-        let suiting = |text, store: &str| {
+        let supported_kinds = |text, store: &str| {
             let system = rashomon_systems::find(store).expect(store);
             let profile = system.profile(1).expect("the store supports one node");
-            suiting(kinds(text), &profile).map(|kinds| kinds.to_string())
+            supported_kinds(kinds(text), &profile).map(|kinds| kinds.to_string())
         };
-        assert_eq!(suiting("all", "raft"), Ok("all".into()));
-        assert_eq!(suiting("all", "single"), Ok("kill,pause,clock,disk,link,cpu".into()));
-        assert_eq!(suiting("kill", "single"), Ok("kill".into()));
-        let error = suiting("kill,partition", "single").unwrap_err();
+        assert_eq!(supported_kinds("all", "raft"), Ok("all".into()));
+        assert_eq!(supported_kinds("all", "single"), Ok("kill,pause,clock,disk,link,cpu".into()));
+        assert_eq!(supported_kinds("kill", "single"), Ok("kill".into()));
+        let error = supported_kinds("kill,partition", "single").unwrap_err();
         assert!(error.contains("single") && error.contains("partition"), "{error}");
-        assert!(suiting("membership", "single").is_err() && suiting("restart", "raft").is_err());
+        assert!(
+            supported_kinds("membership", "single").is_err()
+                && supported_kinds("restart", "raft").is_err()
+        );
     }
 
     #[test]

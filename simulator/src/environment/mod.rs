@@ -18,9 +18,11 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 
 use super::random_faults::RandomFaults;
 
-pub use kinds::suiting;
+pub use kinds::supported_kinds;
 pub(crate) use kinds::{draw as draw_kinds, scheduled};
 pub use measure::{Chance, EnvironmentError, Latency};
+
+pub use crate::deprecated::environment::*;
 
 /// Network, disk and clock conditions that apply throughout a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +79,7 @@ impl fmt::Display for Environment {
 
 impl Default for Environment {
     fn default() -> Self {
-        Environment::FAIR
+        Environment::FAULT_FREE
     }
 }
 
@@ -86,7 +88,7 @@ const MILLISECOND: u64 = 1_000_000;
 
 impl Environment {
     /// The fault-free environment of a quiet data centre. A run switches to it when it heals.
-    pub const FAIR: Environment = Environment {
+    pub const FAULT_FREE: Environment = Environment {
         latency: Latency { least: 150 * MICROSECOND, spread: 300 * MICROSECOND },
         fsync: Latency { least: 300 * MICROSECOND, spread: MILLISECOND },
         loss: Chance::NEVER,
@@ -106,8 +108,8 @@ impl Environment {
 
     /// Generates a random environment with the fault `kinds`, each at its own intensity. If
     /// `leases` is set, clocks stay within the assumptions of lease reads.
-    pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
-        let mut environment = Environment::FAIR;
+    pub fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
+        let mut environment = Environment::FAULT_FREE;
         environment.latency.spread = rng.random_range(100..4_000) * MICROSECOND;
         environment.fsync.spread = rng.random_range(200..4_000) * MICROSECOND;
         if kinds.0.contains(&FaultKind::Link) {
@@ -130,7 +132,7 @@ impl Environment {
                 _ => rng.random_range(1_000..50_000),
             };
         }
-        environment.every = RandomFaults::draw(kinds, leases, rng);
+        environment.every = RandomFaults::generate(kinds, leases, rng);
         environment
     }
 
@@ -166,7 +168,7 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..200 {
             let environment =
-                Environment::draw(&FaultKinds(FaultKind::ALL.into()), false, &mut rng);
+                Environment::generate(&FaultKinds(FaultKind::ALL.into()), false, &mut rng);
             let text = toml::to_string(&environment).expect("valid TOML");
             assert_eq!(toml::from_str::<Environment>(&text), Ok(environment), "{text}");
         }
@@ -175,7 +177,7 @@ mod tests {
         assert_eq!(environment.latency.to_string(), "1000us..2000us");
         assert_eq!(
             (environment.loss, environment.fsync),
-            (Chance::in_10_000(250), Environment::FAIR.fsync)
+            (Chance::in_10_000(250), Environment::FAULT_FREE.fsync)
         );
         for text in [
             "loss = '2.555%'",

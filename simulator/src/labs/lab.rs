@@ -3,7 +3,7 @@
 //!
 //! Three properties are checked throughout every test: servers apply the same command at each index
 //! and in order, a running server's applied index never decreases, and Raft's own invariants hold
-//! ([`RaftWitness`]).
+//! ([`RaftInvariants`]).
 //!
 //! As in the original tests, indexes count only commands, starting at 1, so a new leader's no-op
 //! entry has none. Unlike in the original tests, a crash loses unsynced writes.
@@ -29,8 +29,8 @@ use super::{Bound, Failure, Outcome};
 use crate::environment::Environment;
 use crate::world::{Response, World, WorldEvent};
 use rashomon_harness::streams::{Stream, stream};
-use rashomon_stores::invariants::RaftWitness;
-use rashomon_stores::witness::Witness;
+use rashomon_stores::invariants::RaftInvariants;
+use rashomon_stores::witness::InvariantChecker;
 
 /// The key that the tests' commands write to.
 const KEY: &str = "lab";
@@ -57,7 +57,7 @@ pub(super) struct Fixture {
     pub(super) scheduler: Scheduler,
     /// The counts measured so far, with their limits.
     pub(super) bounds: Vec<Bound>,
-    checker: RaftWitness,
+    checker: RaftInvariants,
     clerks: u64,
     /// The task that is waiting for each pending request.
     waiting: BTreeMap<RequestId, TaskId>,
@@ -85,9 +85,9 @@ impl Lab {
         seed: u64,
     ) -> Result<Self, Failure> {
         let network = Rc::new(RefCell::new(NetworkState::new(servers, unreliable)));
-        let mut world = World::new(servers as u16, options, Environment::FAIR, seed);
+        let mut world = World::new(servers as u16, options, Environment::FAULT_FREE, seed);
         world.set_delivery_policy(LabPolicy(network.clone()));
-        let checker = RaftWitness::default();
+        let checker = RaftInvariants::default();
         world.enable_tracking_for(&checker);
         let fixture = Fixture {
             world,

@@ -52,13 +52,11 @@ impl DeliveryPolicy<Message> for LabPolicy {
         if network_state.unreliable && rng.random_bool(LOSS) {
             return Delivery::Lost;
         }
-        let mut delay = Environment::FAIR.latency.draw(rng);
-        if network_state.unreliable && message.body.wants_an_answer() {
+        let mut delay = Environment::FAULT_FREE.latency.draw(rng);
+        if network_state.unreliable && message.body.is_request() {
             delay += rng.random_range(0..=DELAY_MAX);
         }
-        if network_state.reordering
-            && !message.body.wants_an_answer()
-            && rng.random_range(0..900) < 600
+        if network_state.reordering && !message.body.is_request() && rng.random_range(0..900) < 600
         {
             let longest = rng.random_range(1..=2_000);
             delay += (200 + rng.random_range(0..longest)) * MILLISECOND;
@@ -68,7 +66,7 @@ impl DeliveryPolicy<Message> for LabPolicy {
 
     fn delivered(&mut self, to: NodeId, message: &Message) {
         let mut network_state = self.0.borrow_mut();
-        network_state.calls[usize::from(to.0) - 1] += u64::from(message.body.wants_an_answer());
+        network_state.calls[usize::from(to.0) - 1] += u64::from(message.body.is_request());
         network_state.bytes += size(message);
     }
 }

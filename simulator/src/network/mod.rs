@@ -254,10 +254,10 @@ mod tests {
     fn cut_is_one_way_and_drops_messages_in_flight() {
         let mut network = network();
         network.inject(LinkFault::Cut, &one_way(1, 2), 0);
-        assert_eq!(network.send((A, B), &1, 0, &Environment::FAIR), Delivery::Lost);
+        assert_eq!(network.send((A, B), &1, 0, &Environment::FAULT_FREE), Delivery::Lost);
         assert!(!network.admit(A, B));
         assert!(matches!(
-            network.send((B, A), &1, 0, &Environment::FAIR),
+            network.send((B, A), &1, 0, &Environment::FAULT_FREE),
             Delivery::Arrives(_, None)
         ));
         assert!(network.admit(B, A));
@@ -271,13 +271,13 @@ mod tests {
         let mut network = network();
         network.inject(LinkFault::Hold, &one_way(2, 1), 0);
         for message in 1..=3 {
-            assert_eq!(network.send((B, A), &1, 0, &Environment::FAIR), Delivery::Held);
+            assert_eq!(network.send((B, A), &1, 0, &Environment::FAULT_FREE), Delivery::Held);
             network.hold(B, A, Packet { message, envelope: None });
         }
         let messages: Vec<u8> = network.heal().into_iter().map(|(_, _, it)| it.message).collect();
         assert_eq!(messages, [1, 2, 3]);
         assert!(matches!(
-            network.send((B, A), &1, 0, &Environment::FAIR),
+            network.send((B, A), &1, 0, &Environment::FAULT_FREE),
             Delivery::Arrives(_, None)
         ));
         assert!(network.heal().is_empty());
@@ -287,8 +287,12 @@ mod tests {
     fn random_faults_match_their_probabilities() {
         let mut network = network();
         let chance = Chance::in_10_000(2_500);
-        let environment =
-            Environment { loss: chance, duplication: chance, holding: chance, ..Environment::FAIR };
+        let environment = Environment {
+            loss: chance,
+            duplication: chance,
+            holding: chance,
+            ..Environment::FAULT_FREE
+        };
         for _ in 0..10_000 {
             network.send((A, B), &1, 0, &environment);
         }

@@ -10,7 +10,7 @@ pub(super) fn any_settings(store: &str, bug: Option<&str>) -> Settings {
     let defaults = settings(WorkloadName::default(), "all", bug);
     Settings {
         choices: Choices::new(store, None, None, None),
-        nemesis: crate::environment::suiting(defaults.nemesis.clone(), &profile)
+        nemesis: crate::environment::supported_kinds(defaults.nemesis.clone(), &profile)
             .expect("the store supports some faults"),
         time_limit: Duration::from_secs(3),
         profile,

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use rashomon_harness::guarantees::Kept;
-use rashomon_stores::catalogue::{Mutant, Shows, Store};
+use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
 use rashomon_stores::eventual::{Eventual, Note, Options, mutants};
 use rashomon_stores::replica::{NodeId, Replica};
-use rashomon_stores::witness::{Breach, NoWitness, Witness};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 use super::{explore_seeds, profile, seeds, settings, workload};
-use crate::system::Unwatched;
-use crate::verdict::{Seed, run_scenario, run_seed};
+use crate::system::StoresWithoutInvariants;
+use crate::verdict::{CheckedRun, run_scenario, run_seed};
 use crate::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
 
 fn eventual(store: &str, workload_name: &str, nemesis: &str) -> Settings {
@@ -108,23 +108,32 @@ struct DigestChecker {
     different: u64,
 }
 
-impl Witness<Eventual> for DigestChecker {
-    fn noted(&mut self, node: NodeId, note: &Note, core: &Eventual) -> Result<(), Breach> {
-        NoWitness.noted(node, note, core)
+impl InvariantChecker<Eventual> for DigestChecker {
+    fn noted(
+        &mut self,
+        node: NodeId,
+        note: &Note,
+        core: &Eventual,
+    ) -> Result<(), InvariantViolation> {
+        NoInvariants.noted(node, note, core)
     }
 
-    fn stepped(&mut self, _: NodeId, _: &Eventual) -> Result<(), Breach> {
+    fn stepped(&mut self, _: NodeId, _: &Eventual) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
     fn crashed(&mut self, _: NodeId) {}
 
-    fn glanced(&mut self, cores: &[(NodeId, &Eventual)], _: bool) -> Result<(), Breach> {
+    fn glanced(
+        &mut self,
+        cores: &[(NodeId, &Eventual)],
+        _: bool,
+    ) -> Result<(), InvariantViolation> {
         for pair in cores.windows(2) {
             let [(one, left), (other, right)] = pair else { continue };
             let equal = left.objects().eq(right.objects());
             if equal != (left.status().digest == right.status().digest) {
-                return Err(Breach::new(
+                return Err(InvariantViolation::new(
                     "digests",
                     format!("{one} and {other}: equal data: {equal}"),
                 ));
@@ -174,7 +183,7 @@ fn digests_are_equal_exactly_when_the_data_is_equal() {
 
 /// Returns the settings that the catalogue recommends for finding `mutant`.
 fn settings_for(mutant: &Mutant) -> Settings {
-    let store = Store::Eventual(Default::default()).hunted_with(mutant).to_string();
+    let store = Store::Eventual(Default::default()).with_settings_for(mutant).to_string();
     let nodes = mutant.hunt.nodes;
     let settings = eventual(&store, mutant.hunt.workload, mutant.hunt.nemesis);
     let bug = Some(mutant.name.to_owned());
@@ -182,7 +191,7 @@ fn settings_for(mutant: &Mutant) -> Settings {
 }
 
 /// Returns the claimed guarantees that the history violates.
-fn violated_guarantees(run: &Seed) -> Vec<&str> {
+fn violated_guarantees(run: &CheckedRun) -> Vec<&str> {
     let rows = run.judged.results.guarantees.iter();
     let rows = rows.filter(|row| row.given && row.verdict == Kept::Violated);
     rows.map(|row| &*row.guarantee).collect()
@@ -195,15 +204,16 @@ fn mutants_violate_their_guarantee_and_controls_violate_none() {
         let settings = settings_for(mutant);
         let run = |seed: u64| {
             let scenario = Scenario::generate(seed, &settings);
-            run_scenario(&Unwatched, scenario, RecordOptions::NOTHING).expect("the run completes")
+            run_scenario(&StoresWithoutInvariants, scenario, RecordOptions::NOTHING)
+                .expect("the run completes")
         };
         match mutant.shows {
-            Shows::Broken(guarantee) => {
+            BugSymptom::Broken(guarantee) => {
                 let is_seen =
                     (1..=100).any(|seed| violated_guarantees(&run(seed)).contains(&guarantee));
                 assert!(is_seen, "{} was not detected", mutant.name);
             }
-            Shows::Nothing(_) => {
+            BugSymptom::Nothing(_) => {
                 for seed in 1..=seeds(15) {
                     assert_eq!(
                         violated_guarantees(&run(seed)),
@@ -213,7 +223,7 @@ fn mutants_violate_their_guarantee_and_controls_violate_none() {
                     );
                 }
             }
-            Shows::Invariant(_) => {
+            BugSymptom::Invariant(_) => {
                 let is_seen = |seed| {
                     let scenario = Scenario::generate(seed, &settings);
                     let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING);

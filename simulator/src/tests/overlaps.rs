@@ -11,7 +11,8 @@ use crate::{RecordOptions, Scenario, Stores};
 fn serves_after(schedule: &str) -> bool {
     let mut settings = settings(workload("register"), "none", None);
     settings.schedule = Some(schedule.parse().expect(schedule));
-    let scenario = Scenario { climate: Environment::FAIR, ..Scenario::generate(1, &settings) };
+    let scenario =
+        Scenario { climate: Environment::FAULT_FREE, ..Scenario::generate(1, &settings) };
     let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("the run completes");
     let stored = run.scenario.resolved(&run.recorded).to_toml();
     let stored: Scenario = toml::from_str(&stored).expect("a scenario");

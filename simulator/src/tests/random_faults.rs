@@ -11,21 +11,21 @@ use rashomon_stores::replica::{
 use super::{Idle, history, settings, workload};
 use crate::environment::{Environment, Latency};
 use crate::random_faults::{RandomFault, RandomFaults};
-use crate::scenario::Nonsense;
-use crate::verdict::{Seed, run_scenario};
+use crate::scenario::InvalidScenario;
+use crate::verdict::{CheckedRun, run_scenario};
 use crate::world::{World, WorldEvent};
 use crate::{RecordOptions, Scenario, Stores};
 use rashomon_harness::results::VerdictWord;
 
 /// Runs `seed` with scheduled kills and the given random faults, each with its mean interval in
 /// milliseconds.
-fn run(seed: u64, faults: &[(RandomFault, u64)]) -> Seed {
+fn run(seed: u64, faults: &[(RandomFault, u64)]) -> CheckedRun {
     let settings = settings(workload("register"), "kill", None);
     let mut scenario = Scenario::generate(seed, &settings);
     for (random_fault, every_ms) in faults {
         scenario.climate.every.set(*random_fault, Some(every_ms * 1_000_000));
     }
-    run_scenario(&Stores, scenario, RecordOptions::STORY).expect("the run completes")
+    run_scenario(&Stores, scenario, RecordOptions::EVENT_LOG).expect("the run completes")
 }
 
 /// Every random fault appears in the history with a start and an end, and counts towards the run's
@@ -127,7 +127,7 @@ fn excessive_clock_drift_is_rejected() {
     scenario.climate.drift_ppm = Environment::DRIFT_PPM_MAX;
     assert_eq!(scenario.check(), Ok(()));
     scenario.climate.drift_ppm += 1;
-    assert_eq!(scenario.check(), Err(Nonsense::Drift));
+    assert_eq!(scenario.check(), Err(InvalidScenario::Drift));
 }
 
 /// A core that logs the ID of every request.
@@ -172,7 +172,7 @@ fn inputs_queue_up_at_a_slow_node_and_keep_their_order() {
         let mut every = RandomFaults::NONE;
         random_fault.into_iter().for_each(|random_fault| every.set(random_fault, Some(50_000_000)));
         let latency = Latency { least: 100_000, spread: 0 };
-        let environment = Environment { latency, every, ..Environment::FAIR };
+        let environment = Environment { latency, every, ..Environment::FAULT_FREE };
         let mut world: World<RequestLogger, u64> = World::new(1, (), environment, 7);
         world.start(NodeId(1)).expect("the node starts");
         let count = 2_000;

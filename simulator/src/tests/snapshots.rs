@@ -14,7 +14,7 @@ use rashomon_stores::replica::NodeId;
 use super::{profile, seeds, settings, workload};
 use crate::verdict::run_seed;
 use crate::{RecordOptions, Recorded, Scenario, Settings, Simulated, Snapshots, Subject};
-use rashomon_stores::witness::{Breach, NoWitness, Witness};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 const PERIODIC: Snapshots = Snapshots { every: Duration::from_millis(300), bug: None };
 const ALL: RecordOptions =
@@ -35,27 +35,27 @@ type Recording = (Vec<(u64, u64)>, u64);
 #[derive(Clone, Debug, Default)]
 struct CutRecorder(Arc<Mutex<Vec<CutSummary>>>);
 
-impl Witness<Eventual> for CutRecorder {
+impl InvariantChecker<Eventual> for CutRecorder {
     fn noted(
         &mut self,
         node: NodeId,
         note: &<Eventual as rashomon_stores::replica::Replica>::Note,
         core: &Eventual,
-    ) -> Result<(), Breach> {
-        NoWitness.noted(node, note, core)
+    ) -> Result<(), InvariantViolation> {
+        NoInvariants.noted(node, note, core)
     }
 
-    fn stepped(&mut self, _: NodeId, _: &Eventual) -> Result<(), Breach> {
+    fn stepped(&mut self, _: NodeId, _: &Eventual) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
     fn crashed(&mut self, _: NodeId) {}
 
-    fn glanced(&mut self, _: &[(NodeId, &Eventual)], _: bool) -> Result<(), Breach> {
+    fn glanced(&mut self, _: &[(NodeId, &Eventual)], _: bool) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
-    fn cut(&mut self, cut: &Cut<Eventual, Message>) -> Result<(), Breach> {
+    fn cut(&mut self, cut: &Cut<Eventual, Message>) -> Result<(), InvariantViolation> {
         let mut summary = CutSummary::default();
         for (node, part) in &cut.parts {
             let clock = part.clock.clone().expect("nodes are traced");

@@ -11,7 +11,7 @@ fn violated_guarantees(store: &str, name: &str) -> BTreeSet<String> {
     let settings = Settings { profile: profile.clone(), ..settings(workload(name), "all", None) };
     let mut violated_guarantees = BTreeSet::new();
     for seed in 1..=seeds(9) {
-        let Seed { scenario, recorded, judged, .. } =
+        let CheckedRun { scenario, recorded, judged, .. } =
             run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
         let results = &judged.results;
         assert_ne!(results.verdict, VerdictWord::Violation, "{store}, {seed}: {}", results.why);

@@ -4,7 +4,7 @@ use std::fmt;
 
 use rashomon_stores::replica::{Effects, Input, NodeId, Replica};
 
-use rashomon_stores::witness::Breach;
+use rashomon_stores::witness::InvariantViolation;
 
 /// The input that a core was handling when it failed.
 #[derive(Clone, Copy, Debug)]
@@ -53,9 +53,9 @@ pub(super) fn panic_violation<R: Replica>(
     input_kind: InputKind<R::Timer>,
     effects: &mut Effects<R>,
     panic_message: &str,
-) -> Breach {
+) -> InvariantViolation {
     if !effects.is_endless() {
-        return Breach::new("no panic", format!("{id}: {panic_message}"));
+        return InvariantViolation::new("no panic", format!("{id}: {panic_message}"));
     }
     let mut effects = effects.drain();
     let count = effects.len();
@@ -65,7 +65,7 @@ pub(super) fn panic_violation<R: Replica>(
         "{id} is in an endless loop, which began with {input_kind}; \
          the latest of {count} effects is {last}"
     );
-    Breach::new("no endless step", what)
+    InvariantViolation::new("no endless step", what)
 }
 
 /// Detects livelocks. Stores the event count and the virtual time of the last check.
@@ -98,7 +98,7 @@ impl LivelockDetector {
         events: u64,
         now: u64,
         node: Option<NodeId>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let elapsed = now - self.at;
         (self.events, self.at) = (events, now);
         if elapsed >= LivelockDetector::MIN_ELAPSED {
@@ -107,7 +107,7 @@ impl LivelockDetector {
         let node = node.map_or_else(String::new, |node| format!("; the next is for {node}"));
         let (count, elapsed) = (LivelockDetector::CHECK_EVENTS, elapsed / 1_000_000);
         let what = format!("{count} events within {elapsed} ms of the run's time{node}");
-        Err(Breach::new("no livelock", what))
+        Err(InvariantViolation::new("no livelock", what))
     }
 }
 
@@ -121,7 +121,7 @@ mod tests {
     use rashomon_stores::replica::{
         RecoverError, Request, RequestId, Role, Setup, Slot, Status, Time,
     };
-    use rashomon_stores::witness::NoWitness;
+    use rashomon_stores::witness::NoInvariants;
 
     use super::*;
     use crate::environment::Environment;
@@ -186,8 +186,8 @@ mod tests {
     }
 
     /// Sends a request to the first of two looping nodes, and returns the resulting violation.
-    fn run_until_violation(mode: Loop) -> Breach {
-        let mut world = World::<Looping, ()>::new(2, mode, Environment::FAIR, 17);
+    fn run_until_violation(mode: Loop) -> InvariantViolation {
+        let mut world = World::<Looping, ()>::new(2, mode, Environment::FAULT_FREE, 17);
         for id in world.ids() {
             world.start(id).expect("the node starts");
         }
@@ -225,14 +225,14 @@ mod tests {
 
     impl Subject for Loop {
         type Core = Looping;
-        type Witness = NoWitness;
+        type Witness = NoInvariants;
 
         fn options(&self) -> Loop {
             *self
         }
 
-        fn witness(&self) -> NoWitness {
-            NoWitness
+        fn witness(&self) -> NoInvariants {
+            NoInvariants
         }
     }
 

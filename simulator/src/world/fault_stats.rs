@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Counts of the node faults in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hardship {
+pub struct FaultStats {
     /// Number of crashes.
     pub crashes: u64,
     /// Number of crashes that lost unsynced writes.
@@ -33,9 +33,9 @@ pub struct Hardship {
     pub syncs: u64,
 }
 
-impl Hardship {
+impl FaultStats {
     /// Adds the counts of `other` to `self`.
-    pub(crate) fn add(&mut self, other: Hardship) {
+    pub(crate) fn add(&mut self, other: FaultStats) {
         self.crashes += other.crashes;
         self.crashes_with_loss += other.crashes_with_loss;
         self.lost_batches += other.lost_batches;

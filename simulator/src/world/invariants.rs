@@ -4,7 +4,7 @@ use rashomon_stores::kv::{Key, Output};
 use rashomon_stores::replica::{NodeId, Replica, Reply, Request, RequestId};
 
 use super::{World, index};
-use rashomon_stores::witness::{Breach, Witness};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
 
 /// The progress of a read.
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub(super) enum ReadStage {
 
 impl<R: Replica, W> World<R, W> {
     /// Starts collecting the promises and reads that `checker` needs.
-    pub(crate) fn enable_tracking_for<T: Witness<R>>(&mut self, checker: &T) {
+    pub(crate) fn enable_tracking_for<T: InvariantChecker<R>>(&mut self, checker: &T) {
         self.is_promise = T::is_promise;
         self.watches_reads = checker.watches_reads();
     }
@@ -47,7 +47,10 @@ impl<R: Replica, W> World<R, W> {
     ///
     /// # Errors
     /// Returns the first invariant violation.
-    pub(crate) fn check_started(&mut self, checker: &mut impl Witness<R>) -> Result<(), Breach> {
+    pub(crate) fn check_started(
+        &mut self,
+        checker: &mut impl InvariantChecker<R>,
+    ) -> Result<(), InvariantViolation> {
         let mut result = Ok(());
         for id in std::mem::take(&mut self.started) {
             if let Some(core) = self.core(id) {
@@ -66,15 +69,19 @@ impl<R: Replica, W> World<R, W> {
     pub(crate) fn check_step(
         &mut self,
         id: NodeId,
-        checker: &mut impl Witness<R>,
-    ) -> Result<(), Breach> {
+        checker: &mut impl InvariantChecker<R>,
+    ) -> Result<(), InvariantViolation> {
         if self.notes.is_empty() && self.promises.is_empty() && self.reads.is_empty() {
             return self.core(id).map_or(Ok(()), |core| checker.stepped(id, core));
         }
         self.check_step_slow(id, checker)
     }
 
-    fn check_step_slow(&mut self, id: NodeId, checker: &mut impl Witness<R>) -> Result<(), Breach> {
+    fn check_step_slow(
+        &mut self,
+        id: NodeId,
+        checker: &mut impl InvariantChecker<R>,
+    ) -> Result<(), InvariantViolation> {
         let mut result = Ok(());
         for (node, read, stage) in &self.reads {
             if let ReadStage::Arrived(key) = stage {

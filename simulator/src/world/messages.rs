@@ -8,7 +8,7 @@ use super::World;
 
 /// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stretch {
+pub struct TimeRange {
     /// Start of the interval, inclusive.
     pub from_ns: u64,
     /// End of the interval, inclusive.
@@ -21,7 +21,7 @@ const MAX_MESSAGE_CHARS: usize = 120;
 /// Collects the messages within a time interval.
 #[derive(Clone, Debug)]
 pub(crate) struct MessageRecorder {
-    pub(crate) interval: Stretch,
+    pub(crate) interval: TimeRange,
     pub(crate) messages: Vec<MessageLine>,
 }
 

@@ -7,7 +7,7 @@ use rashomon_stores::replica::{NodeId, Replica};
 
 use super::{Corruption, Event, World, WorldEvent, index};
 use crate::random_faults::RandomFault;
-use rashomon_stores::witness::Breach;
+use rashomon_stores::witness::InvariantViolation;
 
 /// Length of one pause-and-run cycle of a throttled node, in nanoseconds.
 const THROTTLE_PERIOD: u64 = 100_000_000;
@@ -108,7 +108,7 @@ impl<R: Replica, W> World<R, W> {
         &mut self,
         part: Part,
         kept: &KeptFaults,
-    ) -> Result<u64, Breach> {
+    ) -> Result<u64, InvariantViolation> {
         let mut restarted = 0;
         for id in self.ids() {
             let now = self.now;

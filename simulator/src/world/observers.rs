@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_stores::observe::Observer;
 use rashomon_stores::observe::mutants::Bug;
-use rashomon_stores::observe::snapshot::{Manner, Marker, Part, View};
+use rashomon_stores::observe::snapshot::{Marker, Part, SnapshotOptions, View};
 use rashomon_stores::observe::trace::Tracer;
 use rashomon_stores::replica::{NodeId, Replica, Time};
 
@@ -41,7 +41,7 @@ impl<R: Replica, W> World<R, W> {
     /// observers.
     pub(super) fn observe_node(&mut self, id: NodeId) {
         let Some(ObserverOptions { traced, bug }) = self.observer_options else { return };
-        let config = Manner { patience: MESSAGE_TIMEOUT, resend: RESEND_INTERVAL, bug };
+        let config = SnapshotOptions { patience: MESSAGE_TIMEOUT, resend: RESEND_INTERVAL, bug };
         let mut observer = Observer::new(id, traced.then(|| Tracer::new(id)), config);
         let node = &mut self.nodes[index(id)];
         if node.running.is_some() {
@@ -49,8 +49,8 @@ impl<R: Replica, W> World<R, W> {
         }
         self.nodes[index(id)].observer = Some(Box::new(observer));
         for other in self.ids() {
-            self.observe(other, |observer, _| observer.meet(id));
-            self.observe(id, |observer, _| observer.meet(other));
+            self.observe(other, |observer, _| observer.add_peer(id));
+            self.observe(id, |observer, _| observer.add_peer(other));
         }
     }
 
@@ -147,6 +147,8 @@ impl<R: Replica, W> World<R, W> {
             self.queue.push(busy_until, Event::DeliverMarker { from, to, marker });
             return;
         }
-        self.observe_running(to, |observer, now, view| observer.marked(now, from, marker, view));
+        self.observe_running(to, |observer, now, view| {
+            observer.marker_received(now, from, marker, view)
+        });
     }
 }

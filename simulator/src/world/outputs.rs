@@ -1,7 +1,7 @@
 //! The events that the simulated world reports to the driver of a run.
 
 use rashomon_stores::replica::{NodeId, Reply, RequestId};
-use rashomon_stores::witness::Breach;
+use rashomon_stores::witness::InvariantViolation;
 
 /// The result of a request, as its client sees it.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(crate) enum WorldEvent<W> {
     /// One of the driver's timers fired.
     Wake(W),
     /// A core panicked, failed to restart or livelocked, so the run cannot continue.
-    Broken(Breach),
+    Broken(InvariantViolation),
     /// A node went down outside the schedule's steps, for example after a failed fsync.
     Stopped(NodeId),
     /// The event needs no action from the driver.

@@ -7,7 +7,7 @@ use rashomon_stores::replica::{NodeId, Replica};
 use super::{Corruption, Event, World, WorldEvent, index};
 use crate::environment::{Chance, Environment};
 use crate::random_faults::RandomFault;
-use rashomon_stores::witness::Breach;
+use rashomon_stores::witness::InvariantViolation;
 
 const MILLISECOND: u64 = 1_000_000;
 /// Maximum duration of a clock strobe, in nanoseconds.
@@ -67,7 +67,7 @@ impl<R: Replica, W> World<R, W> {
 
     fn schedule_random_fault(&mut self, node: NodeId, fault: RandomFault) {
         // The fault may be disabled, or the run may have healed.
-        if let Some(every) = self.environment.every.every(fault) {
+        if let Some(every) = self.environment.every.interval(fault) {
             let after = self.fault_rng.random_range(0..2 * every);
             self.queue.push(self.now + after, Event::StartRandomFault { node, fault });
         }
@@ -76,7 +76,7 @@ impl<R: Replica, W> World<R, W> {
     /// Injects a random fault and schedules its next occurrence. Skips a fault that is disabled or
     /// already active on the node.
     pub(super) fn begin_random_fault(&mut self, id: NodeId, fault: RandomFault) {
-        if self.environment.every.every(fault).is_none() {
+        if self.environment.every.interval(fault).is_none() {
             return;
         }
         self.schedule_random_fault(id, fault);
@@ -346,8 +346,8 @@ impl<R: Replica, W> World<R, W> {
     ///
     /// # Errors
     /// See [`World::start`].
-    pub(crate) fn heal_environment(&mut self) -> Result<(), Breach> {
-        self.environment = Environment::FAIR;
+    pub(crate) fn heal_environment(&mut self) -> Result<(), InvariantViolation> {
+        self.environment = Environment::FAULT_FREE;
         for id in self.ids() {
             self.nodes[index(id)].fsync_fails = false;
             for fault in RandomFault::ALL.into_iter().filter(|fault| *fault != RandomFault::BitRot)

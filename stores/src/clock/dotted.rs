@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::vector::{NoVector, Vector};
+use super::vector::{ParseVectorError, Vector};
 use crate::replica::NodeId;
 
 /// The unique ID of an update: the node that made it, and its sequence number on that node.
@@ -110,9 +110,9 @@ impl From<Dotted> for String {
 }
 
 impl FromStr for Dotted {
-    type Err = NoVector;
+    type Err = ParseVectorError;
 
-    fn from_str(text: &str) -> Result<Self, NoVector> {
+    fn from_str(text: &str) -> Result<Self, ParseVectorError> {
         let mut parts = text.split('+');
         let vector = parts.next().unwrap_or_default().parse()?;
         let mut dotted = Dotted { vector, dots: BTreeSet::new() };
@@ -121,7 +121,7 @@ impl FromStr for Dotted {
             let mut changes = single.iter();
             match (changes.next(), changes.next()) {
                 (Some((node, count)), None) => dotted.add(Dot { node, count }),
-                _ => return Err(NoVector(text.to_owned())),
+                _ => return Err(ParseVectorError(text.to_owned())),
             }
         }
         Ok(dotted)
@@ -129,9 +129,9 @@ impl FromStr for Dotted {
 }
 
 impl TryFrom<String> for Dotted {
-    type Error = NoVector;
+    type Error = ParseVectorError;
 
-    fn try_from(text: String) -> Result<Self, NoVector> {
+    fn try_from(text: String) -> Result<Self, ParseVectorError> {
         text.parse()
     }
 }

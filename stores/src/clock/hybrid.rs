@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::deprecated::clock_hybrid::*;
+
 /// A hybrid timestamp, ordered by physical time and then by counter. Its text form is
 /// `NANOSECONDS.COUNTER`.
 #[derive(
@@ -49,17 +51,17 @@ impl fmt::Display for Stamp {
 /// Error for text that is not a valid hybrid timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid hybrid timestamp {0:?}; expected a form such as 1500000000.3")]
-pub struct NoStamp(String);
+pub struct ParseStampError(String);
 
 impl FromStr for Stamp {
-    type Err = NoStamp;
+    type Err = ParseStampError;
 
-    fn from_str(text: &str) -> Result<Self, NoStamp> {
+    fn from_str(text: &str) -> Result<Self, ParseStampError> {
         let parts = text.split_once('.');
         let stamp = parts.and_then(|(physical, logical)| {
             Some(Stamp { physical: physical.parse().ok()?, logical: logical.parse().ok()? })
         });
-        stamp.ok_or_else(|| NoStamp(text.to_owned()))
+        stamp.ok_or_else(|| ParseStampError(text.to_owned()))
     }
 }
 

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
 
+pub use crate::deprecated::clock_vector::*;
+
 /// A vector clock: the number of known events per node, with 0 for absent nodes. Vectors are
 /// partially ordered component-wise.
 ///
@@ -114,12 +116,12 @@ impl From<Vector> for String {
 /// Error for text that is not a valid version vector.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid version vector {0:?}; expected a form such as n1:3,n2:5")]
-pub struct NoVector(pub(crate) String);
+pub struct ParseVectorError(pub(crate) String);
 
 impl FromStr for Vector {
-    type Err = NoVector;
+    type Err = ParseVectorError;
 
-    fn from_str(text: &str) -> Result<Self, NoVector> {
+    fn from_str(text: &str) -> Result<Self, ParseVectorError> {
         let entry = |entry: &str| {
             let (node, count) = entry.strip_prefix('n')?.split_once(':')?;
             let (node, count) = (node.parse().ok()?, count.parse().ok()?);
@@ -129,14 +131,16 @@ impl FromStr for Vector {
             return Ok(Vector::new());
         }
         let entries: Option<BTreeMap<NodeId, u64>> = text.split(',').map(entry).collect();
-        entries.map(|it| Vector(Vec::from_iter(it))).ok_or_else(|| NoVector(text.to_owned()))
+        entries
+            .map(|it| Vector(Vec::from_iter(it)))
+            .ok_or_else(|| ParseVectorError(text.to_owned()))
     }
 }
 
 impl TryFrom<String> for Vector {
-    type Error = NoVector;
+    type Error = ParseVectorError;
 
-    fn try_from(text: String) -> Result<Self, NoVector> {
+    fn try_from(text: String) -> Result<Self, ParseVectorError> {
         text.parse()
     }
 }

@@ -388,7 +388,7 @@ impl Eventual {
             out.note(Note::Siblings { key: key.clone(), count });
         }
         let slot = slot(key);
-        if self.bug(Bug::NoTombstones) && object.is_dead() {
+        if self.bug(Bug::NoTombstones) && object.is_tombstone() {
             self.drop_object(key);
             writes.push(Write::Erase(slot.clone(), slot));
             out.persist(writes);
@@ -402,7 +402,7 @@ impl Eventual {
     /// Removes a garbage-collected key from memory and disk.
     fn remove_collected(&mut self, key: &Key, out: &mut Effects<Self>) {
         let seen = self.get(key).map(|object| object.seen.clone()).unwrap_or_default();
-        let had_value = self.get(key).is_some_and(|object| !object.is_dead());
+        let had_value = self.get(key).is_some_and(|object| !object.is_tombstone());
         self.drop_object(key);
         let slot = slot(key);
         // Persist the clock too, so that messages that are too old now are still too old after a

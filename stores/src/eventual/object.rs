@@ -236,13 +236,14 @@ impl Object {
     }
 
     /// Returns `true` if the key is a set or a counter.
-    pub fn is_grown(&self) -> bool {
+    pub fn is_set_or_counter(&self) -> bool {
         !self.elements.is_empty() || !self.tallies.is_empty()
     }
 
     /// Returns `true` if the state holds nothing but tombstones.
-    pub fn is_dead(&self) -> bool {
-        !self.is_grown() && self.versions.iter().all(|version| version.value == Value::Null)
+    pub fn is_tombstone(&self) -> bool {
+        !self.is_set_or_counter()
+            && self.versions.iter().all(|version| version.value == Value::Null)
     }
 
     /// Returns a hash of `key` and its state, by which replicas compare states.

@@ -53,7 +53,7 @@ impl Eventual {
         out: &mut Effects<Self>,
     ) -> Result<Executed, Refusal> {
         let own = self.object(op.key());
-        if own.is_grown() && !matches!(op, Op::Add { .. } | Op::Increment { .. }) {
+        if own.is_set_or_counter() && !matches!(op, Op::Add { .. } | Op::Increment { .. }) {
             let why = "the key is a set or a counter, which only supports adding".into();
             return Err(Refusal::Inapplicable { why });
         }
@@ -193,5 +193,6 @@ fn mismatch(own: &Object, added: &Value, is_other_type: bool) -> Option<Rejectio
         Output::Value(value) => value,
         _ => latest_value(own),
     };
-    (is_other_type || !own.is_dead() && !own.is_grown()).then(|| kv::mismatch(&current, added))
+    (is_other_type || !own.is_tombstone() && !own.is_set_or_counter())
+        .then(|| kv::mismatch(&current, added))
 }

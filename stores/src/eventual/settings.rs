@@ -1,9 +1,12 @@
 //! Settings that follow the store's name, as in `eventual:siblings,r=2,w=2`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
 use crate::catalogue::UnknownName;
+
+pub use crate::deprecated::eventual_settings::*;
 
 /// The conflict resolution policy for concurrent writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -45,9 +48,9 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if the read or write quorum is larger than the cluster.
-    pub fn check(&self, nodes: usize) -> Result<(), TooMany> {
+    pub fn check(&self, nodes: usize) -> Result<(), QuorumTooLarge> {
         let required = usize::from(self.reads.max(self.writes));
-        if required <= nodes { Ok(()) } else { Err(TooMany { settings: *self, nodes }) }
+        if required <= nodes { Ok(()) } else { Err(QuorumTooLarge { settings: *self, nodes }) }
     }
 }
 
@@ -60,7 +63,7 @@ impl Default for Settings {
 /// Error for a read or write quorum that is larger than the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("eventual:{settings} needs more nodes than the {nodes} in the cluster")]
-pub struct TooMany {
+pub struct QuorumTooLarge {
     settings: Settings,
     nodes: usize,
 }
@@ -102,21 +105,16 @@ impl FromStr for Settings {
     type Err = UnknownName;
 
     fn from_str(text: &str) -> Result<Self, UnknownName> {
+        const KIND: &str = "setting of the store eventual";
         let mut settings = Settings::DEFAULT;
-        let mut seen: Vec<&str> = Vec::new();
+        let mut seen = BTreeMap::new();
         for word in text.split(',') {
-            let unknown =
-                || UnknownName::new("setting of the store eventual", word, KNOWN.into_iter());
+            let unknown = || UnknownName::new(KIND, word, KNOWN.into_iter());
             let (name, value) = word.split_once('=').unwrap_or((word, ""));
             let setting = if name == "lww" { "siblings" } else { name };
-            if seen.contains(&setting) {
-                return Err(UnknownName::new(
-                    "or repeated setting of the store eventual",
-                    word,
-                    KNOWN.into_iter(),
-                ));
+            if let Some(earlier) = seen.insert(setting, word) {
+                return Err(UnknownName::duplicate(KIND, word, earlier));
             }
-            seen.push(setting);
             let count = || value.parse().ok().filter(|count| *count > 0).ok_or_else(unknown);
             let switch = || match value {
                 "" | "on" => Ok(true),
@@ -153,14 +151,24 @@ mod tests {
 
     #[test]
     fn invalid_settings_are_rejected_with_a_helpful_error() {
-        for text in
-            ["", "fast", "r=0", "r", "w=x", "lww,siblings", "r=1,r=2", "handoff=so", "lww=1"]
-        {
+        for text in ["", "fast", "r=0", "r", "w=x", "handoff=so", "lww=1"] {
             let error = text.parse::<Settings>().unwrap_err().to_string();
             assert!(error.contains("siblings") && error.contains("handoff"), "{text:?}: {error}");
         }
         let both: Settings = "r=2,w=4".parse().expect("valid settings");
         assert!(both.check(4).is_ok());
         assert!(both.check(3).unwrap_err().to_string().contains("r=2,w=4"));
+    }
+
+    #[test]
+    fn a_duplicate_setting_is_reported_with_the_earlier_one() {
+        for (first, second) in [("r=1", "r=2"), ("lww", "siblings"), ("sessions", "sessions")] {
+            let error = format!("{first},w=2,{second}").parse::<Settings>().unwrap_err();
+            let expected = format!(
+                "duplicate setting of the store eventual {second:?}; {first:?} is already given, \
+                 so remove one of them"
+            );
+            assert_eq!(error.to_string(), expected);
+        }
     }
 }

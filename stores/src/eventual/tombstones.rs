@@ -42,7 +42,7 @@ pub(super) struct Tombstone {
 impl Eventual {
     /// Starts or stops tracking `key` as a tombstone after its state has changed.
     pub(super) fn track_tombstone(&mut self, key: &Key, object: &Object, digest: u64) {
-        if object.is_dead() && (self.is_gc_coordinator() || self.bug(Bug::HastyGrave)) {
+        if object.is_tombstone() && (self.is_gc_coordinator() || self.bug(Bug::HastyGrave)) {
             let tombstone = Tombstone {
                 digest,
                 acked_by: Nodes::new(),

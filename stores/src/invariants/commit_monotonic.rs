@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use crate::raft::log::Index;
 use crate::replica::{NodeId, NodeMap};
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// Each node's highest commit index since it last started.
 #[derive(Clone, Debug, Default)]
@@ -27,12 +27,12 @@ impl CommitMonotonic {
         &mut self,
         node: NodeId,
         commit: Index,
-    ) -> Result<RangeInclusive<Index>, Breach> {
+    ) -> Result<RangeInclusive<Index>, InvariantViolation> {
         let known = self.0.entry(node).get_or_insert_default();
         let before = std::mem::replace(known, commit);
         if commit < before {
             let what = format!("{node} lowers its commit index from {before} to {commit}");
-            return Err(Breach::new("commit monotonic", what));
+            return Err(InvariantViolation::new("commit monotonic", what));
         }
         Ok(before + 1..=commit)
     }

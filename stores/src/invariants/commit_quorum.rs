@@ -13,7 +13,7 @@ use crate::raft::log::{Index, Term};
 use crate::raft::membership::Membership;
 use crate::raft::message::{Body, Message, Outcome};
 use crate::replica::{NodeId, NodeMap, NodeSet};
-use crate::witness::{Breach, Promise};
+use crate::witness::{InvariantViolation, Promise};
 
 /// The acknowledgements that nodes have sent, and each leader's voters.
 #[derive(Clone, Debug, Default)]
@@ -42,7 +42,7 @@ impl CommitQuorum {
         leader: NodeId,
         core: &Raft,
         last: Option<Index>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let current = core.configuration();
         let result = last.map_or(Ok(()), |last| {
             let before = self.voters.get(leader).unwrap_or(current);
@@ -60,7 +60,7 @@ impl CommitQuorum {
         core: &Raft,
         last: Index,
         configurations: [&NodeSet; 2],
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let term = core.hard_state().term;
         let has_entry = |voter: &&NodeId| match **voter == leader {
             true => core.durable_index() >= last,
@@ -76,7 +76,7 @@ impl CommitQuorum {
             count(voters),
             voters.len()
         );
-        Err(Breach::new("commit quorum", what))
+        Err(InvariantViolation::new("commit quorum", what))
     }
 }
 

@@ -9,11 +9,11 @@
 //! against the core after recovery, to verify that the stored state is also read back.
 
 use crate::raft::Raft;
-use crate::raft::log::{HARD, HardState, Index, Log, Place, Record, SNAPSHOT, Term, entry_slot};
+use crate::raft::log::{EntryId, HARD, HardState, Index, Log, Record, SNAPSHOT, Term, entry_slot};
 use crate::raft::message::{Body, Message, Outcome};
 use crate::replica::{NodeId, NodeMap};
 
-use crate::witness::{Breach, Occasion, Promise, Records};
+use crate::witness::{InvariantViolation, Occasion, Promise, Records};
 
 const NAME: &str = "durable promises";
 
@@ -25,7 +25,7 @@ struct Promised {
     /// The term and candidate of the node's latest vote.
     vote: Option<(Term, NodeId)>,
     /// The last acknowledged entry that no leader has since truncated.
-    last: Place,
+    last: EntryId,
 }
 
 /// The promises that each node has made.
@@ -50,7 +50,7 @@ impl DurablePromises {
         promise: &Promise<Message>,
         core: &Raft,
         disk: &Records<Raft>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let Promise { from, to, message } = promise;
         let known = self.0.entry(*from).get_or_insert_default();
         match message.body {
@@ -69,7 +69,8 @@ impl DurablePromises {
         let known = self.0.entry(node).get_or_insert_default();
         if known.last.index >= from {
             let index = from - 1;
-            known.last = log.term_at(index).map_or(Place::default(), |term| Place { index, term });
+            known.last =
+                log.term_at(index).map_or(EntryId::default(), |term| EntryId { index, term });
         }
     }
 
@@ -78,39 +79,43 @@ impl DurablePromises {
     pub(super) fn installed(&mut self, node: NodeId, log: &Log) {
         let known = self.0.entry(node).get_or_insert_default();
         if !contains_entry(log, known.last) {
-            known.last = Place::default();
+            known.last = EntryId::default();
         }
     }
 
     /// Checks a restarted node against its promises. Returns whether it had made any, and whether
     /// they include a vote in its current term.
-    pub(super) fn recovered(&self, node: NodeId, core: &Raft) -> Result<(bool, bool), Breach> {
+    pub(super) fn recovered(
+        &self,
+        node: NodeId,
+        core: &Raft,
+    ) -> Result<(bool, bool), InvariantViolation> {
         let Some(known) = self.0.get(node) else { return Ok((false, false)) };
         let HardState { term, vote } = core.hard_state();
         if term < known.term {
             let before = known.term;
             let what = format!("{node} restarts in term {term}, but had reached term {before}");
-            return Err(Breach::new(NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
         }
         let voted = known.vote.filter(|(voted, _)| *voted == term);
         if let Some((_, candidate)) = voted.filter(|(_, candidate)| vote != Some(*candidate)) {
             let what = format!("{node} restarts without its vote for {candidate} in term {term}");
-            return Err(Breach::new(NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
         }
         if !contains_entry(core.log(), known.last) {
-            let Place { index, term } = known.last;
+            let EntryId { index, term } = known.last;
             let what = format!(
                 "{node} restarts without entry {index} of term {term}, which it had acknowledged"
             );
-            return Err(Breach::new(NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
         }
         Ok((true, voted.is_some()))
     }
 }
 
-/// Returns `true` if `log` contains the entry `place`, or a snapshot that covers it.
-fn contains_entry(log: &Log, place: Place) -> bool {
-    place.index <= log.base().index || log.term_at(place.index) == Some(place.term)
+/// Returns `true` if `log` contains the entry `id`, or a snapshot that covers it.
+fn contains_entry(log: &Log, id: EntryId) -> bool {
+    id.index <= log.base().index || log.term_at(id.index) == Some(id.term)
 }
 
 impl Promised {
@@ -120,19 +125,19 @@ impl Promised {
         term: Term,
         candidate: NodeId,
         disk: &Records<Raft>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let stored = hard_state(disk);
         if stored.term < term || (stored.term == term && stored.vote != Some(candidate)) {
             let what = format!(
                 "{node} sends its vote for {candidate} in term {term} before the vote is durable"
             );
-            return Err(Breach::new(NAME, what).at(Occasion::Vote));
+            return Err(InvariantViolation::new(NAME, what).at(Occasion::Vote));
         }
         if let Some((_, other)) =
             self.vote.filter(|(voted, other)| (*voted == term) && *other != candidate)
         {
             let what = format!("{node} votes for both {other} and {candidate} in term {term}");
-            return Err(Breach::new(NAME, what));
+            return Err(InvariantViolation::new(NAME, what));
         }
         if self.vote.is_none_or(|(voted, _)| voted < term) {
             self.vote = Some((term, candidate));
@@ -148,7 +153,7 @@ impl Promised {
         index: Index,
         core: &Raft,
         disk: &Records<Raft>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         if index == 0 {
             // Acknowledging an empty log prefix promises nothing.
             return Ok(());
@@ -168,12 +173,12 @@ impl Promised {
         if hard_state(disk).term < term || !is_stored {
             let what =
                 format!("{node} acknowledges entry {index} in term {term} before it is durable");
-            return Err(Breach::new(NAME, what));
+            return Err(InvariantViolation::new(NAME, what));
         }
         self.term = self.term.max(term);
         if index > self.last.index {
             // The term is irrelevant for entries that a stored snapshot covers.
-            self.last = Place { index, term: stored.unwrap_or_default() };
+            self.last = EntryId { index, term: stored.unwrap_or_default() };
         }
         Ok(())
     }

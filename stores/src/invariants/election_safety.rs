@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::raft::log::Term;
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// The leader elected in each term.
 #[derive(Clone, Debug, Default)]
@@ -15,9 +15,9 @@ pub(super) struct ElectionSafety(BTreeMap<Term, NodeId>);
 
 impl ElectionSafety {
     /// Records that `node` became leader of `term`. Fails if the term had a different leader.
-    pub(super) fn elected(&mut self, node: NodeId, term: Term) -> Result<(), Breach> {
+    pub(super) fn elected(&mut self, node: NodeId, term: Term) -> Result<(), InvariantViolation> {
         match self.0.insert(term, node) {
-            Some(other) if other != node => Err(Breach::new(
+            Some(other) if other != node => Err(InvariantViolation::new(
                 "election safety",
                 format!("{other} and {node} both lead term {term}"),
             )),

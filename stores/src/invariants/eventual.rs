@@ -16,11 +16,11 @@ use crate::eventual::{Conflicts, Eventual, Note, Record, Settings, slot};
 use crate::kv::{Key, Value};
 use crate::replica::NodeId;
 
-use crate::witness::{Breach, Promise, Records, Witness};
+use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
 
 /// The invariant checker for the eventual store.
 #[derive(Clone, Debug)]
-pub struct EventualWitness {
+pub struct EventualInvariants {
     settings: Settings,
     /// The key, timestamp and value of each dot, as first seen on a replica other than its origin.
     changes: BTreeMap<Dot, (Key, Stamp, Value)>,
@@ -42,10 +42,10 @@ struct Coverage {
     acknowledged: u64,
 }
 
-impl EventualWitness {
+impl EventualInvariants {
     /// Creates a checker for a store with these settings.
     pub fn new(settings: Settings) -> Self {
-        EventualWitness {
+        EventualInvariants {
             settings,
             changes: BTreeMap::new(),
             collected: BTreeMap::new(),
@@ -53,8 +53,8 @@ impl EventualWitness {
         }
     }
 
-    fn check_node(&mut self, node: NodeId, core: &Eventual) -> Result<(), Breach> {
-        let violation = |what: String| Err(Breach::new("dots name changes", what));
+    fn check_node(&mut self, node: NodeId, core: &Eventual) -> Result<(), InvariantViolation> {
+        let violation = |what: String| Err(InvariantViolation::new("dots name changes", what));
         for (key, object) in core.objects() {
             let versions = &object.versions;
             if self.settings.conflicts == Conflicts::LastWriter && versions.len() > 1 {
@@ -95,8 +95,8 @@ impl EventualWitness {
     }
 }
 
-impl Witness<Eventual> for EventualWitness {
-    fn noted(&mut self, node: NodeId, note: &Note, _: &Eventual) -> Result<(), Breach> {
+impl InvariantChecker<Eventual> for EventualInvariants {
+    fn noted(&mut self, node: NodeId, note: &Note, _: &Eventual) -> Result<(), InvariantViolation> {
         let counters = &mut self.coverage;
         match note {
             Note::Siblings { .. } => counters.siblings += 1,
@@ -106,7 +106,7 @@ impl Witness<Eventual> for EventualWitness {
             Note::HandedOff { keys, .. } => counters.handed_off += *keys as u64,
             Note::Differs { keys, .. } => counters.differences += *keys as u64,
             Note::Collected { key, had_value: true, .. } => {
-                return Err(Breach::new(
+                return Err(InvariantViolation::new(
                     "only tombstones go",
                     format!("{node} garbage-collects {key}, which has a value"),
                 ));
@@ -116,7 +116,7 @@ impl Witness<Eventual> for EventualWitness {
                 self.collected.entry((node, key.clone())).or_default().merge(changes);
             }
             Note::Nonsense { from, why } => {
-                return Err(Breach::new(
+                return Err(InvariantViolation::new(
                     "sense",
                     format!("{node} received an invalid message from {from}: {why}"),
                 ));
@@ -125,7 +125,7 @@ impl Witness<Eventual> for EventualWitness {
         Ok(())
     }
 
-    fn stepped(&mut self, _: NodeId, _: &Eventual) -> Result<(), Breach> {
+    fn stepped(&mut self, _: NodeId, _: &Eventual) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -138,7 +138,7 @@ impl Witness<Eventual> for EventualWitness {
         promise: &Promise<Message>,
         _: &Eventual,
         disk: &Records<Eventual>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let Body::Stored { key, seen } = &promise.message.body else { return Ok(()) };
         self.coverage.acknowledged += 1;
         let from = promise.from;
@@ -156,12 +156,16 @@ impl Witness<Eventual> for EventualWitness {
             return Ok(());
         }
         let what = format!("{from} acknowledges updates {seen} of {key} before they are durable");
-        Err(Breach::new("told from the disk", what))
+        Err(InvariantViolation::new("told from the disk", what))
     }
 
     fn crashed(&mut self, _: NodeId) {}
 
-    fn glanced(&mut self, cores: &[(NodeId, &Eventual)], _: bool) -> Result<(), Breach> {
+    fn glanced(
+        &mut self,
+        cores: &[(NodeId, &Eventual)],
+        _: bool,
+    ) -> Result<(), InvariantViolation> {
         cores.iter().try_for_each(|(node, core)| self.check_node(*node, core))
     }
 
@@ -212,20 +216,20 @@ mod tests {
             .expect("recovery succeeds")
     }
 
-    fn allows_state(witness: &mut EventualWitness, id: u16, value: i64, seen: bool) -> bool {
+    fn allows_state(checker: &mut EventualInvariants, id: u16, value: i64, seen: bool) -> bool {
         let core = core(id, disk(value, seen));
-        witness.glanced(&[(NodeId(id), &core)], false).is_ok()
+        checker.glanced(&[(NodeId(id), &core)], false).is_ok()
     }
 
     #[test]
     fn detects_a_reused_dot_or_one_missing_from_the_version_vector() {
-        let mut witness = EventualWitness::new(Settings::DEFAULT);
-        assert!(allows_state(&mut witness, 3, 7, true), "the origin may still lose the update");
-        assert!(allows_state(&mut witness, 1, 5, true));
-        assert!(allows_state(&mut witness, 2, 5, true));
-        assert!(allows_state(&mut witness, 1, 5, true));
-        assert!(!allows_state(&mut witness, 2, 6, true), "the dot already identifies the value 5");
-        assert!(!allows_state(&mut witness, 2, 5, false));
+        let mut checker = EventualInvariants::new(Settings::DEFAULT);
+        assert!(allows_state(&mut checker, 3, 7, true), "the origin may still lose the update");
+        assert!(allows_state(&mut checker, 1, 5, true));
+        assert!(allows_state(&mut checker, 2, 5, true));
+        assert!(allows_state(&mut checker, 1, 5, true));
+        assert!(!allows_state(&mut checker, 2, 6, true), "the dot already identifies the value 5");
+        assert!(!allows_state(&mut checker, 2, 5, false));
     }
 
     /// Returns the set of n3's first `changes` updates.
@@ -237,41 +241,45 @@ mod tests {
 
     /// Returns `true` if the checker allows n1 to acknowledge n3's first `changes` updates, given
     /// the contents of `disk`.
-    fn allows_ack(witness: &mut EventualWitness, changes: u64, disk: &Records<Eventual>) -> bool {
+    fn allows_ack(
+        checker: &mut EventualInvariants,
+        changes: u64,
+        disk: &Records<Eventual>,
+    ) -> bool {
         let body = Body::Stored { key: KEY.into(), seen: seen(changes) };
         let message = Message { at: Stamp::default(), body };
         let promise = Promise { from: NodeId(1), to: NodeId(2), message };
-        witness.promised(&promise, &core(1, self::disk(5, true)), disk).is_ok()
+        checker.promised(&promise, &core(1, self::disk(5, true)), disk).is_ok()
     }
 
     #[test]
     fn detects_an_acknowledgement_of_a_state_that_is_not_durable() {
-        let mut witness = EventualWitness::new(Settings::DEFAULT);
-        assert!(allows_ack(&mut witness, 1, &disk(5, true)));
-        assert!(!allows_ack(&mut witness, 1, &disk(5, false)), "the stored state is older");
+        let mut checker = EventualInvariants::new(Settings::DEFAULT);
+        assert!(allows_ack(&mut checker, 1, &disk(5, true)));
+        assert!(!allows_ack(&mut checker, 1, &disk(5, false)), "the stored state is older");
         assert!(
-            !allows_ack(&mut witness, 1, &Records::<Eventual>::default()),
+            !allows_ack(&mut checker, 1, &Records::<Eventual>::default()),
             "the state is only in memory"
         );
-        assert!(!allows_ack(&mut witness, 2, &disk(5, true)));
+        assert!(!allows_ack(&mut checker, 2, &disk(5, true)));
     }
 
     /// Regression test from simulation: while an acknowledgement of a tombstone waits to be sent,
     /// the key is garbage-collected and then received again from a node that still has it.
     #[test]
     fn acknowledged_state_need_not_be_on_disk_after_garbage_collection() {
-        let mut witness = EventualWitness::new(Settings::DEFAULT);
+        let mut checker = EventualInvariants::new(Settings::DEFAULT);
         let collected = Note::Collected { key: KEY.into(), seen: seen(2), had_value: false };
         let core = core(1, disk(5, true));
-        assert_eq!(witness.noted(NodeId(1), &collected, &core), Ok(()));
+        assert_eq!(checker.noted(NodeId(1), &collected, &core), Ok(()));
         for disk in [Records::<Eventual>::default(), disk(5, false)] {
-            assert!(allows_ack(&mut witness, 2, &disk));
+            assert!(allows_ack(&mut checker, 2, &disk));
             assert!(
-                !allows_ack(&mut witness, 3, &disk),
+                !allows_ack(&mut checker, 3, &disk),
                 "the key was rewritten after its collection"
             );
         }
-        assert_eq!(witness.noted(NodeId(2), &collected, &core), Ok(()));
-        assert!(!allows_ack(&mut witness, 3, &disk(5, true)), "another node has collected it");
+        assert_eq!(checker.noted(NodeId(2), &collected, &core), Ok(()));
+        assert!(!allows_ack(&mut checker, 3, &disk(5, true)), "another node has collected it");
     }
 }

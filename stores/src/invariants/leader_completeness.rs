@@ -9,7 +9,7 @@
 use crate::raft::log::{Entry, Log, Term};
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// An entry's term, and the term in which it was committed.
 #[derive(Clone, Debug)]
@@ -32,7 +32,12 @@ impl LeaderCompleteness {
     }
 
     /// Checks that a new leader's log contains all entries committed in earlier terms.
-    pub(super) fn elected(&self, node: NodeId, term: Term, log: &Log) -> Result<(), Breach> {
+    pub(super) fn elected(
+        &self,
+        node: NodeId,
+        term: Term,
+        log: &Log,
+    ) -> Result<(), InvariantViolation> {
         let missing = (1..).zip(&self.0).find(|(index, committed)| {
             // Compacted entries are covered by the snapshot.
             let covered = *index < log.base().index;
@@ -44,7 +49,7 @@ impl LeaderCompleteness {
                     "{node} leads term {term} without entry {index} of term {entry}, which was \
                      committed in term {by}"
                 );
-                Err(Breach::new("leader completeness", what))
+                Err(InvariantViolation::new("leader completeness", what))
             }
             None => Ok(()),
         }

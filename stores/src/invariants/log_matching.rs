@@ -6,14 +6,14 @@
 use crate::raft::log::{Index, Log};
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// Checks Log Matching for two logs, skipping the first `known` entries.
 pub(super) fn check(
     (a, left): (NodeId, &Log),
     (b, right): (NodeId, &Log),
     known: Index,
-) -> Result<(), Breach> {
+) -> Result<(), InvariantViolation> {
     // Compacted entries are checked by `snapshot_safety` instead.
     let known = known.max(left.base().index).max(right.base().index);
     let shorter = left.last_index().min(right.last_index());
@@ -25,7 +25,7 @@ pub(super) fn check(
                 "the logs of {a} and {b} have the same term at entry {common} but differ at \
                  entry {index}"
             );
-            Err(Breach::new("log matching", what))
+            Err(InvariantViolation::new("log matching", what))
         }
         None => Ok(()),
     }
@@ -36,7 +36,7 @@ mod tests {
     use super::super::support::node;
     use super::*;
 
-    fn compare(left: &[u64], right: &[u64], known: Index) -> Result<(), Breach> {
+    fn compare(left: &[u64], right: &[u64], known: Index) -> Result<(), InvariantViolation> {
         let (left, right) = (node(left), node(right));
         check((NodeId(1), left.log()), (NodeId(2), right.log()), known)
     }

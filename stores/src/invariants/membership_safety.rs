@@ -10,7 +10,7 @@ use crate::raft::log::{Entry, Index, Payload};
 use crate::raft::membership::Membership;
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 const NAME: &str = "membership safety";
 
@@ -40,7 +40,11 @@ impl MembershipSafety {
     }
 
     /// Checks a committed entry the first time that any node commits it.
-    pub(super) fn committed(&mut self, node: NodeId, entry: &Entry) -> Result<(), Breach> {
+    pub(super) fn committed(
+        &mut self,
+        node: NodeId,
+        entry: &Entry,
+    ) -> Result<(), InvariantViolation> {
         if entry.index <= self.index {
             return Ok(());
         }
@@ -58,11 +62,11 @@ impl MembershipSafety {
             "{node} commits entry {}, in which {} voters change at once: from {:?} to {:?}",
             entry.index, changed, before.voters, members.voters
         );
-        Err(Breach::new(NAME, what))
+        Err(InvariantViolation::new(NAME, what))
     }
 
     /// Checks that a leader with a new configuration has at most one uncommitted change.
-    pub(super) fn adopted(&self, leader: NodeId, core: &Raft) -> Result<(), Breach> {
+    pub(super) fn adopted(&self, leader: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
         let uncommitted = core.log().entries().iter().filter(|entry| {
             entry.index > core.commit_index() && matches!(entry.payload, Payload::Members(_))
         });
@@ -72,7 +76,7 @@ impl MembershipSafety {
         }
         let what =
             format!("{leader} has several uncommitted membership changes, in entries {changes:?}");
-        Err(Breach::new(NAME, what))
+        Err(InvariantViolation::new(NAME, what))
     }
 }
 

@@ -24,10 +24,10 @@ use crate::raft::message::Message;
 use crate::raft::{Note, Raft, ReadMode};
 use crate::replica::{NodeId, RequestId, Role};
 
-pub use eventual::EventualWitness;
-pub use paxos::PaxosWitness;
+pub use eventual::EventualInvariants;
+pub use paxos::PaxosInvariants;
 
-use crate::witness::{Breach, Promise, Records, Witness};
+use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
 use commit_monotonic::CommitMonotonic;
 use commit_quorum::CommitQuorum;
 use durable_promises::DurablePromises;
@@ -38,9 +38,11 @@ use read_safety::ReadSafety;
 use snapshot_safety::SnapshotSafety;
 use state_machine_safety::StateMachineSafety;
 
+pub use crate::deprecated::invariants::*;
+
 /// The invariant checker for Raft.
 #[derive(Clone, Debug, Default)]
-pub struct RaftWitness {
+pub struct RaftInvariants {
     election_safety: ElectionSafety,
     leader_completeness: LeaderCompleteness,
     state_machine_safety: StateMachineSafety,
@@ -55,14 +57,14 @@ pub struct RaftWitness {
     coverage: Coverage,
 }
 
-impl RaftWitness {
+impl RaftInvariants {
     /// Creates a checker for nodes that use the read mode `reads`.
     pub fn new(reads: ReadMode) -> Self {
-        RaftWitness { reads, ..RaftWitness::default() }
+        RaftInvariants { reads, ..RaftInvariants::default() }
     }
 
     /// Checks a node whose commit index has changed.
-    fn committed(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
+    fn committed(&mut self, node: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
         self.membership_safety.initialise(core.members());
         let advanced = self.commit_monotonic.advanced(node, core.commit_index())?;
         self.read_safety.committed(core.commit_index());
@@ -105,8 +107,8 @@ struct Coverage {
     pre_votes_by_removed_nodes: u64,
 }
 
-impl Witness<Raft> for RaftWitness {
-    fn noted(&mut self, node: NodeId, note: &Note, core: &Raft) -> Result<(), Breach> {
+impl InvariantChecker<Raft> for RaftInvariants {
+    fn noted(&mut self, node: NodeId, note: &Note, core: &Raft) -> Result<(), InvariantViolation> {
         let counters = &mut self.coverage;
         match note {
             Note::PreElectionStarted { .. } => {
@@ -136,7 +138,7 @@ impl Witness<Raft> for RaftWitness {
                 self.durable_promises.installed(node, core.log());
             }
             Note::Nonsense { from, why } => {
-                return Err(Breach::new(
+                return Err(InvariantViolation::new(
                     "sense",
                     format!("{node} received an invalid message from {from}: {why}"),
                 ));
@@ -154,7 +156,7 @@ impl Witness<Raft> for RaftWitness {
     }
 
     #[inline]
-    fn stepped(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
+    fn stepped(&mut self, node: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
         if !self.commit_monotonic.is_at(node, core.commit_index()) {
             return self.committed(node, core);
         }
@@ -181,7 +183,7 @@ impl Witness<Raft> for RaftWitness {
         promise: &Promise<Message>,
         core: &Raft,
         disk: &Records<Raft>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         self.durable_promises.check_sent(promise, core, disk)
     }
 
@@ -193,13 +195,18 @@ impl Witness<Raft> for RaftWitness {
         self.read_safety.read_arrived(read);
     }
 
-    fn answered(&mut self, node: NodeId, read: RequestId, core: &Raft) -> Result<(), Breach> {
+    fn answered(
+        &mut self,
+        node: NodeId,
+        read: RequestId,
+        core: &Raft,
+    ) -> Result<(), InvariantViolation> {
         // The commit index is also the applied index: entries are applied in the step that commits
         // them.
         self.read_safety.check_read(node, read, core.commit_index())
     }
 
-    fn recovered(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
+    fn recovered(&mut self, node: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
         let (any, vote) = self.durable_promises.recovered(node, core)?;
         self.coverage.promises_kept += u64::from(any);
         self.coverage.votes_kept += u64::from(vote);
@@ -210,7 +217,11 @@ impl Witness<Raft> for RaftWitness {
         self.commit_monotonic.forget(node);
     }
 
-    fn glanced(&mut self, cores: &[(NodeId, &Raft)], whole: bool) -> Result<(), Breach> {
+    fn glanced(
+        &mut self,
+        cores: &[(NodeId, &Raft)],
+        whole: bool,
+    ) -> Result<(), InvariantViolation> {
         for (position, (a, left)) in cores.iter().enumerate() {
             for (b, right) in &cores[position + 1..] {
                 // Entries that both nodes have committed were already compared at commit time.

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 
 use crate::raft::log::Index;
 use crate::replica::{NodeId, RequestId};
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// The cluster-wide commit index, and the minimum index for each pending read.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +37,7 @@ impl ReadSafety {
         node: NodeId,
         read: RequestId,
         applied: Index,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let Some(required) = self.reads.remove(&read).filter(|required| applied < *required) else {
             return Ok(());
         };
@@ -45,7 +45,7 @@ impl ReadSafety {
             "{node} answers a read from its state after entry {applied}, but entry {required} was \
              committed when the read arrived"
         );
-        Err(Breach::new("read safety", what))
+        Err(InvariantViolation::new("read safety", what))
     }
 }
 

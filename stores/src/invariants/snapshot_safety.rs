@@ -14,7 +14,7 @@ use crate::raft::membership::Membership;
 use crate::raft::snapshot::Snapshot;
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 const NAME: &str = "snapshot safety";
 
@@ -35,13 +35,13 @@ impl SnapshotSafety {
         node: NodeId,
         snapshot: &Snapshot,
         committed: &[Entry],
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let last = snapshot.last;
         let covered = committed.get(..last.index as usize);
         let known = covered.and_then(<[Entry]>::last).is_some_and(|entry| entry.term == last.term);
         let Some(covered) = covered.filter(|_| known) else {
             let what = format!("{node} has a snapshot up to {last:?}, which is not committed");
-            return Err(Breach::new(NAME, what));
+            return Err(InvariantViolation::new(NAME, what));
         };
         if covered.len() < self.applied {
             // The snapshot is older than the last one checked, so replay from the start.
@@ -63,14 +63,14 @@ impl SnapshotSafety {
         }
         let part = if same_members { "state" } else { "configuration" };
         let what = format!("{node} has a snapshot up to {last:?} with the wrong {part}");
-        Err(Breach::new(NAME, what))
+        Err(InvariantViolation::new(NAME, what))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use crate::kv::{Command, Op};
-    use crate::raft::log::Place;
+    use crate::raft::log::EntryId;
 
     use super::*;
 
@@ -87,7 +87,7 @@ mod tests {
                 state.apply(command);
             }
         }
-        Snapshot { last: Place { index, term }, members: Arc::default(), state }
+        Snapshot { last: EntryId { index, term }, members: Arc::default(), state }
     }
 
     #[test]

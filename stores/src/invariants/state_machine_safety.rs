@@ -6,7 +6,7 @@
 use crate::raft::log::{Entry, Index};
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 const NAME: &str = "state machine safety";
 
@@ -27,9 +27,9 @@ impl StateMachineSafety {
         node: NodeId,
         index: Index,
         entry: Option<&Entry>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let Some(entry) = entry else {
-            return Err(Breach::new(
+            return Err(InvariantViolation::new(
                 NAME,
                 format!("{node} commits entry {index}, which is not in its log"),
             ));
@@ -38,7 +38,7 @@ impl StateMachineSafety {
             Some(known) if known != entry => {
                 let what =
                     format!("{node} commits {entry:?}, but {known:?} was committed at that index");
-                Err(Breach::new(NAME, what))
+                Err(InvariantViolation::new(NAME, what))
             }
             Some(_) => Ok(()),
             None => {

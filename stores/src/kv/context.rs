@@ -12,8 +12,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::dotted::Dotted;
-use crate::clock::hybrid::{NoStamp, Stamp};
-use crate::clock::vector::NoVector;
+use crate::clock::hybrid::{ParseStampError, Stamp};
+use crate::clock::vector::ParseVectorError;
 
 /// The versions of a key that a client has seen. It is sent as text: `n1:3,n2:5@1500000000.0`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -47,32 +47,32 @@ impl From<Context> for String {
 
 /// Error from parsing a [`Context`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoContext {
+pub enum ParseContextError {
     /// The `@` separator is missing.
     #[error("a context is like n1:3,n2:5@1500000000.0, not {0:?}")]
     Form(String),
     /// The version vector before the `@` is invalid.
     #[error(transparent)]
-    Seen(#[from] NoVector),
+    Seen(#[from] ParseVectorError),
     /// The timestamp after the `@` is invalid.
     #[error(transparent)]
-    Latest(#[from] NoStamp),
+    Latest(#[from] ParseStampError),
 }
 
 impl FromStr for Context {
-    type Err = NoContext;
+    type Err = ParseContextError;
 
-    fn from_str(text: &str) -> Result<Self, NoContext> {
+    fn from_str(text: &str) -> Result<Self, ParseContextError> {
         let parts = text.split_once('@');
-        let (seen, latest) = parts.ok_or_else(|| NoContext::Form(text.to_owned()))?;
+        let (seen, latest) = parts.ok_or_else(|| ParseContextError::Form(text.to_owned()))?;
         Ok(Context { seen: seen.parse()?, latest: latest.parse()? })
     }
 }
 
 impl TryFrom<String> for Context {
-    type Error = NoContext;
+    type Error = ParseContextError;
 
-    fn try_from(text: String) -> Result<Self, NoContext> {
+    fn try_from(text: String) -> Result<Self, ParseContextError> {
         text.parse()
     }
 }

@@ -16,12 +16,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use context::{Context, NoContext};
+pub use context::{Context, ParseContextError};
 pub use register::{KEY_SESSIONS_MAX, Register};
 pub use session::{Lookup, SESSIONS_MAX, Session, Sessions};
 pub use transaction::{STEPS_MAX, Step, Transaction, View};
 pub use value::Value;
 use versions::Versions;
+
+pub use crate::deprecated::kv::*;
 
 /// Maximum size in bytes that a value can reach through appends; see [`Value::size`].
 pub const APPENDED_MAX: usize = 1 << 20;
@@ -209,12 +211,12 @@ impl Store {
     /// Returns a new store without keys that has the same configuration as this one.
     pub fn emptied(&self) -> Self {
         let empty = if self.versions.is_some() { Store::validating() } else { Store::default() };
-        empty.crowded(self.sessions_max)
+        empty.with_full_session_table(self.sessions_max)
     }
 
     /// Limits the session table to `sessions_max` entries and fills it with sessions of departed
     /// clients, as in a long-running store. `None` selects the default limit and adds no sessions.
-    pub fn crowded(mut self, sessions_max: Option<usize>) -> Self {
+    pub fn with_full_session_table(mut self, sessions_max: Option<usize>) -> Self {
         self.sessions.fill(sessions_max.unwrap_or(0));
         Store { sessions_max, ..self }
     }
@@ -261,7 +263,7 @@ impl Store {
         execute: impl FnOnce(&mut Self) -> Output,
     ) -> Output {
         let Some(session) = session else { return execute(self) };
-        if let Some(cached) = self.sessions.look_up(session).answer() {
+        if let Some(cached) = self.sessions.look_up(session).cached_output() {
             return cached;
         }
         let output = execute(self);

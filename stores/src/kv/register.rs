@@ -32,7 +32,7 @@ impl Register {
     }
 
     /// Like [`apply`](Self::apply), but with a pre-filled session table of `capacity` entries; see
-    /// [`Store::crowded`](super::Store::crowded).
+    /// [`Store::with_full_session_table`](super::Store::with_full_session_table).
     pub(crate) fn apply_with_full_session_table(
         &mut self,
         command: &Command,
@@ -40,7 +40,7 @@ impl Register {
     ) -> Output {
         let Some(session) = &command.session else { return self.execute(&command.op) };
         self.sessions.fill(capacity.unwrap_or(0));
-        if let Some(cached) = self.sessions.look_up(session).answer() {
+        if let Some(cached) = self.sessions.look_up(session).cached_output() {
             return cached;
         }
         let output = self.execute(&command.op);

@@ -57,7 +57,7 @@ impl Lookup {
 
     /// Returns the output for a duplicate or stale command, or `None` if the command must be
     /// executed.
-    pub fn answer(self) -> Option<Output> {
+    pub fn cached_output(self) -> Option<Output> {
         match self {
             Lookup::New => None,
             Lookup::Repeated(output) => Some(output),

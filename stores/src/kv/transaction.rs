@@ -132,7 +132,7 @@ impl View {
     ///
     /// The transaction is still rejected only at execution, because an earlier attempt may already
     /// have taken effect.
-    pub fn cut(&mut self) {
+    pub fn truncate_to_read_limit(&mut self) {
         let mut size = 0;
         let is_needed = |value: &&Value| {
             let fits = size <= READ_MAX;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{Store, UnfitNodes, UnknownName};
+use crate::catalogue::{ClusterSizeError, Store, UnknownName};
 use crate::paxos::{self, QuorumError};
 use crate::raft::{self, ReadMode};
 use crate::replica::NodeId;
@@ -190,7 +190,7 @@ pub enum ConfigError {
     Quorums(#[from] QuorumError),
     /// The store's settings do not support the cluster size.
     #[error(transparent)]
-    Nodes(#[from] UnfitNodes),
+    Nodes(#[from] ClusterSizeError),
     /// The store or its bug is not in the catalogue.
     #[error(transparent)]
     Unknown(#[from] UnknownName),
@@ -254,7 +254,7 @@ impl Config {
 
     fn check_store(&self, store: Store) -> Result<(), ConfigError> {
         let members = self.members();
-        if store.is_alone() && members != [self.id] {
+        if store.is_single_node() && members != [self.id] {
             return Err(ConfigError::NotAlone(store));
         }
         if !matches!(store, Store::Paxos(_)) {

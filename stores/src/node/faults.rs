@@ -58,13 +58,13 @@ pub enum NodeFault {
     "invalid node fault {0:?}: use `leap NS`, `rate PERCENT`, `strobe NS`, `stall NS`, `fill`, \
      `balk SEED`, `room`, `unplug SEED` or `meet N ADDRESS`"
 )]
-pub struct NoAilment(String);
+pub struct ParseNodeFaultError(String);
 
 impl FromStr for NodeFault {
-    type Err = NoAilment;
+    type Err = ParseNodeFaultError;
 
-    fn from_str(line: &str) -> Result<Self, NoAilment> {
-        let invalid = || NoAilment(line.to_owned());
+    fn from_str(line: &str) -> Result<Self, ParseNodeFaultError> {
+        let invalid = || ParseNodeFaultError(line.to_owned());
         let (verb, number) = line.split_once(' ').unwrap_or((line, ""));
         let nanoseconds = || number.parse().map(Duration::from_nanos).map_err(|_| invalid());
         match (verb, number) {

@@ -151,7 +151,7 @@ impl<R: Replica> Host<R> {
                 self.requests += 1;
                 let id = RequestId(self.requests);
                 self.replies.insert(id, reply);
-                self.observe(|observer, now| observer.asked(now, id, &request))?;
+                self.observe(|observer, now| observer.request_received(now, id, &request))?;
                 self.step(Input::Request { id, request })?;
             }
             // The caller may have timed out, in which case the response is dropped.
@@ -177,8 +177,9 @@ impl<R: Replica> Host<R> {
                 })?;
                 self.step(Input::Message { from, message })
             }
-            LinkItem::Marker(marker) => self
-                .observe_with_view(|observer, now, view| observer.marked(now, from, marker, view)),
+            LinkItem::Marker(marker) => self.observe_with_view(|observer, now, view| {
+                observer.marker_received(now, from, marker, view)
+            }),
         }
     }
 

@@ -49,8 +49,8 @@ use tokio::task::{JoinHandle, JoinSet};
 
 pub use config::{CHUNK_BYTES_MAX, Config, ConfigError, QuorumSizes, Snapshots, Timing};
 pub use error::NodeError;
-pub use faults::{NoAilment, NodeFault, NodeFaults};
-pub use snapshot::{PartBody, SnapshotBody, Told};
+pub use faults::{NodeFault, NodeFaults, ParseNodeFaultError};
+pub use snapshot::{InFlightMessage, PartBody, SnapshotBody};
 pub use storage::StorageError;
 pub use trace_file::TraceError;
 
@@ -67,7 +67,7 @@ use crate::replica::{Effects, NodeId, Replica, Setup};
 use crate::single::Single;
 use faults::Clock;
 use host::{Call, Host, HostError};
-use server::{About, Api};
+use server::{Api, NodeInfo};
 use storage::{Owner, Reports, Storage, StoredState};
 use trace_file::TraceFile;
 use transport::{Deliver, Links, Traffic};
@@ -213,7 +213,7 @@ fn start<R: Replica>(
         );
         let (trace, tracer) = trace.unzip();
         let mut observer = Observer::new(id, tracer, snapshot::snapshot_options(link_timeout));
-        server.peers.iter().for_each(|peer| observer.meet(*peer));
+        server.peers.iter().for_each(|peer| observer.add_peer(*peer));
         observer.started(clock.now(), incarnation);
         let added_peers = server.faults.added_peers.clone();
         let host =
@@ -243,7 +243,7 @@ struct Server {
     peers: Vec<NodeId>,
     traffic: Arc<Traffic>,
     commits: Arc<AtomicU64>,
-    about: About,
+    about: NodeInfo,
     id: NodeId,
     request_timeout: Duration,
 }
@@ -274,7 +274,7 @@ fn prepare(
         let links = Links::new(cluster, id, &config.peers, timeout).map_err(NodeError::Links)?;
         let trace = config.trace.as_deref().map(|path| TraceFile::open(path, id)).transpose()?;
 
-        let about = About {
+        let about = NodeInfo {
             cluster: cluster.clone(),
             store: store.clone(),
             bug: config.bug.clone(),

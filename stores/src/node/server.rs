@@ -32,6 +32,8 @@ use super::transport::{Deliver, Traffic};
 use crate::kv::{self, Command, Op, Output, Rejection, Session, Value};
 use crate::replica::{NodeId, Refusal, Request, Status};
 
+pub use crate::deprecated::node_server::*;
+
 /// Maximum key length, in bytes.
 pub const KEY_MAX: usize = 256;
 
@@ -73,7 +75,7 @@ pub(super) struct Api {
     pub(super) deliver: Deliver,
     pub(super) traffic: Arc<Traffic>,
     pub(super) commits: Arc<AtomicU64>,
-    pub(super) about: About,
+    pub(super) about: NodeInfo,
     pub(super) id: NodeId,
     /// The value of [`TO_HEADER`] for this node.
     pub(super) addressee: String,
@@ -82,7 +84,7 @@ pub(super) struct Api {
 
 /// Information that does not change while a node runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct About {
+pub struct NodeInfo {
     /// Name of the node's cluster.
     pub cluster: String,
     /// Name and settings of the store that the node runs.
@@ -101,7 +103,7 @@ pub struct StatusBody {
     pub status: Status,
     /// Information that does not change while the node runs.
     #[serde(flatten)]
-    pub about: About,
+    pub about: NodeInfo,
     /// Number of messages successfully sent to peers.
     pub messages_sent: u64,
     /// The number of messages dropped because a link failed, hung, or was too slow.
@@ -476,7 +478,7 @@ fn with_context(headers: &HeaderMap, request: Request) -> Result<Request, Failur
     let Some(header) = headers.get(CONTEXT_HEADER) else { return Ok(request) };
     let bad = |why: String| Failure::bad(format!("{CONTEXT_HEADER}: {why}"));
     let text = header.to_str().map_err(|_| bad("it is no visible ASCII".to_owned()))?;
-    let context = text.parse().map_err(|why: kv::NoContext| bad(why.to_string()))?;
+    let context = text.parse().map_err(|why: kv::ParseContextError| bad(why.to_string()))?;
     Ok(Request::Causal { context, request: Box::new(request) })
 }
 

@@ -15,13 +15,13 @@ use tokio::sync::oneshot;
 use super::host::Call;
 use super::server::{Body, Failure, Shared, parse};
 use crate::observe::cut::would_change;
-use crate::observe::snapshot::{Manner, Part};
+use crate::observe::snapshot::{Part, SnapshotOptions};
 use crate::replica::{Replica, Status};
 
 /// Returns the snapshot timeouts for a live node. A node waits twice as long as a message may stay
 /// queued on a link.
-pub(super) fn snapshot_options(link_timeout: Duration) -> Manner {
-    Manner { patience: 2 * link_timeout, resend: link_timeout / 6, bug: None }
+pub(super) fn snapshot_options(link_timeout: Duration) -> SnapshotOptions {
+    SnapshotOptions { patience: 2 * link_timeout, resend: link_timeout / 6, bug: None }
 }
 
 /// The request body of `POST /snapshot`, and the response body of both `GET` and `POST /snapshot`.
@@ -34,11 +34,11 @@ pub struct SnapshotBody {
 
 /// The response body of `GET /snapshot/{number}`: a node's part of a snapshot, with its [`Status`]
 /// as the state and its messages as text.
-pub type PartBody = Part<Status, Told>;
+pub type PartBody = Part<Status, InFlightMessage>;
 
 /// A message that was in flight when a snapshot was taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct InFlightMessage {
     /// Type of the message, such as `Append`.
     pub kind: String,
     /// The key that the message concerns, if any.
@@ -57,7 +57,7 @@ pub(super) fn body<R: Replica>(part: &Part<R, R::Message>) -> PartBody {
         |part, from, message| {
             let (kind, key) = kind_and_key(message);
             let changes = from.map(|from| would_change(&part.state, part.at, from, message));
-            Told { kind, key, text: format!("{message:?}"), changes }
+            InFlightMessage { kind, key, text: format!("{message:?}"), changes }
         },
     )
 }

@@ -5,7 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::observe::trace::{NoEvent, Tracer, read};
+use crate::observe::trace::{ParseTraceError, Tracer, read};
 use crate::replica::NodeId;
 
 /// An error in the trace file. It stops the node, because a trace must not have gaps.
@@ -16,7 +16,7 @@ pub enum TraceError {
     Write(PathBuf, #[source] io::Error),
     /// The file is not a trace.
     #[error("{} is not a node trace; name another file, or remove it", .0.display())]
-    NoTrace(PathBuf, #[source] NoEvent),
+    NoTrace(PathBuf, #[source] ParseTraceError),
 }
 
 /// An open trace file.

@@ -328,7 +328,7 @@ mod tests {
 
     use super::*;
     use crate::node::host::Call;
-    use crate::node::server::{About, Api, router};
+    use crate::node::server::{Api, NodeInfo, router};
 
     const TIMEOUT: Duration = Duration::from_millis(200);
     const TEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -362,7 +362,7 @@ mod tests {
             traffic: Arc::default(),
             commits: Arc::default(),
             addressee: addressee(&cluster, 2),
-            about: About { cluster, store, bug: None, incarnation: 1 },
+            about: NodeInfo { cluster, store, bug: None, incarnation: 1 },
             id: NodeId(2),
             request_timeout: TIMEOUT,
         };

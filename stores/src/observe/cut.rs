@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use super::snapshot::{InChannel, Part};
 use crate::replica::{Effects, Input, NodeId, Replica, Time};
 
+pub use crate::deprecated::observe_cut::*;
+
 /// A consistent global state: each node's state, and the messages in flight between them.
 #[derive(Clone, Debug)]
 pub struct Cut<S, M> {
@@ -16,7 +18,7 @@ pub struct Cut<S, M> {
 
 /// Error for parts that do not form a consistent snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Void {
+pub enum CutError {
     /// The node's part is missing.
     #[error("the part of {0} is missing")]
     Missing(NodeId),
@@ -46,7 +48,7 @@ impl<S, M> Cut<S, M> {
         snapshot: u64,
         nodes: &[NodeId],
         parts: BTreeMap<NodeId, Part<S, M>>,
-    ) -> Result<Self, Void> {
+    ) -> Result<Self, CutError> {
         let cut = Cut::unverified(snapshot, nodes, parts)?;
         for (other, part) in &cut.parts {
             for (node, sender) in &cut.parts {
@@ -54,7 +56,7 @@ impl<S, M> Cut<S, M> {
                 let has_other_incarnation =
                     channel.recorded_by.iter().any(|by| *by != sender.incarnation);
                 if has_other_incarnation || channel.heard > sender.incarnation {
-                    return Err(Void::Crashed { node: *node, other: *other });
+                    return Err(CutError::Crashed { node: *node, other: *other });
                 }
             }
         }
@@ -70,12 +72,12 @@ impl<S, M> Cut<S, M> {
         snapshot: u64,
         nodes: &[NodeId],
         mut parts: BTreeMap<NodeId, Part<S, M>>,
-    ) -> Result<Self, Void> {
+    ) -> Result<Self, CutError> {
         parts.retain(|node, part| nodes.contains(node) && part.snapshot == snapshot);
         for node in nodes {
-            let part = parts.get(node).ok_or(Void::Missing(*node))?;
+            let part = parts.get(node).ok_or(CutError::Missing(*node))?;
             if !part.is_complete(nodes) {
-                return Err(Void::Open(*node));
+                return Err(CutError::Open(*node));
             }
         }
         Ok(Cut { snapshot, parts })
@@ -92,7 +94,7 @@ impl<S, M> Cut<S, M> {
     }
 
     /// Iterates over all messages in flight, with their sender and receiver.
-    pub fn on_its_way(&self) -> impl Iterator<Item = (NodeId, NodeId, &M)> {
+    pub fn in_flight(&self) -> impl Iterator<Item = (NodeId, NodeId, &M)> {
         let nodes = || self.parts.keys().copied();
         let links = nodes().flat_map(move |from| nodes().map(move |to| (from, to)));
         links.flat_map(|(from, to)| self.channel(from, to).map(move |message| (from, to, message)))
@@ -125,7 +127,7 @@ impl<R: Replica> Cut<R, R::Message> {
         {
             return Err(format!("{first} and {other} have different data"));
         }
-        for (from, to, message) in self.on_its_way() {
+        for (from, to, message) in self.in_flight() {
             let part = &self.parts[&to];
             if would_change(&part.state, part.at, from, message) {
                 return Err(format!(

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, Replica, RequestId, Ticket, Time};
-use snapshot::{Manner, Marker, Part, Recorder, View};
+use snapshot::{Marker, Part, Recorder, SnapshotOptions, View};
 use trace::{Kind, Tracer};
 
 /// Metadata attached to a message. Together with the link, it identifies the message.
@@ -63,7 +63,7 @@ pub struct Observer<R: Replica> {
 impl<R: Replica> Observer<R> {
     /// Creates an observer for a node that has not started yet. Tracing is enabled if `tracer` is
     /// given.
-    pub fn new(node: NodeId, tracer: Option<Tracer>, options: Manner) -> Self {
+    pub fn new(node: NodeId, tracer: Option<Tracer>, options: SnapshotOptions) -> Self {
         Observer { incarnation: 0, tracer, recorder: Recorder::new(node, options) }
     }
 
@@ -94,8 +94,8 @@ impl<R: Replica> Observer<R> {
     }
 
     /// Registers `peer`, so that snapshots include its channel.
-    pub fn meet(&mut self, peer: NodeId) {
-        self.recorder.meet(peer);
+    pub fn add_peer(&mut self, peer: NodeId) {
+        self.recorder.add_peer(peer);
     }
 
     /// Records the start of a new incarnation of the node.
@@ -146,7 +146,7 @@ impl<R: Replica> Observer<R> {
     }
 
     /// Handles a snapshot marker from a peer.
-    pub fn marked(
+    pub fn marker_received(
         &mut self,
         now: Time,
         from: NodeId,
@@ -154,7 +154,7 @@ impl<R: Replica> Observer<R> {
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
         self.record_if_new(now, marker.snapshot, view);
-        self.recorder.marked(now, from, marker);
+        self.recorder.marker_received(now, from, marker);
     }
 
     /// Handles the expiry of [`Observer::deadline`].
@@ -171,7 +171,7 @@ impl<R: Replica> Observer<R> {
     }
 
     /// Records the arrival of a client request.
-    pub fn asked(&mut self, now: Time, id: RequestId, request: &impl Debug) {
+    pub fn request_received(&mut self, now: Time, id: RequestId, request: &impl Debug) {
         self.log(now, Kind::Request { id }, request);
     }
 
@@ -192,7 +192,7 @@ impl<R: Replica> Observer<R> {
         snapshot: u64,
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
-        if self.recorder.is_news(snapshot) {
+        if self.recorder.is_newer(snapshot) {
             self.log(now, Kind::Snapshot { number: snapshot }, &NO_DETAILS);
             let clock = self.tracer.as_ref().map(|tracer| tracer.clock().clone());
             self.recorder.record(now, snapshot, view(), clock);

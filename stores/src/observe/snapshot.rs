@@ -12,7 +12,7 @@
 //!   a post-cut message cannot affect a pre-cut state.
 //! - Messages are numbered, and a marker carries the number sent on its link before the cut. The
 //!   receiver thus knows which are missing, and closes the channel when none are or after a timeout
-//!   ([`Manner::patience`]). Messages still missing then are counted as lost or late.
+//!   ([`SnapshotOptions::patience`]). Messages still missing then are counted as lost or late.
 //! - Markers are resent until the peer's marker arrives, and a marker can request one in reply.
 //! - A duplicated message is recorded at most once, and only if it had not arrived before the cut.
 //! - A crash discards the recorded part. Messages and markers carry their sender's incarnation, and
@@ -31,12 +31,14 @@ use super::mutants::Bug;
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, Time};
 
+pub use crate::deprecated::observe_snapshot::*;
+
 /// Maximum number of missing sequence numbers tracked per link; older gaps count as lost messages.
 const GAPS_MAX: usize = 1024;
 
 /// Options for recording snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Manner {
+pub struct SnapshotOptions {
     /// Time after a marker's arrival at which its channel is closed even if messages are missing.
     pub patience: Duration,
     /// Interval at which unanswered markers are resent.
@@ -45,7 +47,7 @@ pub struct Manner {
     pub bug: Option<Bug>,
 }
 
-impl Manner {
+impl SnapshotOptions {
     /// Maximum number of times that a marker is resent to an unresponsive peer.
     const RESENDS_MAX: u32 = 200;
 }
@@ -105,7 +107,7 @@ pub struct Channel<M> {
     /// There are several if the sender crashed during the snapshot.
     pub recorded_by: BTreeSet<u64>,
     /// The sender's marker, once it has arrived.
-    pub marker: Option<Marked>,
+    pub marker: Option<ReceivedMarker>,
     /// Whether recording of this channel has finished.
     pub closed: bool,
     /// Number of messages sent before the cut that have not arrived, because they were lost or are
@@ -117,7 +119,7 @@ pub struct Channel<M> {
 
 /// A received marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Marked {
+pub struct ReceivedMarker {
     /// The sender's incarnation.
     pub incarnation: u64,
     /// Number of messages that the sender sent on the link before its cut.
@@ -245,7 +247,7 @@ impl Arrivals {
 #[derive(Clone, Debug)]
 pub struct Recorder<S, M> {
     node: NodeId,
-    options: Manner,
+    options: SnapshotOptions,
     incarnation: u64,
     peers: BTreeSet<NodeId>,
     /// The latest snapshot for which this incarnation has recorded its part.
@@ -263,7 +265,7 @@ pub struct Recorder<S, M> {
 
 impl<S, M: Clone> Recorder<S, M> {
     /// Creates a recorder for a node that has not started yet.
-    pub fn new(node: NodeId, options: Manner) -> Self {
+    pub fn new(node: NodeId, options: SnapshotOptions) -> Self {
         Recorder {
             node,
             options,
@@ -287,7 +289,7 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     /// Registers `peer`, so that snapshots include its channel.
-    pub fn meet(&mut self, peer: NodeId) {
+    pub fn add_peer(&mut self, peer: NodeId) {
         if peer != self.node {
             self.peers.insert(peer);
         }
@@ -315,7 +317,7 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Assigns a sequence number to an outgoing message and returns its envelope.
     pub fn sent(&mut self, to: NodeId) -> Envelope {
-        self.meet(to);
+        self.add_peer(to);
         let number = self.sent.entry(to).or_insert(0);
         *number += 1;
         let number = *number;
@@ -326,7 +328,7 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Returns `true` if `snapshot` is newer than the last one recorded, in which case
     /// [`Recorder::record`] must be called before the message is handled.
-    pub fn is_news(&self, snapshot: u64) -> bool {
+    pub fn is_newer(&self, snapshot: u64) -> bool {
         snapshot > self.snapshot
     }
 
@@ -368,7 +370,7 @@ impl<S, M: Clone> Recorder<S, M> {
         self.markers.push((to, Marker { snapshot, incarnation, sent, wants }));
     }
 
-    /// Records an incoming message; check [`Recorder::is_news`] first. A message without an
+    /// Records an incoming message; check [`Recorder::is_newer`] first. A message without an
     /// envelope was sent before its sender was observed.
     pub fn received(&mut self, now: Time, from: NodeId, envelope: Option<&Envelope>, message: &M) {
         let (incarnation, number, snapshot) =
@@ -384,7 +386,7 @@ impl<S, M: Clone> Recorder<S, M> {
             });
             arrivals.record(envelope)
         });
-        self.meet(from);
+        self.add_peer(from);
         let skips_channels = self.bug(Bug::ChannelForgotten);
         let Some(part) = &mut self.part else { return };
         let channel = part.channels.entry(from).or_insert_with(|| Channel::new(0));
@@ -399,16 +401,16 @@ impl<S, M: Clone> Recorder<S, M> {
         self.try_close(now, from);
     }
 
-    /// Handles a peer's marker; check [`Recorder::is_news`] first.
-    pub fn marked(&mut self, now: Time, from: NodeId, marker: Marker) {
-        self.meet(from);
+    /// Handles a peer's marker; check [`Recorder::is_newer`] first.
+    pub fn marker_received(&mut self, now: Time, from: NodeId, marker: Marker) {
+        self.add_peer(from);
         let Some(part) = &mut self.part else { return };
         if marker.snapshot == part.snapshot {
             let channel = part.channels.entry(from).or_insert_with(|| Channel::new(0));
             channel.recorded_by.insert(marker.incarnation);
             if channel.marker.is_none() {
                 let Marker { incarnation, sent, .. } = marker;
-                channel.marker = Some(Marked { incarnation, sent, at: now });
+                channel.marker = Some(ReceivedMarker { incarnation, sent, at: now });
                 // Messages from a later incarnation were sent after the sender's cut.
                 channel.messages.retain(|found| found.incarnation <= marker.incarnation);
                 self.try_close(now, from);
@@ -426,7 +428,7 @@ impl<S, M: Clone> Recorder<S, M> {
         let Some(channel) = part.channels.get_mut(&from).filter(|channel| !channel.closed) else {
             return;
         };
-        let Some(Marked { incarnation, sent, at }) = channel.marker else { return };
+        let Some(ReceivedMarker { incarnation, sent, at }) = channel.marker else { return };
         let arrivals = self.arrivals.get_mut(&from);
         let known = arrivals.as_ref().filter(|arrivals| arrivals.incarnation == incarnation);
         let has_untracked = match &known {
@@ -460,7 +462,7 @@ impl<S, M: Clone> Recorder<S, M> {
         }
         self.request_markers();
         self.resends += 1;
-        let keep_ticking = !open.is_empty() && self.resends < Manner::RESENDS_MAX;
+        let keep_ticking = !open.is_empty() && self.resends < SnapshotOptions::RESENDS_MAX;
         self.next_tick = keep_ticking.then(|| now + self.options.resend);
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::cut::{Cut, Void};
-use super::snapshot::{Manner, Marker, Recorder, View};
+use super::cut::{Cut, CutError};
+use super::snapshot::{Marker, Recorder, SnapshotOptions, View};
 use super::trace::{Event, Kind, Tracer, read};
 use super::{Envelope, Observer};
 use crate::clock::hybrid::Stamp;
@@ -18,7 +18,7 @@ const N2: NodeId = NodeId(2);
 const NOW: Time = Time::from_nanos(7);
 const TIMEOUT: Duration = Duration::from_millis(100);
 const RESEND: Duration = Duration::from_millis(10);
-const OPTIONS: Manner = Manner { patience: TIMEOUT, resend: RESEND, bug: None };
+const OPTIONS: SnapshotOptions = SnapshotOptions { patience: TIMEOUT, resend: RESEND, bug: None };
 
 fn observer(node: NodeId) -> Observer<Eventual> {
     let mut observer = Observer::new(node, Some(Tracer::new(node)), OPTIONS);
@@ -111,8 +111,8 @@ fn post_cut_message_does_not_affect_the_recorded_state() {
 fn pair() -> [Recorder<u8, char>; 2] {
     [N1, N2].map(|node| {
         let mut recorder = Recorder::new(node, OPTIONS);
-        recorder.meet(N1);
-        recorder.meet(N2);
+        recorder.add_peer(N1);
+        recorder.add_peer(N2);
         recorder.started(1);
         recorder
     })
@@ -130,10 +130,10 @@ fn exchange_markers(now: Time, [one, two]: &mut [Recorder<u8, char>; 2]) {
             return;
         }
         let deliver = |recorder: &mut Recorder<u8, char>, from, marker: Marker| {
-            if recorder.is_news(marker.snapshot) {
+            if recorder.is_newer(marker.snapshot) {
                 recorder.record(now, marker.snapshot, state(22), None);
             }
-            recorder.marked(now, from, marker);
+            recorder.marker_received(now, from, marker);
         };
         to_two.into_iter().for_each(|(_, marker)| deliver(two, N1, marker));
         to_one.into_iter().for_each(|(_, marker)| deliver(one, N2, marker));
@@ -154,14 +154,14 @@ fn cut_completes_once_all_pre_cut_messages_have_arrived() {
     exchange_markers(NOW, &mut pair);
     assert_eq!(
         Cut::of(1, &[N1, N2], parts(&pair)).expect_err("b is still in flight"),
-        Void::Open(N2)
+        CutError::Open(N2)
     );
     // The network duplicates both messages.
     for (envelope, message) in [(&first, 'a'), (&second, 'b'), (&second, 'b')] {
         pair[1].received(NOW, N1, Some(envelope), &message);
     }
     let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("the cut is complete");
-    assert_eq!(cut.on_its_way().collect::<Vec<_>>(), [(N1, N2, &'b')]);
+    assert_eq!(cut.in_flight().collect::<Vec<_>>(), [(N1, N2, &'b')]);
     assert_eq!((cut.parts[&N1].state, cut.parts[&N2].state, cut.missing()), (11, 22, 0));
 }
 
@@ -178,7 +178,7 @@ fn lost_messages_time_out_and_are_counted() {
     pair[1].received(NOW + TIMEOUT / 2, N1, Some(&late), &'b');
     pair[1].tick(NOW + TIMEOUT);
     let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("the cut is complete");
-    assert_eq!(cut.on_its_way().collect::<Vec<_>>(), [(N1, N2, &'b')]);
+    assert_eq!(cut.in_flight().collect::<Vec<_>>(), [(N1, N2, &'b')]);
     assert_eq!(cut.missing(), 1);
     // The next snapshot does not wait for the lost message again.
     pair[1].record(NOW + TIMEOUT, 2, state(12), None);
@@ -211,7 +211,7 @@ fn crash_during_a_snapshot_invalidates_it() {
     pair[1].received(NOW, N1, Some(&after_restart), &'z');
     pair[1].record(NOW, 1, state(22), None);
     let marker = Marker { snapshot: 1, incarnation: 1, sent: 0, wants: false };
-    pair[1].marked(NOW, N1, marker);
+    pair[1].marker_received(NOW, N1, marker);
     pair[1].tick(NOW + TIMEOUT);
     let mut parts = parts(&pair);
     parts.insert(N1, collected);
@@ -219,7 +219,7 @@ fn crash_during_a_snapshot_invalidates_it() {
         channel.closed = true;
     }
     let why = Cut::of(1, &[N1, N2], parts.clone()).expect_err("the cut is invalid");
-    assert_eq!(why, Void::Crashed { node: N1, other: N2 });
+    assert_eq!(why, CutError::Crashed { node: N1, other: N2 });
     assert!(Cut::unverified(1, &[N1, N2], parts).is_ok(), "only the incarnation check fails");
 }
 
@@ -228,8 +228,8 @@ fn crash_during_a_snapshot_invalidates_it() {
 fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
     let mut pair = [N1, N2].map(|node| {
         let mut recorder: Recorder<Eventual, Message> = Recorder::new(node, OPTIONS);
-        recorder.meet(N1);
-        recorder.meet(N2);
+        recorder.add_peer(N1);
+        recorder.add_peer(N2);
         recorder.started(1);
         recorder
     });
@@ -243,8 +243,8 @@ fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
     pair[1].record(NOW, 1, View { state: second, held: Vec::new() }, None);
     pair[1].received(NOW, N1, Some(&envelope), in_flight);
     let [to_two, to_one] = pair.each_mut().map(|recorder| recorder.take_markers()[0].1);
-    pair[1].marked(NOW, N1, to_two);
-    pair[0].marked(NOW, N2, to_one);
+    pair[1].marker_received(NOW, N1, to_two);
+    pair[0].marker_received(NOW, N2, to_one);
     let parts = pair.iter().filter_map(|recorder| recorder.part().cloned());
     let parts = parts.map(|part| (part.node, part)).collect();
     Cut::of(1, &[N1, N2], parts).expect("the cut is complete")

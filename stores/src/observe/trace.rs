@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, RequestId, Ticket, Time};
 
+pub use crate::deprecated::observe_trace::*;
+
 /// Maximum length of an event's text in bytes. Longer text is truncated, and `...` is appended.
 pub const TEXT_MAX: usize = 120;
 
@@ -203,7 +205,7 @@ fn truncated_debug(value: &impl Debug) -> String {
 
 /// A parsed trace file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Read {
+pub struct ParsedTrace {
     /// The events, in file order.
     pub events: Vec<Event>,
     /// Length of the complete lines in bytes; less than the file size if the last line is
@@ -214,7 +216,7 @@ pub struct Read {
 /// Error for a trace line that is not a valid event.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line} is not an event of a node trace: {why}")]
-pub struct NoEvent {
+pub struct ParseTraceError {
     /// Line number, starting at 1.
     pub line: usize,
     /// The JSON parse error.
@@ -226,14 +228,14 @@ pub struct NoEvent {
 ///
 /// # Errors
 /// Fails if any other line is not a valid event.
-pub fn read(bytes: &[u8]) -> Result<Read, NoEvent> {
+pub fn read(bytes: &[u8]) -> Result<ParsedTrace, ParseTraceError> {
     let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
     let lines = bytes[..whole].split(|byte| *byte == b'\n').enumerate();
     let lines = lines.filter(|(_, line)| !line.is_empty());
     let event = |(index, line): (usize, &[u8])| {
-        serde_json::from_slice(line).map_err(|why| NoEvent { line: index + 1, why })
+        serde_json::from_slice(line).map_err(|why| ParseTraceError { line: index + 1, why })
     };
-    Ok(Read { events: lines.map(event).collect::<Result<_, _>>()?, whole })
+    Ok(ParsedTrace { events: lines.map(event).collect::<Result<_, _>>()?, whole })
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use super::collect::ArchivedSession;
 use super::key_state::{Origin, PendingRequest};
 use super::membership::{Configuration, Members, REGISTER};
-use super::message::{Body, Want};
+use super::message::{Body, KeyOperation};
 use super::mutants::Bug;
 use super::{Note, Paxos};
 use crate::kv::{Command, Key, Op, Output};
@@ -36,6 +36,7 @@ pub(super) const PAGE_KEYS_MAX: usize = 1000;
 const RESCANS_IN_FLIGHT_MAX: usize = 32;
 
 /// Pseudo-key of the membership change in the timer queue, whose other entries are client keys.
+/// Client requests for this key are rejected.
 pub(super) const TIMER_KEY: &str = "\0change";
 
 /// A membership change that this node coordinates for an operator.
@@ -127,11 +128,11 @@ impl Paxos {
         let Some(change) = &mut self.change else { return };
         change.step = self.steps;
         let want = match &stage {
-            Stage::Reading => Some(Want::Read),
+            Stage::Reading => Some(KeyOperation::Read),
             Stage::Registering(configuration) => {
                 let (expected, new) = (self.configuration.value(), configuration.value());
                 let op = Op::Cas { key: REGISTER.into(), expected, new };
-                Some(Want::Write(Command { session: None, op }))
+                Some(KeyOperation::Write(Command { session: None, op }))
             }
             _ => None,
         };
@@ -143,7 +144,7 @@ impl Paxos {
     }
 
     /// Queues an internal request for the current stage at this node's proposer.
-    fn submit_internal(&mut self, key: &Key, want: Want, out: &mut Effects<Self>) {
+    fn submit_internal(&mut self, key: &Key, want: KeyOperation, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
         let (origin, deadline) = (Origin::Change(change.step), change.deadline);
         self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
@@ -291,7 +292,7 @@ impl Paxos {
         match &mut change.stage {
             Stage::Reading | Stage::Registering(_) => {}
             Stage::Listing { cursors, done, keys } => {
-                if self.configuration.promised(done.iter()) {
+                if self.configuration.is_prepare_quorum(done.iter()) {
                     let (remaining, in_flight) = (std::mem::take(keys), BTreeSet::new());
                     out.note(Note::Rescans { keys: remaining.len() });
                     self.enter_stage(Stage::Scanning { remaining, in_flight }, out);
@@ -311,7 +312,7 @@ impl Paxos {
                 }
                 let done = in_flight.is_empty();
                 for key in started {
-                    self.submit_internal(&key, Want::Read, out);
+                    self.submit_internal(&key, KeyOperation::Read, out);
                 }
                 if done {
                     self.send_sessions(out);
@@ -370,7 +371,7 @@ impl Paxos {
         } else {
             cursors.remove(&from);
             done.insert(from);
-            if self.configuration.promised(done.iter()) {
+            if self.configuration.is_prepare_quorum(done.iter()) {
                 self.advance_change(out);
             }
         }

@@ -13,7 +13,7 @@
 use std::collections::VecDeque;
 
 use super::key_state::{ForwardedRequest, Origin, PendingRequest};
-use super::message::{Age, Ballot, Body, Want};
+use super::message::{Age, Ballot, Body, KeyOperation};
 use super::{Note, Paxos};
 use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Reply};
@@ -38,7 +38,7 @@ impl Paxos {
             let body =
                 Body::Entrust { ticket, age: self.age, want: Box::new(pending.want.clone()) };
             self.send(to, key, body, out);
-            pending.proposed = matches!(pending.want, Want::Write(_));
+            pending.proposed = matches!(pending.want, KeyOperation::Write(_));
             if let Some(key_state) = self.key_states.get_mut(key) {
                 let deadline = deadline.min(pending.deadline);
                 key_state.forwarded.push(ForwardedRequest { ticket, deadline, pending });
@@ -65,7 +65,7 @@ impl Paxos {
         &mut self,
         from: NodeId,
         key: &Key,
-        (ticket, age, want): (Ballot, Age, Want),
+        (ticket, age, want): (Ballot, Age, KeyOperation),
         out: &mut Effects<Self>,
     ) {
         // Ignore requests sent before the key was collected: the record of their execution may be
@@ -119,8 +119,8 @@ impl PendingRequest {
     fn can_be_forwarded(&self) -> bool {
         self.origin.is_client()
             && match &self.want {
-                Want::Read => true,
-                Want::Write(command) => command.session.is_some(),
+                KeyOperation::Read => true,
+                KeyOperation::Write(command) => command.session.is_some(),
             }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::collect::Collection;
-use super::message::{Ballot, Want};
+use super::message::{Ballot, KeyOperation};
 use crate::kv::{Output, Register};
 use crate::replica::{NodeId, NodeSet, RequestId, Time};
 
@@ -29,7 +29,7 @@ impl Origin {
 #[derive(Clone, Debug)]
 pub(super) struct PendingRequest {
     pub(super) origin: Origin,
-    pub(super) want: Want,
+    pub(super) want: KeyOperation,
     /// Time at which the request times out.
     pub(super) deadline: Time,
     /// Whether the request is a write that has been proposed, and so may still take effect.

@@ -97,13 +97,13 @@ impl Configuration {
     }
 
     /// Returns `true` if the nodes in `by` include a prepare quorum.
-    pub fn promised<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
+    pub fn is_prepare_quorum<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
         self.members.count(by) >= self.members.prepare
     }
 
     /// Returns `true` if the nodes in `by` include an accept quorum; in a joint configuration, one
     /// of both the old and the new members.
-    pub fn accepted(&self, by: &NodeSet) -> bool {
+    pub fn is_accept_quorum(&self, by: &NodeSet) -> bool {
         let mut all = std::iter::once(&self.members).chain(&self.next);
         all.all(|members| members.count(by.iter()) >= members.accept)
     }

@@ -11,6 +11,8 @@ use super::membership::Configuration;
 use crate::kv::{Command, Key, Register};
 use crate::replica::{NodeId, Reply};
 
+pub use crate::deprecated::paxos_message::*;
+
 /// The sequence number of a configuration; see `membership`.
 pub type Epoch = u64;
 
@@ -61,7 +63,7 @@ pub type Age = u64;
 
 /// The operation requested on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Want {
+pub enum KeyOperation {
     /// Reads the key's value.
     Read,
     /// Applies a command to the key.
@@ -132,7 +134,7 @@ pub enum Body {
         /// The sender's [`Age`].
         age: Age,
         /// The forwarded operation.
-        want: Box<Want>,
+        want: Box<KeyOperation>,
     },
     /// Response to a forwarded request.
     Entrusted {

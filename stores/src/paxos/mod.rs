@@ -62,7 +62,7 @@ use change::Change;
 use collect::SessionArchive;
 use key_state::KeyState;
 use membership::{Configuration, Members};
-use message::{Age, Ballot, Body, Message, Want};
+use message::{Age, Ballot, Body, KeyOperation, Message};
 use mutants::Bug;
 pub use note::Note;
 pub use settings::Settings;
@@ -298,11 +298,11 @@ impl Replica for Paxos {
                 None => self.on_message(from, message, out),
             },
             Input::Request { id, request: Request::Read(key) } => {
-                self.on_client_request(id, &key, Want::Read, out);
+                self.on_client_request(id, &key, KeyOperation::Read, out);
             }
             Input::Request { id, request: Request::Write(command) } => {
                 let key = command.op.key().clone();
-                self.on_client_request(id, &key, Want::Write(command), out);
+                self.on_client_request(id, &key, KeyOperation::Write(command), out);
             }
             Input::Request { id, request: Request::Admin(admin) } => {
                 self.on_admin_request(id, admin, out);

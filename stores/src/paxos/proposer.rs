@@ -33,10 +33,11 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
+use super::change::TIMER_KEY;
 use super::collect::Collection;
 use super::key_state::{Cache, Origin, PendingRequest, Phase, Proposal, Round};
 use super::membership::REGISTER;
-use super::message::{Ballot, Body, Want};
+use super::message::{Ballot, Body, KeyOperation};
 use super::mutants::Bug;
 use super::{Note, Paxos};
 use crate::kv::{Key, Output, Register, Value};
@@ -54,12 +55,12 @@ impl Paxos {
         &mut self,
         id: RequestId,
         key: &Key,
-        want: Want,
+        want: KeyOperation,
         out: &mut Effects<Self>,
     ) {
         let refusal = if !self.is_member() {
             Some(self.not_member())
-        } else if **key == *REGISTER {
+        } else if **key == *REGISTER || **key == *TIMER_KEY {
             Some(Refusal::Inapplicable { why: "this key is reserved for the cluster".into() })
         } else {
             (self.pending_count >= self.options.requests_max).then_some(Refusal::Busy)
@@ -202,7 +203,7 @@ impl Paxos {
         }
         round.conflicts.remove(&from);
         promises.push((from, accepted, state));
-        if !configuration.promised(promises.iter().map(|(node, ..)| node)) {
+        if !configuration.is_prepare_quorum(promises.iter().map(|(node, ..)| node)) {
             return;
         }
         let promised = promises.iter().map(|(node, ..)| *node).collect();
@@ -233,7 +234,7 @@ impl Paxos {
         let batch: Vec<(PendingRequest, Output)> = requests
             .into_iter()
             .map(|mut pending| {
-                pending.proposed = matches!(pending.want, Want::Write(_));
+                pending.proposed = matches!(pending.want, KeyOperation::Write(_));
                 let output = self.execute(&pending.want, &mut state);
                 (pending, output)
             })
@@ -266,13 +267,14 @@ impl Paxos {
 
     /// Executes a request against `state`. A command found in the session archive is not executed
     /// again.
-    pub(super) fn execute(&self, want: &Want, state: &mut Arc<Register>) -> Output {
+    pub(super) fn execute(&self, want: &KeyOperation, state: &mut Arc<Register>) -> Output {
         let command = match want {
-            Want::Read => return Output::Value(state.value().clone()),
-            Want::Write(command) => command,
+            KeyOperation::Read => return Output::Value(state.value().clone()),
+            KeyOperation::Write(command) => command,
         };
         let session = command.session.as_ref();
-        let archived_output = session.and_then(|session| self.archive.look_up(session).answer());
+        let archived_output =
+            session.and_then(|session| self.archive.look_up(session).cached_output());
         archived_output.unwrap_or_else(|| self.apply(command, Arc::make_mut(state)))
     }
 
@@ -302,7 +304,8 @@ impl Paxos {
         let Phase::Accept(proposal) = &mut round.phase else { return };
         round.conflicts.remove(&from);
         proposal.acks.insert(from);
-        if (one_ack_suffices || configuration.accepted(&proposal.acks)) && !proposal.chosen {
+        if (one_ack_suffices || configuration.is_accept_quorum(&proposal.acks)) && !proposal.chosen
+        {
             proposal.chosen = true;
             let batch = std::mem::take(&mut proposal.batch);
             let accepted = proposal.acks.to_vec();
@@ -334,8 +337,8 @@ impl Paxos {
     pub(super) fn count_completed(&mut self, pending: &PendingRequest) {
         match pending.want {
             _ if !pending.origin.is_client() => {}
-            Want::Read => self.reads += 1,
-            Want::Write(_) => self.writes += 1,
+            KeyOperation::Read => self.reads += 1,
+            KeyOperation::Write(_) => self.writes += 1,
         }
     }
 
@@ -362,7 +365,7 @@ impl Paxos {
         }
         match next.filter(|_| conflicts.is_empty()) {
             // Caching requires a prepare quorum, which may be larger than an accept quorum.
-            Some(_) if !configuration.promised(acks.iter()) => {}
+            Some(_) if !configuration.is_prepare_quorum(acks.iter()) => {}
             Some(next) => {
                 let cache = Cache { ballot: next, parent: ballot, state: state.clone() };
                 key_state.cache = Some(cache);
@@ -415,9 +418,9 @@ impl Paxos {
         let mut remaining = configuration.acceptors();
         round.conflicts.keys().for_each(|node| remaining.remove(*node));
         let is_possible = match &round.phase {
-            Phase::Prepare(_) => configuration.promised(remaining.iter()),
+            Phase::Prepare(_) => configuration.is_prepare_quorum(remaining.iter()),
             Phase::Accept(_) if is_gc_round => remaining.len() >= collection_quorum,
-            Phase::Accept(_) => configuration.accepted(&remaining),
+            Phase::Accept(_) => configuration.is_accept_quorum(&remaining),
         };
         if !is_possible {
             self.abandon(key, out);
@@ -455,10 +458,12 @@ impl Paxos {
     /// Requeues a request if it is safe to propose again, and otherwise replies with an error.
     pub(super) fn requeue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
         let is_repeatable = match &pending.want {
-            Want::Read => true,
+            KeyOperation::Read => true,
             // Membership changes are idempotent.
-            Want::Write(_) if matches!(pending.origin, Origin::Change(_)) => true,
-            Want::Write(command) => command.session.is_some() && !self.bug(Bug::CertainRefusal),
+            KeyOperation::Write(_) if matches!(pending.origin, Origin::Change(_)) => true,
+            KeyOperation::Write(command) => {
+                command.session.is_some() && !self.bug(Bug::CertainRefusal)
+            }
         };
         match self.key_states.get_mut(key) {
             Some(key_state) if is_repeatable => key_state.queue.push_front(pending),

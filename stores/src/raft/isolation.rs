@@ -159,7 +159,7 @@ impl Raft {
     /// response immediately.
     fn finish_read_phase(&mut self, id: RequestId, phase: ReadPhase, out: &mut Effects<Self>) {
         let ReadPhase { mut transaction, mut view, .. } = phase;
-        view.cut();
+        view.truncate_to_read_limit();
         match self.options.bug {
             Some(Bug::LateTimestamp) => view.at = self.uncommitted_state().changes(),
             Some(Bug::ComputedTooEarly) => self.precompute_writes(&mut transaction),

@@ -13,6 +13,8 @@ use super::snapshot::Snapshot;
 use crate::kv;
 use crate::replica::{NodeId, RecoverError, Slot, Write};
 
+pub use crate::deprecated::raft_log::*;
+
 /// A term: Raft's logical clock (§3.3).
 pub type Term = u64;
 
@@ -69,31 +71,38 @@ impl Payload {
 }
 
 /// The index and term of an entry, which together identify it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EntryId {
     /// The entry's index.
     pub index: Index,
     /// The entry's term.
     pub term: Term,
 }
 
+/// Prints the type as `Place`, because node traces store the `Debug` text of messages.
+impl std::fmt::Debug for EntryId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Place").field("index", &self.index).field("term", &self.term).finish()
+    }
+}
+
 /// The entries of this node's log after its snapshot, without gaps.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     /// The last entry that the snapshot covers; index 0 and term 0 without a snapshot.
-    base: Place,
+    base: EntryId,
     entries: Vec<Entry>,
 }
 
 impl Log {
     /// Creates an empty log that follows a snapshot ending at `base`.
-    pub(super) fn after_snapshot(base: Place) -> Self {
+    pub(super) fn after_snapshot(base: EntryId) -> Self {
         Log { base, entries: Vec::new() }
     }
 
     /// Returns the last entry that the snapshot covers, which is committed; index 0 and term 0
     /// without a snapshot.
-    pub fn base(&self) -> Place {
+    pub fn base(&self) -> EntryId {
         self.base
     }
 
@@ -161,7 +170,7 @@ impl Log {
 
     /// Removes the entries up to `base`, which a snapshot covers. If the log does not contain that
     /// entry, the later entries conflict with the leader's log and are removed too (§5.3).
-    pub(super) fn compact(&mut self, base: Place) {
+    pub(super) fn compact(&mut self, base: EntryId) {
         if self.term_at(base.index) == Some(base.term) {
             self.entries.drain(..(base.index - self.base.index) as usize);
         } else {
@@ -369,7 +378,7 @@ mod tests {
     #[test]
     fn recovery_validates_the_log_after_a_snapshot() {
         let hard = HardState { term: 3, vote: None };
-        let last = Place { index: 2, term: 1 };
+        let last = EntryId { index: 2, term: 1 };
         let snapshot =
             Arc::new(Snapshot { last, members: Arc::default(), state: kv::Store::default() });
         let mut compacted = disk(&[1, 1, 3], hard);
@@ -394,7 +403,7 @@ mod tests {
         for covered in 0..=7 {
             let mut rest = whole.clone();
             let base =
-                Place { index: covered, term: whole.term_at(covered).expect("the entry exists") };
+                EntryId { index: covered, term: whole.term_at(covered).expect("the entry exists") };
             rest.compact(base);
             assert_eq!((rest.base(), rest.last_index(), rest.last_term()), (base, 7, 6));
             for index in 0..=8 {
@@ -423,8 +432,8 @@ mod tests {
 
     #[test]
     fn compaction_drops_a_log_that_conflicts_with_the_snapshot() {
-        let place = |index, term| Place { index, term };
-        for (base, last) in [(place(3, 2), 5), (place(3, 1), 3), (place(6, 2), 6)] {
+        let id = |index, term| EntryId { index, term };
+        for (base, last) in [(id(3, 2), 5), (id(3, 1), 3), (id(6, 2), 6)] {
             let mut log = log(&[1, 1, 2, 2, 2]);
             log.compact(base);
             assert_eq!(log.last_index(), last, "{base:?}");

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::log::{Entry, Index, Place, Term};
+use super::log::{Entry, EntryId, Index, Term};
 
 /// A message; every one carries its sender's term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ pub enum Body {
     /// is acknowledged with [`Body::Appended`].
     ChunkReceived {
         /// The last entry that the snapshot covers.
-        last: Place,
+        last: EntryId,
         /// Byte offset of the received chunk.
         at: usize,
         /// Byte offset of the next chunk needed; the follower has all earlier bytes.
@@ -96,7 +96,7 @@ impl Body {
     }
 
     /// Returns `true` for an RPC request, which gets a response even if the sender's term is stale.
-    pub fn wants_an_answer(&self) -> bool {
+    pub fn is_request(&self) -> bool {
         match self {
             Body::RequestPreVote { .. }
             | Body::RequestVote { .. }
@@ -116,7 +116,7 @@ impl Body {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     /// The last entry that the snapshot covers.
-    pub last: Place,
+    pub last: EntryId,
     /// Byte offset of the chunk in the serialized snapshot.
     pub offset: usize,
     /// Content of the chunk.

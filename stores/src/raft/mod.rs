@@ -54,7 +54,7 @@ use crate::replica::{
 };
 use contact::Contact;
 pub use isolation::Isolation;
-use log::{HardState, Index, Log, Payload, Place, Record, Recovered, Term};
+use log::{EntryId, HardState, Index, Log, Payload, Record, Recovered, Term};
 use membership::{Change, Configurations, Membership};
 use message::{Body, Message};
 use mutants::{Bug, BugState};
@@ -98,7 +98,8 @@ pub struct Options {
     pub bare_probes: bool,
     /// Maximum number of pending writes, and separately of pending reads.
     pub requests_max: usize,
-    /// Capacity of a reduced session table that starts out full; see [`kv::Store::crowded`].
+    /// Capacity of a reduced session table that starts out full; see
+    /// [`kv::Store::with_full_session_table`].
     pub sessions_max: Option<usize>,
     /// Number of applied entries after which the log is compacted into a snapshot (§5.1).
     pub snapshot_every: u64,
@@ -215,7 +216,7 @@ struct Leader {
     change: Option<Change>,
     /// Cache of the serialized snapshot last sent, with the last entry it covers. Shared by all
     /// followers.
-    snapshot_text: Option<(Place, Arc<str>)>,
+    snapshot_text: Option<(EntryId, Arc<str>)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -253,9 +254,9 @@ impl Replica for Raft {
         let store = match &snapshot {
             Some(snapshot) => snapshot.state.clone(),
             None if options.isolation.is_some() => {
-                kv::Store::validating().crowded(options.sessions_max)
+                kv::Store::validating().with_full_session_table(options.sessions_max)
             }
-            None => kv::Store::default().crowded(options.sessions_max),
+            None => kv::Store::default().with_full_session_table(options.sessions_max),
         };
         let skipped = options.bug == Some(Bug::EntrySkipped) && log.last_index() > log.base().index;
         let applied = log.base().index + Index::from(skipped);
@@ -409,7 +410,7 @@ impl Raft {
         if term < self.hard.term && !self.accepts_stale_term(&body) {
             // Report the current term to the sender of a stale request. Stale responses are
             // ignored.
-            if body.wants_an_answer() {
+            if body.is_request() {
                 self.send(from, Body::Stale, out);
             }
             return;

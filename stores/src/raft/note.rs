@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::log::{Index, Place, Term};
+use super::log::{EntryId, Index, Term};
 use super::membership::Membership;
 use crate::replica::NodeId;
 
@@ -60,19 +60,19 @@ pub enum Note {
     /// The node compacted its log into a snapshot.
     Compacted {
         /// The last entry that the snapshot covers.
-        last: Place,
+        last: EntryId,
     },
     /// The leader started sending its snapshot to a follower that needs compacted entries.
     SnapshotSent {
         /// The follower.
         to: NodeId,
         /// The last entry that the snapshot covers.
-        last: Place,
+        last: EntryId,
     },
     /// The node installed a snapshot from the leader.
     SnapshotInstalled {
         /// The last entry that the snapshot covers.
-        last: Place,
+        last: EntryId,
     },
     /// The leader sent TimeoutNow to transfer its leadership.
     TimeoutNow {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::log::{self, Index, Log, Place};
+use super::log::{self, EntryId, Index, Log};
 use super::membership::Membership;
 use super::message::{Body, Chunk, Outcome};
 use super::mutants::Bug;
@@ -28,7 +28,7 @@ use crate::replica::{Effects, NodeId};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The last entry that the snapshot covers.
-    pub last: Place,
+    pub last: EntryId,
     /// The configuration after that entry (§4.1).
     pub members: Arc<Membership>,
     /// The state machine after that entry, client sessions included (§6.3).
@@ -47,7 +47,7 @@ impl Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Transfer {
     /// The last entry that the snapshot covers.
-    last: Place,
+    last: EntryId,
     text: Arc<str>,
     /// Byte offset of the next chunk.
     offset: usize,
@@ -80,7 +80,7 @@ impl Transfer {
 /// A partially received snapshot.
 #[derive(Clone, Debug)]
 pub(super) struct IncomingSnapshot {
-    last: Place,
+    last: EntryId,
     text: String,
 }
 
@@ -93,7 +93,7 @@ impl Raft {
             return;
         }
         let Some(term) = self.log.term_at(index) else { return };
-        let last = Place { index, term };
+        let last = EntryId { index, term };
         let members = self.configurations.at(index).clone();
         let bytes: usize = self.store.iter().map(|(key, value)| key.len() + value.size()).sum();
         self.snapshot_distance = (bytes / self.options.snapshot_bytes_per_entry.max(1)) as u64;
@@ -164,7 +164,7 @@ impl Raft {
     pub(super) fn on_chunk_received(
         &mut self,
         from: NodeId,
-        (last, at, wanted): (Place, usize, usize),
+        (last, at, wanted): (EntryId, usize, usize),
         round: u64,
         out: &mut Effects<Self>,
     ) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{Cluster, TIMEOUT};
-use rashomon_stores::node::{PartBody, SnapshotBody, Snapshots, Told};
+use rashomon_stores::node::{InFlightMessage, PartBody, SnapshotBody, Snapshots};
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Status};
 use reqwest::{Method, StatusCode};
@@ -25,7 +25,7 @@ async fn begin(cluster: &Cluster, node: NodeId, body: &Value) -> u64 {
 }
 
 /// Waits until snapshot `number` is complete, and returns its consistent cut.
-async fn cut(cluster: &Cluster, number: u64) -> Cut<Status, Told> {
+async fn cut(cluster: &Cluster, number: u64) -> Cut<Status, InFlightMessage> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let mut parts: BTreeMap<NodeId, PartBody> = BTreeMap::new();

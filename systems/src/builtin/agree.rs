@@ -8,13 +8,16 @@ use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_stores::replica::{NodeId, Role, Status};
 
+pub use crate::deprecated::builtin_agree::*;
+
 /// Checks that every node has reported its status, and that all agree on the leader, the commit
 /// index and the data.
 ///
 /// # Errors
 /// Describes the first difference.
 pub fn agree(statuses: &[(Node, Option<Status>)]) -> Result<(), Unsettled> {
-    difference(statuses).map_or(Ok(()), |why| Err(Unsettled { why, state: state(statuses) }))
+    difference(statuses)
+        .map_or(Ok(()), |why| Err(Unsettled { why, state: progress_hash(statuses) }))
 }
 
 fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
@@ -48,7 +51,7 @@ fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
 
 /// Returns a hash of the nodes' applied state, for detecting progress. It ignores terms and
 /// leaders, because elections alone are not progress.
-pub fn state(statuses: &[(Node, Option<Status>)]) -> u64 {
+pub fn progress_hash(statuses: &[(Node, Option<Status>)]) -> u64 {
     let mut hasher = DefaultHasher::new();
     for (node, status) in statuses {
         let applied = status.as_ref().map(|status| (status.applied_index, status.digest));

@@ -113,7 +113,7 @@ pub mod client {
 pub mod snapshot {
     use std::time::Duration;
 
-    use rashomon_stores::node::Told;
+    use rashomon_stores::node::InFlightMessage;
     use rashomon_stores::observe::cut::Cut;
     use rashomon_stores::replica::Status;
 
@@ -122,7 +122,7 @@ pub mod snapshot {
 
     #[derive(Debug)]
     pub struct Snapshot {
-        pub cut: Cut<Status, Told>,
+        pub cut: Cut<Status, InFlightMessage>,
         /// The URLs at which no node responded.
         pub left_out: Vec<String>,
     }

@@ -323,7 +323,7 @@ fn read_error(status: StatusCode, body: &Json) -> Attempt {
 fn read_success(body: &Json, operation: &Operation) -> Attempt {
     if let Some(reads) = body.get("reads") {
         return match Vec::deserialize(reads) {
-            Ok(reads) => Attempt::Done(transactions::done(operation, &reads)),
+            Ok(reads) => Attempt::Done(transactions::result_value(operation, &reads)),
             Err(error) => Attempt::Unsure(format!("reads that are no values: {error}")),
         };
     }

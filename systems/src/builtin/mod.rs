@@ -28,12 +28,14 @@ use rashomon_stores::catalogue::Store;
 use rashomon_stores::eventual::{Conflicts, Settings};
 use rashomon_stores::raft::{self, ReadMode};
 
-use crate::Listed;
+use crate::SystemEntry;
 pub use cluster::address_file;
-pub use own::OwnCore;
+pub use own::CustomCore;
+
+pub use crate::deprecated::builtin::*;
 
 /// The built-in Raft store.
-pub const RAFT: Listed = Listed {
+pub const RAFT: SystemEntry = SystemEntry {
     name: "raft",
     summary: "one leader, a replicated log, linearizable reads and writes",
     settings: "reads=read-index|lease|local, election=MIN..MAX, \
@@ -41,17 +43,17 @@ pub const RAFT: Listed = Listed {
     make,
 };
 /// The built-in CASPaxos store.
-pub const PAXOS: Listed = Listed {
+pub const PAXOS: SystemEntry = SystemEntry {
     name: "paxos",
     summary: "CASPaxos: a register for every key, any node proposes, linearizable",
     settings: "prepare=N, accept=N",
     make,
 };
 /// The built-in single-node store.
-pub const SINGLE: Listed =
-    Listed { name: "single", summary: "one node: the baseline", settings: "", make };
+pub const SINGLE: SystemEntry =
+    SystemEntry { name: "single", summary: "one node: the baseline", settings: "", make };
 /// The built-in eventually consistent store.
-pub const EVENTUAL: Listed = Listed {
+pub const EVENTUAL: SystemEntry = SystemEntry {
     name: "eventual",
     summary: "no leader: any node accepts any request and replicates it",
     settings: "siblings, r=N, w=N, sessions, handoff=off",
@@ -83,7 +85,7 @@ const UNORDERED: &[&str] = &["read", "write", "cas", "add", "increment"];
 /// Returns the names of the operations that `store` supports.
 fn functions(store: Store) -> &'static [&'static str] {
     match store {
-        _ if store.transacts() => TRANSACTIONAL,
+        _ if store.supports_transactions() => TRANSACTIONAL,
         _ if store.appends() => PER_KEY,
         _ => UNORDERED,
     }
@@ -95,7 +97,7 @@ impl System for Builtin {
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
-        if self.0.is_alone() { (1..=1, 1) } else { (1..=NODES_MAX, 5) }
+        if self.0.is_single_node() { (1..=1, 1) } else { (1..=NODES_MAX, 5) }
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
@@ -128,7 +130,7 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
         _ => ReadMode::default(),
     };
     let is_supported = |kind: &FaultKind| match kind {
-        FaultKind::Partition | FaultKind::Link => !store.is_alone(),
+        FaultKind::Partition | FaultKind::Link => !store.is_single_node(),
         FaultKind::Membership => store.changes_members(),
         _ => true,
     };
@@ -143,9 +145,9 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
         },
         has_leader: store.has_leader(),
         changes_members: store.changes_members(),
-        hands_over: store.hands_over(),
+        hands_over: store.transfers_leadership(),
         retries_safe: store.executes_once(),
-        survives_disk_loss: store.outlives_disks(nodes),
+        survives_disk_loss: store.survives_minority_disk_loss(nodes),
         trusts_clocks: reads == ReadMode::Lease,
     })
 }

@@ -10,7 +10,7 @@
 //!     node::serve(&config, async |config| Node::start_core::<Raft>(config, Default::default()).await)?;
 //!     return Ok(());
 //! }
-//! // ... here `OwnCore` is run
+//! // ... here `CustomCore` is run
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
@@ -26,14 +26,14 @@ use super::cluster::{Core, start};
 
 /// A custom protocol core that is compiled into the running binary.
 #[derive(Clone, Debug)]
-pub struct OwnCore {
+pub struct CustomCore {
     /// The core's operations, faults and guarantees.
     pub profile: Profile,
     /// The supported cluster sizes.
     pub nodes: RangeInclusive<u16>,
 }
 
-impl System for OwnCore {
+impl System for CustomCore {
     fn name(&self) -> String {
         self.profile.name.clone()
     }

@@ -7,14 +7,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rashomon_stores::node::server::StatusBody;
-use rashomon_stores::node::{PartBody, SnapshotBody, Told};
-use rashomon_stores::observe::cut::{Cut, Void};
+use rashomon_stores::node::{InFlightMessage, PartBody, SnapshotBody};
+use rashomon_stores::observe::cut::{Cut, CutError};
 use rashomon_stores::replica::{NodeId, Role, Status};
 use reqwest::{Client, RequestBuilder};
 use serde::de::DeserializeOwned;
 
 use super::address_file;
 use rashomon_harness::run::run_dir::RunDir;
+
+pub use crate::deprecated::builtin_snapshot::*;
 
 /// Timeout of one HTTP request.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,7 +50,7 @@ pub enum SnapshotError {
         /// Number of attempts.
         tries: u32,
         /// The reason why the last attempt failed.
-        source: Void,
+        source: CutError,
     },
 }
 
@@ -89,15 +91,18 @@ fn run_urls(path: &Path) -> Result<Vec<String>, SnapshotError> {
 ///
 /// # Errors
 /// When no node responds, or no attempt completes.
-pub async fn take(urls: &[String], timeout: Duration) -> Result<Cut<Status, Told>, SnapshotError> {
+pub async fn take(
+    urls: &[String],
+    timeout: Duration,
+) -> Result<Cut<Status, InFlightMessage>, SnapshotError> {
     let client = Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build();
     let client = client.map_err(SnapshotError::Client)?;
     let nodes = discover_nodes(&client, urls).await?;
-    let mut last_error = Void::Missing(NodeId(0));
+    let mut last_error = CutError::Missing(NodeId(0));
     for _ in 0..MAX_ATTEMPTS {
         match take_once(&client, &nodes, timeout).await {
             Ok(cut) => return Ok(cut),
-            Err(void) => last_error = void,
+            Err(error) => last_error = error,
         }
     }
     Err(SnapshotError::Incomplete { tries: MAX_ATTEMPTS, source: last_error })
@@ -127,7 +132,7 @@ async fn take_once(
     client: &Client,
     nodes: &BTreeMap<NodeId, String>,
     timeout: Duration,
-) -> Result<Cut<Status, Told>, Void> {
+) -> Result<Cut<Status, InFlightMessage>, CutError> {
     let mut last = 0;
     for url in nodes.values() {
         let latest = fetch_json::<SnapshotBody>(client.get(format!("{url}/snapshot"))).await;
@@ -155,7 +160,7 @@ async fn take_once(
             }
         }
         match Cut::of(body.snapshot, &ids, parts.clone()) {
-            Err(Void::Missing(_) | Void::Open(_)) if Instant::now() < deadline => {
+            Err(CutError::Missing(_) | CutError::Open(_)) if Instant::now() < deadline => {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             result => return result,
@@ -169,7 +174,7 @@ async fn fetch_json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, r
 
 /// Returns the members that are missing from the snapshot, according to the nodes that are in it.
 /// Addresses cannot show this, because a node that is down or not yet started has none.
-pub fn left_out(cut: &Cut<Status, Told>) -> BTreeSet<NodeId> {
+pub fn missing_members(cut: &Cut<Status, InFlightMessage>) -> BTreeSet<NodeId> {
     let states = cut.parts.values().map(|part| &part.state);
     let members = states.flat_map(|state| state.voters.iter().chain(&state.learners));
     members.filter(|member| !cut.parts.contains_key(member)).copied().collect()
@@ -177,12 +182,12 @@ pub fn left_out(cut: &Cut<Status, Told>) -> BTreeSet<NodeId> {
 
 /// Whether all nodes of a leaderless store have the same data, and no message in flight would
 /// change it. Returns `None` for a store with a leader, where digests do not show convergence.
-pub fn converged(cut: &Cut<Status, Told>) -> Option<bool> {
+pub fn converged(cut: &Cut<Status, InFlightMessage>) -> Option<bool> {
     let mut states = cut.parts.values().map(|part| &part.state);
     let first = states.next().filter(|first| first.role == Role::Peer && first.digest != 0)?;
     let same = states.all(|state| state.digest == first.digest);
     // A message whose effect is unknown, such as one that was held back, counts as a change.
-    Some(same && cut.on_its_way().all(|(_, _, message)| message.changes == Some(false)))
+    Some(same && cut.in_flight().all(|(_, _, message)| message.changes == Some(false)))
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ use rashomon_stores::kv::{self, Step};
 
 use super::request::{history_value, store_value};
 
+pub use crate::deprecated::builtin_transactions::*;
+
 /// Returns the transaction steps of `operation`, or `None` if it is a single-key operation or has
 /// an unsupported step.
 pub(super) fn steps(operation: &Operation) -> Option<Vec<Step>> {
@@ -43,7 +45,7 @@ fn step(step: &operation::Step) -> Option<Step> {
 
 /// Returns the history value of a successful `operation`. `reads` holds the results of its read
 /// steps, in order.
-pub fn done(operation: &Operation, reads: &[kv::Value]) -> Value {
+pub fn result_value(operation: &Operation, reads: &[kv::Value]) -> Value {
     let mut reads = reads.iter().map(history_value);
     match (&*operation.f, &operation.key) {
         (TRANSACTION, _) => Value::list(operation.steps().into_iter().map(|mut step| {
@@ -77,7 +79,7 @@ mod tests {
         assert_eq!(steps.iter().filter(|step| step.is_read()).count(), 3);
         let read = [kv::Value::Null, kv::Value::list([int(7)]), int(3)];
         let expected = r#"[["r","x",null],["append","x",7],["r","x",[7]],["w","y",2],["r","z",3]]"#;
-        let value = done(&transaction, &read);
+        let value = result_value(&transaction, &read);
         assert_eq!(serde_json::to_string(&value).expect("JSON"), expected);
     }
 
@@ -86,11 +88,11 @@ mod tests {
         let transfer: Operation = "transfer a0 a3 5".parse().expect("a valid operation");
         let change = |key: &str, by| Step::Increment { key: key.into(), by };
         assert_eq!(steps(&transfer), Some(vec![change("a0", -5), change("a3", 5)]));
-        assert_eq!(done(&transfer, &[]), transfer.value);
+        assert_eq!(result_value(&transfer, &[]), transfer.value);
         let read: Operation = "read".parse().expect("a valid operation");
         let mut balances = vec![kv::Value::Null; ACCOUNTS.len()];
         balances[3] = int(5);
-        let Value::Map(pairs) = done(&read, &balances) else { panic!("expected a map") };
+        let Value::Map(pairs) = result_value(&read, &balances) else { panic!("expected a map") };
         let total = pairs.iter().filter_map(|(_, balance)| balance.as_int()).sum::<i64>();
         assert_eq!((pairs.len(), total), (ACCOUNTS.len(), 5));
     }

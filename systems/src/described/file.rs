@@ -599,7 +599,7 @@ request = "PUT /{key}"
             ("nodes = [\"127.0.0.1\"]", Some(1), "write 127.0.0.1:7001"),
             ("start = \"./store\"\n[read]\nrequest = \"/{key}\"", Some(3), "`GET /kv`"),
             ("start = \"./store\"\nfail = [\"never\"]", Some(2), "write a status as in `409`"),
-            ("guarantees = \"speed\"", Some(1), "there are linearizable"),
+            ("guarantees = \"speed\"", Some(1), "expected linearizable"),
             ("port = ", Some(1), ""),
             ("log_patterns = ['(']", Some(1), "is not a regular expression: unclosed group"),
             ("log_patterns = ['panic|']", Some(1), "matches an empty line"),

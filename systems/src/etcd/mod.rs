@@ -41,7 +41,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted, MembershipResult};
@@ -55,7 +55,7 @@ use replica::Revisions;
 use version::Version;
 
 /// The registry entry for etcd.
-pub(crate) const ETCD: Listed = Listed {
+pub(crate) const ETCD: SystemEntry = SystemEntry {
     name: "etcd",
     summary: "etcd as installed here (Debian: etcd-server), linearizable",
     settings: "reads=linearizable|serializable, fencing=on|off, \

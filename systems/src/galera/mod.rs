@@ -27,7 +27,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
@@ -38,7 +38,7 @@ use crate::stress::Stress;
 use session::Session;
 
 /// The registry entry for Galera.
-pub(crate) const GALERA: Listed = Listed {
+pub(crate) const GALERA: SystemEntry = SystemEntry {
     name: "galera",
     summary: "MariaDB Galera Cluster as installed here (Debian: mariadb-server, galera-4), all nodes take writes",
     settings: "wsrep_sync_wait=0..15, isolation=read-committed|repeatable-read|serializable, \

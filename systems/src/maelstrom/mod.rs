@@ -67,13 +67,13 @@ use tokio::task::JoinSet;
 pub use console::Console;
 pub use options::WorkloadOptions;
 pub use protocol::Protocol;
-pub use setup::{Latency, RECOVERY_S, Setup, Spread, find, share};
+pub use setup::{Latency, LatencyDistribution, RECOVERY_S, Setup, parse_availability, parse_name};
 pub use topology::Topology;
 
 use crate::described::settings;
 use crate::faults::Faults;
 use crate::monitor::Monitor;
-use crate::{Listed, command_line};
+use crate::{SystemEntry, command_line};
 use client::{Caller, NoResponse, NodeClient};
 use exchange::Session;
 use names::Names;
@@ -81,8 +81,10 @@ use network::Router;
 use observations::Observations;
 use processes::{Incidents, Processes};
 
+pub use crate::deprecated::maelstrom::*;
+
 /// The registry entry for Maelstrom nodes.
-pub(crate) const MAELSTROM: Listed = Listed {
+pub(crate) const MAELSTROM: SystemEntry = SystemEntry {
     name: "maelstrom",
     summary: "nodes that speak Maelstrom's protocol; see `rashomon maelstrom test`",
     settings: "bin=PROGRAM, args, workload, latency, latency-dist, topology, availability, recovery, names, \

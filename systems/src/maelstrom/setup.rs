@@ -18,7 +18,7 @@ pub const RECOVERY_S: u16 = 10;
 ///
 /// # Errors
 /// When `text` is neither.
-pub fn share(text: &str) -> Result<f64, String> {
+pub fn parse_availability(text: &str) -> Result<f64, String> {
     let share = if text == "total" { Some(1.0) } else { text.parse().ok() };
     let share = share.filter(|share| (0.0..=1.0).contains(share));
     share.ok_or_else(|| "availability must be `total` or a number from 0 to 1".to_owned())
@@ -49,12 +49,12 @@ pub struct Latency {
     /// The mean, in milliseconds.
     pub mean_ms: u32,
     /// The distribution around the mean.
-    pub spread: Spread,
+    pub spread: LatencyDistribution,
 }
 
 /// A distribution of latencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Spread {
+pub enum LatencyDistribution {
     /// Always the mean.
     #[default]
     Constant,
@@ -64,12 +64,12 @@ pub enum Spread {
     Exponential,
 }
 
-impl Spread {
+impl LatencyDistribution {
     /// The names that `--latency-dist` accepts.
-    pub const NAMES: [(&'static str, Spread); 3] = [
-        ("constant", Spread::Constant),
-        ("uniform", Spread::Uniform),
-        ("exponential", Spread::Exponential),
+    pub const NAMES: [(&'static str, LatencyDistribution); 3] = [
+        ("constant", LatencyDistribution::Constant),
+        ("uniform", LatencyDistribution::Uniform),
+        ("exponential", LatencyDistribution::Exponential),
     ];
 }
 
@@ -80,9 +80,9 @@ impl Latency {
             return Duration::ZERO;
         }
         let factor = match self.spread {
-            Spread::Constant => 1.0,
-            Spread::Uniform => rng.random_range(0.0..2.0),
-            Spread::Exponential => -rng.random_range(f64::MIN_POSITIVE..1.0).ln(),
+            LatencyDistribution::Constant => 1.0,
+            LatencyDistribution::Uniform => rng.random_range(0.0..2.0),
+            LatencyDistribution::Exponential => -rng.random_range(f64::MIN_POSITIVE..1.0).ln(),
         };
         Duration::from_millis(self.mean_ms.into()).mul_f64(factor)
     }
@@ -107,7 +107,7 @@ pub(super) fn name_of<T: PartialEq>(names: &[(&'static str, T)], value: &T) -> &
 ///
 /// # Errors
 /// When `name` is unknown. The message lists the known names.
-pub fn find<T: Copy>(what: &str, names: &[(&str, T)], name: &str) -> Result<T, String> {
+pub fn parse_name<T: Copy>(what: &str, names: &[(&str, T)], name: &str) -> Result<T, String> {
     let found = names.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
     found.ok_or_else(|| {
         let known: Vec<&str> = names.iter().map(|(name, _)| *name).collect();
@@ -124,8 +124,11 @@ impl fmt::Display for Setup {
         if self.latency.mean_ms > 0 {
             list.push(("latency", self.latency.mean_ms.to_string()));
         }
-        if self.latency.spread != Spread::default() {
-            list.push(("latency-dist", name_of(&Spread::NAMES, &self.latency.spread).to_owned()));
+        if self.latency.spread != LatencyDistribution::default() {
+            list.push((
+                "latency-dist",
+                name_of(&LatencyDistribution::NAMES, &self.latency.spread).to_owned(),
+            ));
         }
         if self.topology != Topology::default() {
             list.push(("topology", name_of(&Topology::NAMES, &self.topology).to_owned()));
@@ -164,7 +167,7 @@ impl Setup {
         };
         for (name, value) in given {
             match &*name {
-                "workload" => setup.workload = find("workload", &Protocol::NAMES, &value)?,
+                "workload" => setup.workload = parse_name("workload", &Protocol::NAMES, &value)?,
                 "bin" => setup.bin = value,
                 "args" => setup.args = value,
                 "latency" => {
@@ -172,9 +175,11 @@ impl Setup {
                         format!("latency={value}: expected a whole number of milliseconds")
                     })?;
                 }
-                "latency-dist" => setup.latency.spread = find(&name, &Spread::NAMES, &value)?,
-                "topology" => setup.topology = find(&name, &Topology::NAMES, &value)?,
-                "availability" => setup.availability = Some(share(&value)?),
+                "latency-dist" => {
+                    setup.latency.spread = parse_name(&name, &LatencyDistribution::NAMES, &value)?
+                }
+                "topology" => setup.topology = parse_name(&name, &Topology::NAMES, &value)?,
+                "availability" => setup.availability = Some(parse_availability(&value)?),
                 "recovery" => {
                     setup.recovery_s = value.parse().map_err(|_| {
                         format!("recovery={value}: expected a whole number of seconds")

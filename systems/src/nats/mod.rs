@@ -31,7 +31,7 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 use serde_json::Value as Json;
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
@@ -43,7 +43,7 @@ use client::NatsConnection;
 use peers::Peers;
 
 /// The registry entry for NATS.
-pub(crate) const NATS: Listed = Listed {
+pub(crate) const NATS: SystemEntry = SystemEntry {
     name: "nats",
     summary: "NATS JetStream as installed here (Debian: nats-server), its key-value store and streams",
     settings: "reads=direct|leader, replicas=1, sync_interval=always, \

@@ -33,10 +33,10 @@ use crate::hosted::{self, Database, Hosted};
 use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
-use crate::{Listed, etcd, postgres};
+use crate::{SystemEntry, etcd, postgres};
 
 /// The registry entry for Patroni.
-pub(crate) const PATRONI: Listed = Listed {
+pub(crate) const PATRONI: SystemEntry = SystemEntry {
     name: "patroni",
     summary: "PostgreSQL with replication and failover by Patroni (Debian: patroni, etcd-server)",
     settings: "synchronous_mode=off|on, isolation=read-committed|repeatable-read|serializable, \

@@ -23,7 +23,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
@@ -34,7 +34,7 @@ use crate::stress::Stress;
 use session::Session;
 
 /// The registry entry for PostgreSQL.
-pub(crate) const POSTGRES: Listed = Listed {
+pub(crate) const POSTGRES: SystemEntry = SystemEntry {
     name: "postgres",
     summary: "PostgreSQL as installed here (Debian: postgresql), one server, serializable",
     settings: "isolation=read-committed|repeatable-read|serializable, \

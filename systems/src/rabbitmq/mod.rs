@@ -29,7 +29,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
@@ -40,7 +40,7 @@ use client::{Drained, RabbitConnection};
 use version::Version;
 
 /// The registry entry for RabbitMQ.
-pub(crate) const RABBITMQ: Listed = Listed {
+pub(crate) const RABBITMQ: SystemEntry = SystemEntry {
     name: "rabbitmq",
     summary: "RabbitMQ as installed here (Debian: rabbitmq-server), a replicated queue",
     settings: "queue=quorum|mirrored, confirms=off, \

@@ -25,14 +25,14 @@ use redis::{Cmd, RedisError, cmd};
 
 use super::client::{RedisConnection, STATUS_TIMEOUT};
 use super::{Redis, SERVER_PORT, START_SCRIPT};
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{Database, Hosted};
 use crate::monitor::Rules;
 
 /// The registry entry for Redis Cluster.
-pub(crate) const REDIS_CLUSTER: Listed = Listed {
+pub(crate) const REDIS_CLUSTER: SystemEntry = SystemEntry {
     name: "redis-cluster",
     summary: "Redis Cluster as installed here (Debian: redis-server), may lose acknowledged writes",
     settings: "min-replicas-to-write=1, wait=1, appendfsync=always, \

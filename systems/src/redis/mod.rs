@@ -27,7 +27,7 @@ use rashomon_nemesis::{Launch, Node};
 
 pub(crate) use cluster::REDIS_CLUSTER;
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Endpoints, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
@@ -36,7 +36,7 @@ use crate::program::{self, Binary, CommonSettings};
 use crate::stress::{self, Stress};
 
 /// The registry entry for Redis.
-pub(crate) const REDIS: Listed = Listed {
+pub(crate) const REDIS: SystemEntry = SystemEntry {
     name: "redis",
     summary: "Redis with Sentinel as installed here (Debian: redis-server), may lose acknowledged writes",
     settings: "min-replicas-to-write=1, wait=1, appendfsync=always, \

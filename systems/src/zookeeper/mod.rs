@@ -29,7 +29,7 @@ use rashomon_nemesis::{Launch, Node};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::Listed;
+use crate::SystemEntry;
 use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
@@ -38,7 +38,7 @@ use crate::stress::Stress;
 use client::ZooKeeperConnection;
 
 /// The registry entry for ZooKeeper.
-pub(crate) const ZOOKEEPER: Listed = Listed {
+pub(crate) const ZOOKEEPER: SystemEntry = SystemEntry {
     name: "zookeeper",
     summary: "ZooKeeper as installed here (Debian: zookeeper), reads may be stale",
     settings: "sync=true, \

@@ -1,7 +1,7 @@
 //! Planted bugs in causality tracking and conflict resolution.
 
 use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[Entry] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "a write is timestamped with the local clock, ignoring other nodes' timestamps",
             wild: "Cassandra's and Riak's last-write-wins by wall clock (Kingsbury, 2013)",
-            shows: Shows::Broken("read-your-writes"),
+            shows: BugSymptom::Broken("read-your-writes"),
             fault: "clock skew",
             hunt: Hunt { workload: "register", nemesis: "clock", nodes: 3, reads: "read-index" },
         },
@@ -25,7 +25,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "timestamps are whole seconds, and ties are broken by arrival order",
             wild: "Cassandra's timestamps before ties were broken by value",
-            shows: Shows::Broken("convergence"),
+            shows: BugSymptom::Broken("convergence"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
@@ -38,7 +38,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "merging two replicas' states keeps only one of their concurrent values",
             wild: "Riak with allow_mult off (Kingsbury, 2013)",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "writes on both sides of a partition",
             hunt: Hunt {
                 workload: "register",
@@ -56,7 +56,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "a write replaces all versions on its node, even those its client has not seen",
             wild: "per-server version vectors without dots (Preguiça et al. 2010)",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
@@ -69,7 +69,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "a write replaces no version, not even those that its client has seen",
             wild: "sibling explosion (Riak, before dotted version vectors)",
-            shows: Shows::Broken("no-false-concurrency"),
+            shows: BugSymptom::Broken("no-false-concurrency"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
@@ -82,7 +82,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Durability,
             broken: "a restarted node resets its update counter, and so reuses version numbers",
             wild: "riak_kv#679: an actor's counter restarts",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "crash a node",
             hunt: Hunt { workload: "register", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
@@ -95,7 +95,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "merging two replicas of a set keeps the larger one instead of their union",
             wild: "a set stored in a register (Kingsbury, 2013)",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "additions on both sides of a partition",
             hunt: Hunt { workload: "set", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
@@ -109,7 +109,7 @@ pub(super) const TABLE: &[Entry] = &[
             broken: "merging two replicas of a counter keeps the larger one instead of combining \
                      them",
             wild: "a counter without per-node components (Shapiro et al. 2011)",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "additions on both sides of a partition",
             hunt: Hunt { workload: "counter", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
@@ -122,7 +122,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "a restarted node does not restore its hybrid logical clock",
             wild: "interfold#1669",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "clock skew and crashes",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -135,7 +135,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Causality,
             broken: "version vectors are pruned to the three nodes with the most writes",
             wild: "riak_core#613",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "overwritten versions reappear, but later writes usually replace them unnoticed",
             ),
             fault: "any fault",

@@ -1,7 +1,7 @@
 //! Controls: changes that look like bugs but violate no guarantee.
 
 use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[Entry] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Replication,
             broken: "every message is sent twice",
             wild: "at-least-once delivery",
-            shows: Shows::Nothing("merging states is idempotent"),
+            shows: BugSymptom::Nothing("merging states is idempotent"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",
@@ -30,7 +30,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Repair,
             broken: "anti-entropy runs at a tenth of the usual rate",
             wild: "an overcautious setting",
-            shows: Shows::Nothing("replicas still converge, only later"),
+            shows: BugSymptom::Nothing("replicas still converge, only later"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",
@@ -48,7 +48,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Reads,
             broken: "every read sends its result to all replicas",
             wild: "read repair with probability 1",
-            shows: Shows::Nothing("the extra repairs carry only valid states"),
+            shows: BugSymptom::Nothing("the extra repairs carry only valid states"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",

@@ -22,6 +22,8 @@ use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::Key;
 use crate::replica::Effects;
 
+pub use crate::deprecated::eventual_mutants::*;
+
 /// A planted bug or control for the eventual store. Its entry in [`table`] has the same name in
 /// kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +98,7 @@ pub fn table() -> impl Iterator<Item = &'static Mutant> {
 
 /// Returns the settings under which to search for the bug `name`, or the defaults for an unknown
 /// name.
-pub fn hunted_in(name: &str) -> Settings {
+pub fn settings_for(name: &str) -> Settings {
     let entry = entries().find(|(_, _, mutant)| mutant.name == name);
     entry.map_or(Settings::DEFAULT, |(_, settings, _)| *settings)
 }

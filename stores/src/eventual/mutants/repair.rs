@@ -1,7 +1,7 @@
 //! Planted bugs in deletion, hinted handoff, read repair and anti-entropy.
 
 use super::{Bug, Entry, LWW, SESSIONS};
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[Entry] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Deletion,
             broken: "a deleted key is removed without leaving a tombstone",
             wild: "Dynamo-style stores without tombstones",
-            shows: Shows::Broken("no-resurrection"),
+            shows: BugSymptom::Broken("no-resurrection"),
             fault: "a node that misses the deletion",
             hunt: Hunt { workload: "delete", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
@@ -26,7 +26,7 @@ pub(super) const TABLE: &[Entry] = &[
             broken: "a node removes tombstones after a fixed delay, even if some replicas lack \
                      them",
             wild: "Cassandra's gc_grace_seconds, Riak's delete_mode (riak_kv#1094)",
-            shows: Shows::Broken("no-resurrection"),
+            shows: BugSymptom::Broken("no-resurrection"),
             fault: "a partition that outlasts the delay",
             hunt: Hunt { workload: "delete", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
@@ -39,7 +39,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Repair,
             broken: "anti-entropy never compares some leaves of the Merkle trees",
             wild: "off-by-one ranges in anti-entropy",
-            shows: Shows::Broken("convergence"),
+            shows: BugSymptom::Broken("convergence"),
             fault: "lost messages",
             hunt: Hunt {
                 workload: "register",
@@ -57,7 +57,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Repair,
             broken: "hinted handoff delivers an old write with a new timestamp",
             wild: "hinted handoff with new timestamps",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "a partition that heals",
             hunt: Hunt {
                 workload: "register",
@@ -75,7 +75,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Repair,
             broken: "read repair writes the older of two versions back",
             wild: "an inverted comparison",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "nodes that miss writes",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -88,7 +88,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Deletion,
             broken: "a deleted key is garbage-collected although it has been rewritten",
             wild: "a non-atomic check and removal",
-            shows: Shows::Invariant("a node garbage-collects a key that has a value"),
+            shows: BugSymptom::Invariant("a node garbage-collects a key that has a value"),
             fault: "a write while the garbage collection message is in flight",
             hunt: Hunt { workload: "delete", nemesis: "link", nodes: 5, reads: "read-index" },
         },

@@ -1,7 +1,7 @@
 //! Planted bugs in the content and timing of replies to clients.
 
 use super::{Bug, Entry, QUORUMS, SESSIONS, SIBLINGS};
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[Entry] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Durability,
             broken: "a write is acknowledged before it is durable",
             wild: "Cassandra's periodic commit log",
-            shows: Shows::Broken("no-lost-writes"),
+            shows: BugSymptom::Broken("no-lost-writes"),
             fault: "crash a node",
             hunt: Hunt { workload: "register", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
@@ -25,7 +25,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Replication,
             broken: "the write quorum counts messages sent instead of acknowledgements",
             wild: "sloppy quorums counted as quorums (Dynamo, 4.6)",
-            shows: Shows::Broken("read-your-writes"),
+            shows: BugSymptom::Broken("read-your-writes"),
             fault: "isolate a node",
             hunt: Hunt {
                 workload: "set",
@@ -43,7 +43,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Reads,
             broken: "a read waits for a quorum but returns only the coordinator's local value",
             wild: "quorum responses that are counted but not merged",
-            shows: Shows::Broken("read-your-writes"),
+            shows: BugSymptom::Broken("read-your-writes"),
             fault: "delayed messages",
             hunt: Hunt {
                 workload: "set",
@@ -61,7 +61,7 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Sessions,
             broken: "reads ignore the client's session token",
             wild: "session tokens that load balancers drop",
-            shows: Shows::Broken("read-your-writes"),
+            shows: BugSymptom::Broken("read-your-writes"),
             fault: "a client that switches to another node",
             hunt: Hunt {
                 workload: "register",

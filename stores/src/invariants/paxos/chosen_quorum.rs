@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use crate::kv::Key;
 use crate::paxos::message::{Ballot, Body, Message};
 use crate::replica::NodeId;
-use crate::witness::{Breach, Promise};
+use crate::witness::{InvariantViolation, Promise};
 
 /// The highest ballot for which each acceptor has sent `Accepted`, by key.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +39,7 @@ impl ChosenQuorum {
         key: &Key,
         ballot: Ballot,
         accepted: &[NodeId],
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let last_accepted =
             |node: NodeId| self.0.get(key).and_then(|nodes| nodes.get(&node)).copied();
         let others = accepted.iter().copied().filter(|node| *node != proposer);
@@ -56,7 +56,7 @@ impl ChosenQuorum {
             "{proposer} considers {key} chosen at ballot {ballot}, counting {node}, which has \
              {last}"
         );
-        Err(Breach::new("chosen quorum", what))
+        Err(InvariantViolation::new("chosen quorum", what))
     }
 }
 

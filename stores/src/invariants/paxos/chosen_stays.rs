@@ -11,7 +11,7 @@ use std::ops::Bound;
 use crate::kv::Key;
 use crate::paxos::message::Ballot;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// The proposal history of every key.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl ChosenStays {
         key: &Key,
         ballot: Ballot,
         parent: Ballot,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let known = self.0.entry(key.clone()).or_default();
         let parent = if parent == Ballot::NONE { known.collected } else { parent };
         known.parents.insert(ballot, parent);
@@ -45,7 +45,7 @@ impl ChosenStays {
     }
 
     /// Records a chosen ballot, and checks that all higher proposals descend from it.
-    pub(super) fn chosen(&mut self, key: &Key, ballot: Ballot) -> Result<(), Breach> {
+    pub(super) fn chosen(&mut self, key: &Key, ballot: Ballot) -> Result<(), InvariantViolation> {
         let known = self.0.entry(key.clone()).or_default();
         known.chosen.insert(ballot);
         let mut later = known.parents.range((Bound::Excluded(ballot), Bound::Unbounded));
@@ -66,7 +66,12 @@ impl ChosenStays {
     }
 }
 
-fn check_descends(key: &Key, ballot: Ballot, parent: Ballot, chosen: Ballot) -> Result<(), Breach> {
+fn check_descends(
+    key: &Key,
+    ballot: Ballot,
+    parent: Ballot,
+    chosen: Ballot,
+) -> Result<(), InvariantViolation> {
     if parent >= chosen {
         return Ok(());
     }
@@ -74,7 +79,7 @@ fn check_descends(key: &Key, ballot: Ballot, parent: Ballot, chosen: Ballot) -> 
         "{key} is proposed at ballot {ballot} based on ballot {parent}, ignoring the state \
          chosen at ballot {chosen}"
     );
-    Err(Breach::new("chosen stays", what))
+    Err(InvariantViolation::new("chosen stays", what))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::paxos::membership::{Configuration, Members};
 use crate::paxos::message::{Ballot, Epoch};
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// The configurations that nodes have adopted, by epoch.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +32,7 @@ impl Configurations {
         node: NodeId,
         configuration: &Arc<Configuration>,
         chosen: impl Iterator<Item = (&'a Key, Ballot)>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let epoch = configuration.epoch;
         if let Some(known) = self.0.get(&epoch) {
             if known == configuration {
@@ -40,7 +40,7 @@ impl Configurations {
             }
             let what =
                 format!("{node} adopts {configuration:?}, but epoch {epoch} already has {known:?}");
-            return Err(Breach::new("one configuration", what));
+            return Err(InvariantViolation::new("one configuration", what));
         }
         self.0.insert(epoch, configuration.clone());
         for (key, ballot) in chosen {
@@ -50,7 +50,7 @@ impl Configurations {
                     "in configuration {epoch} a quorum may miss the state of {key}, which was \
                      chosen at ballot {ballot}"
                 );
-                return Err(Breach::new("nothing left behind", what));
+                return Err(InvariantViolation::new("nothing left behind", what));
             }
         }
         Ok(())
@@ -107,8 +107,9 @@ mod tests {
         quorums.into_iter().all(|quorum| {
             let indices = (0..nodes.len()).filter(|index| quorum & 1 << index != 0);
             let quorum: BTreeSet<NodeId> = indices.map(|index| nodes[index]).collect();
-            !accepting
-                .accepted(&all.iter().filter(|node| !quorum.contains(node)).copied().collect())
+            !accepting.is_accept_quorum(
+                &all.iter().filter(|node| !quorum.contains(node)).copied().collect(),
+            )
         })
     }
 

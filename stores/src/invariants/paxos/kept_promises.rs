@@ -16,7 +16,7 @@ use crate::paxos::acceptor::{CONFIGURATION, RESERVED, Record, promise_slot, stat
 use crate::paxos::message::{Ballot, Body, Epoch, Message};
 use crate::replica::NodeId;
 
-use crate::witness::{Breach, Occasion, Records};
+use crate::witness::{InvariantViolation, Occasion, Records};
 
 const NAME: &str = "kept promises";
 
@@ -67,7 +67,7 @@ impl KeptPromises {
         node: NodeId,
         message: &Message,
         disk: &Records<Paxos>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         let key = &message.key;
         let collected = self.collected.get(key).copied().unwrap_or_default();
         // A promise also reports the last accepted ballot, possibly for the first time.
@@ -90,7 +90,8 @@ impl KeptPromises {
         let epoch = self.epochs.entry(node).or_default();
         *epoch = (*epoch).max(ballot.epoch);
         let known = self.nodes.entry(node).or_default().entry(key.clone()).or_default();
-        let violation = |what: String| Err(Breach::new(NAME, format!("{node}, key {key}: {what}")));
+        let violation =
+            |what: String| Err(InvariantViolation::new(NAME, format!("{node}, key {key}: {what}")));
         if adopted < ballot.epoch {
             return violation(format!(
                 "ballot {ballot} is promised, but the disk only has configuration {adopted}"
@@ -127,7 +128,7 @@ impl KeptPromises {
     }
 
     /// Checks a restarted node against its promises. Returns the number of keys checked.
-    pub(super) fn recovered(&self, node: NodeId, core: &Paxos) -> Result<u64, Breach> {
+    pub(super) fn recovered(&self, node: NodeId, core: &Paxos) -> Result<u64, InvariantViolation> {
         let mut kept = 0;
         let (acceptor, epoch) = (core.acceptor(), core.configuration().epoch);
         if let Some(known) = self.epochs.get(&node).filter(|known| epoch < **known) {
@@ -135,7 +136,7 @@ impl KeptPromises {
                 "{node} made promises in configuration {known}, but restarts in configuration \
                  {epoch}"
             );
-            return Err(Breach::new(NAME, what));
+            return Err(InvariantViolation::new(NAME, what));
         }
         let sorted: BTreeMap<_, _> = self.nodes.get(&node).into_iter().flatten().collect();
         for (key, known) in sorted {
@@ -148,7 +149,7 @@ impl KeptPromises {
                      with {} and {}",
                     known.promised, known.accepted, cell.promised, cell.accepted
                 );
-                return Err(Breach::new(NAME, what).at(Occasion::Restart));
+                return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
             }
             kept += 1;
         }
@@ -157,14 +158,18 @@ impl KeptPromises {
 }
 
 /// Checks that `ballot` is reserved on disk, so that it cannot be reused after a crash.
-fn check_reserved(node: NodeId, ballot: Ballot, disk: &Records<Paxos>) -> Result<(), Breach> {
+fn check_reserved(
+    node: NodeId,
+    ballot: Ballot,
+    disk: &Records<Paxos>,
+) -> Result<(), InvariantViolation> {
     match disk.get(&RESERVED) {
         Some(Record::Reserved(counter)) if *counter > ballot.counter => Ok(()),
         found => {
             let what = format!(
                 "{node} uses ballot {ballot} before it is durably reserved; the disk has {found:?}"
             );
-            Err(Breach::new(NAME, what))
+            Err(InvariantViolation::new(NAME, what))
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::paxos::message::Message;
 use crate::paxos::{Note, Paxos};
 use crate::replica::{NodeId, RequestId};
 
-use crate::witness::{Breach, Promise, Records, Witness};
+use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
 use chosen_quorum::ChosenQuorum;
 use chosen_stays::ChosenStays;
 use configurations::Configurations;
@@ -23,7 +23,7 @@ use read_safety::ReadSafety;
 
 /// The invariant checker for CASPaxos.
 #[derive(Clone, Debug, Default)]
-pub struct PaxosWitness {
+pub struct PaxosInvariants {
     one_proposal: OneProposal,
     chosen_stays: ChosenStays,
     configurations: Configurations,
@@ -53,8 +53,8 @@ struct Coverage {
     promises_kept: u64,
 }
 
-impl Witness<Paxos> for PaxosWitness {
-    fn noted(&mut self, node: NodeId, note: &Note, _: &Paxos) -> Result<(), Breach> {
+impl InvariantChecker<Paxos> for PaxosInvariants {
+    fn noted(&mut self, node: NodeId, note: &Note, _: &Paxos) -> Result<(), InvariantViolation> {
         let counters = &mut self.coverage;
         match note {
             Note::Prepared { .. } => counters.prepared += 1,
@@ -99,7 +99,7 @@ impl Witness<Paxos> for PaxosWitness {
             }
             Note::Rescans { keys } => counters.rescanned += *keys as u64,
             Note::Nonsense { from, why } => {
-                return Err(Breach::new(
+                return Err(InvariantViolation::new(
                     "sense",
                     format!("{node} received an invalid message from {from}: {why}"),
                 ));
@@ -108,7 +108,7 @@ impl Witness<Paxos> for PaxosWitness {
         Ok(())
     }
 
-    fn stepped(&mut self, _: NodeId, _: &Paxos) -> Result<(), Breach> {
+    fn stepped(&mut self, _: NodeId, _: &Paxos) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -128,7 +128,12 @@ impl Witness<Paxos> for PaxosWitness {
         self.read_safety.read_arrived(read, key);
     }
 
-    fn answered(&mut self, node: NodeId, read: RequestId, _: &Paxos) -> Result<(), Breach> {
+    fn answered(
+        &mut self,
+        node: NodeId,
+        read: RequestId,
+        _: &Paxos,
+    ) -> Result<(), InvariantViolation> {
         self.read_safety.check_read(node, read)
     }
 
@@ -137,11 +142,11 @@ impl Witness<Paxos> for PaxosWitness {
         promise: &Promise<Message>,
         _: &Paxos,
         disk: &Records<Paxos>,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         self.kept_promises.check_sent(promise.from, &promise.message, disk)
     }
 
-    fn recovered(&mut self, node: NodeId, core: &Paxos) -> Result<(), Breach> {
+    fn recovered(&mut self, node: NodeId, core: &Paxos) -> Result<(), InvariantViolation> {
         self.coverage.promises_kept += self.kept_promises.recovered(node, core)?;
         // The initial configuration is never announced by an event, and no state is chosen before
         // it.
@@ -150,7 +155,7 @@ impl Witness<Paxos> for PaxosWitness {
 
     fn crashed(&mut self, _: NodeId) {}
 
-    fn glanced(&mut self, _: &[(NodeId, &Paxos)], _: bool) -> Result<(), Breach> {
+    fn glanced(&mut self, _: &[(NodeId, &Paxos)], _: bool) -> Result<(), InvariantViolation> {
         Ok(())
     }
 

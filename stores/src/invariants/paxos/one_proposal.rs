@@ -8,7 +8,7 @@ use crate::kv::Key;
 use crate::paxos::message::Ballot;
 use crate::replica::NodeId;
 
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// The proposer of each key and ballot.
 #[derive(Clone, Debug, Default)]
@@ -21,10 +21,10 @@ impl OneProposal {
         node: NodeId,
         key: &Key,
         ballot: Ballot,
-    ) -> Result<(), Breach> {
+    ) -> Result<(), InvariantViolation> {
         match self.0.insert((key.clone(), ballot), node) {
             None => Ok(()),
-            Some(before) => Err(Breach::new(
+            Some(before) => Err(InvariantViolation::new(
                 "one proposal",
                 format!(
                     "{before} and then {node} propose a state of {key} at the same ballot {ballot}"

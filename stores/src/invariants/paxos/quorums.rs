@@ -11,7 +11,7 @@ use crate::paxos::message::Ballot;
 use crate::replica::{NodeId, NodeSet};
 
 use super::configurations::Configurations;
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// A proposer, a key and a ballot.
 type Proposal<'a> = (NodeId, &'a Key, Ballot);
@@ -21,8 +21,10 @@ pub(super) fn promised(
     known: &Configurations,
     proposal: Proposal<'_>,
     by: &[NodeId],
-) -> Result<(), Breach> {
-    check(known, proposal, by, "promises", |configuration| configuration.promised(by.iter()))
+) -> Result<(), InvariantViolation> {
+    check(known, proposal, by, "promises", |configuration| {
+        configuration.is_prepare_quorum(by.iter())
+    })
 }
 
 /// Checks that the acceptances from the nodes in `by` form an accept quorum.
@@ -30,8 +32,8 @@ pub(super) fn accepted(
     known: &Configurations,
     proposal: Proposal<'_>,
     by: &[NodeId],
-) -> Result<(), Breach> {
-    let enough = |it: &Configuration| it.accepted(&by.iter().copied().collect());
+) -> Result<(), InvariantViolation> {
+    let enough = |it: &Configuration| it.is_accept_quorum(&by.iter().copied().collect());
     check(known, proposal, by, "acceptances", enough)
 }
 
@@ -40,7 +42,7 @@ pub(super) fn retired(
     known: &Configurations,
     proposal: Proposal<'_>,
     by: &[NodeId],
-) -> Result<(), Breach> {
+) -> Result<(), InvariantViolation> {
     let enough = |it: &Configuration| it.members.nodes.keys().all(|node| by.contains(node));
     check(known, proposal, by, "retirements", enough)
 }
@@ -51,7 +53,7 @@ fn check(
     by: &[NodeId],
     kind: &str,
     enough: impl Fn(&Configuration) -> bool,
-) -> Result<(), Breach> {
+) -> Result<(), InvariantViolation> {
     let Some(configuration) = known.get(ballot.epoch) else { return Ok(()) };
     let acceptors = configuration.acceptors();
     let outsiders = by.iter().copied().filter(|node| !acceptors.contains(node)).collect();
@@ -65,7 +67,7 @@ fn check(
         "{proposer} counts {kind} from {by} for {key} at ballot {ballot}, but {problem}; the \
          acceptors are {acceptors}"
     );
-    Err(Breach::new("quorums", what))
+    Err(InvariantViolation::new("quorums", what))
 }
 
 fn names(nodes: &NodeSet) -> String {

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use crate::kv::Key;
 use crate::paxos::message::Ballot;
 use crate::replica::{NodeId, RequestId};
-use crate::witness::Breach;
+use crate::witness::InvariantViolation;
 
 /// The chosen ballots that each node knows of, and the minimum ballot for each pending read.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +52,11 @@ impl ReadSafety {
     }
 
     /// Checks that `node` served `read` from a sufficiently recent ballot.
-    pub(super) fn check_read(&mut self, node: NodeId, read: RequestId) -> Result<(), Breach> {
+    pub(super) fn check_read(
+        &mut self,
+        node: NodeId,
+        read: RequestId,
+    ) -> Result<(), InvariantViolation> {
         let Some((key, required)) = self.reads.remove(&read) else { return Ok(()) };
         let own = self.chosen.get(&key).and_then(|nodes| nodes.get(&node)).copied();
         let own = match own {
@@ -64,7 +68,7 @@ impl ReadSafety {
             "{node} serves a stale read of {key}: {own}, but ballot {required} was already chosen \
              when the read arrived"
         );
-        Err(Breach::new("read safety", what))
+        Err(InvariantViolation::new("read safety", what))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Planted bugs in the acceptor.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "an acceptor accepts a ballot below the one it has promised",
             wild: "Lamport, The Part-Time Parliament (1998), B3; Rystsov, CASPaxos §2.2",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "two compare-and-sets succeed on one value: acknowledged writes are lost",
             ),
             fault: "concurrent proposals and delayed messages",
@@ -31,7 +31,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "after a crash, an acceptor's promise falls back to its last accepted ballot",
             wild: "Rystsov, CASPaxos §2.2: both are persisted; Chandra et al., Paxos Made Live \
                    (2007), §5.1",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a preempted proposal is still chosen: acknowledged writes are lost",
             ),
             fault: "crash acceptors between the phases of two competing proposals",
@@ -46,7 +46,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "an acceptor responds before its promise or accepted state is fsynced",
             wild: "Jepsen: etcd, Redpanda and others run without fsync; Lamport 1998 requires \
                    stable storage",
-            shows: Shows::Anomaly("a chosen value that only one disk holds is lost"),
+            shows: BugSymptom::Anomaly("a chosen value that only one disk holds is lost"),
             fault: "simultaneous power loss on several nodes",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
@@ -58,7 +58,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "a promise omits the accepted state if another node proposed it",
             wild: "Lamport 1998, B3(B): LastVote carries the vote",
-            shows: Shows::Anomaly("later proposals ignore acknowledged writes, which are lost"),
+            shows: BugSymptom::Anomaly(
+                "later proposals ignore acknowledged writes, which are lost",
+            ),
             fault: "none needed: two nodes writing the same key suffice",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
         },
@@ -70,7 +72,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "an acceptor accepts a ballot without raising its promise to that ballot",
             wild: "Lamport, Paxos Made Simple (2001): an accepted proposal binds like a promise",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "a lower ballot can be accepted later; clients notice only if it is also chosen",
             ),
             fault: "competing proposers and delayed messages",

@@ -1,7 +1,7 @@
 //! Planted bugs in the garbage collection of tombstones.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a tombstone is erased once a quorum holds it, instead of all acceptors",
             wild: "Rystsov, CASPaxos §3.1, step 2a; resurrected rows of Cassandra, \
                    gc_grace_seconds",
-            shows: Shows::Anomaly("a deleted value comes back"),
+            shows: BugSymptom::Anomaly("a deleted value comes back"),
             fault: "isolate a node while a key is deleted",
             hunt: Hunt {
                 workload: "delete",
@@ -29,7 +29,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Deletion,
             broken: "a proposer keeps its cached state of a key whose tombstone is erased",
             wild: "Rystsov, CASPaxos §3.1, step 2b",
-            shows: Shows::Anomaly("a deleted value comes back"),
+            shows: BugSymptom::Anomaly("a deleted value comes back"),
             fault: "write a key through one node and delete it through another",
             hunt: Hunt { workload: "delete", nemesis: "link,pause", nodes: 3, reads: "read-index" },
         },
@@ -41,7 +41,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Deletion,
             broken: "an acceptor accepts proposals that predate a tombstone collection",
             wild: "Rystsov, CASPaxos §3.1, step 2c",
-            shows: Shows::Anomaly("a long-delayed message resurrects a deleted value"),
+            shows: BugSymptom::Anomaly("a long-delayed message resurrects a deleted value"),
             fault: "messages delayed for seconds",
             hunt: Hunt {
                 workload: "delete",
@@ -60,7 +60,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
                      retries",
             wild: "a gap in CASPaxos §3.1, which has no sessions; RIFL (Lee et al., SOSP 2015), \
                    §3.4: garbage collection of completion records",
-            shows: Shows::Anomaly("a retried command takes effect twice"),
+            shows: BugSymptom::Anomaly("a retried command takes effect twice"),
             fault: "a client retries an executed command after its key was deleted",
             hunt: Hunt { workload: "delete", nemesis: "link,pause", nodes: 5, reads: "read-index" },
         },

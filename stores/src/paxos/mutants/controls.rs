@@ -2,7 +2,7 @@
 //! positive.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "ballot counters increase in steps of ten",
             wild: "Lamport 1998: any unbounded set of numbers will do",
-            shows: Shows::Nothing("only the order of ballots matters"),
+            shows: BugSymptom::Nothing("only the order of ballots matters"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -24,7 +24,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "an acceptor sends every acknowledgement twice",
             wild: "Lamport 1998, §1.3: messengers may deliver a message more than once",
-            shows: Shows::Nothing("responses are deduplicated by sender"),
+            shows: BugSymptom::Nothing("responses are deduplicated by sender"),
             fault: "lost and duplicated messages",
             hunt: Hunt {
                 workload: "append",
@@ -41,7 +41,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "every proposal runs the prepare phase",
             wild: "CASPaxos without §2.2.1",
-            shows: Shows::Nothing("proposals only take an extra round trip"),
+            shows: BugSymptom::Nothing("proposals only take an extra round trip"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -53,7 +53,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "every proposal carries a single request, without batching",
             wild: "CASPaxos as described in the paper",
-            shows: Shows::Nothing("requests only stay queued for longer"),
+            shows: BugSymptom::Nothing("requests only stay queued for longer"),
             fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 3, reads: "read-index" },
         },

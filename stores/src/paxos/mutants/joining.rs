@@ -1,10 +1,11 @@
 //! Planted bugs in membership changes.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-const SHOWS: Shows =
-    Shows::Invariant("a quorum of the new members may miss a value that the old members chose");
+const SYMPTOM: BugSymptom = BugSymptom::Invariant(
+    "a quorum of the new members may miss a value that the old members chose",
+);
 
 const HUNT: Hunt = Hunt {
     workload: "register",
@@ -22,7 +23,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "new members take over without the keys being re-proposed to them",
             wild: "Rystsov, CASPaxos §2.3: the identity transition for every key; the README of \
                    gryadka, growing a cluster",
-            shows: SHOWS,
+            shows: SYMPTOM,
             fault: "membership changes",
             hunt: HUNT,
         },
@@ -35,7 +36,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "the new members replace the old ones without a joint configuration",
             wild: "Rystsov, CASPaxos §2.3: the accept quorum grows before the prepare quorum; \
                    Ongaro (2014), §4.3",
-            shows: SHOWS,
+            shows: SYMPTOM,
             fault: "membership changes",
             hunt: HUNT,
         },
@@ -47,7 +48,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "promises and acceptances from removed nodes are counted",
             wild: "this project, found in simulation: a removed node resurrected a deleted value",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "a removed node may hold the value of a key that has since been deleted",
             ),
             fault: "remove a node while it is isolated",
@@ -61,7 +62,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a rejoining node keeps the stale state from its earlier membership",
             wild: "Rystsov, CASPaxos §2.3; replicas that return with old data",
-            shows: Shows::Invariant("a deleted key may come back"),
+            shows: BugSymptom::Invariant("a deleted key may come back"),
             fault: "remove a node and add it again",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -73,7 +74,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a membership change re-proposes only the first page of keys",
             wild: "pagination that never fetches the next page",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "a quorum of the new members may miss a value that the old members chose",
             ),
             fault: "membership changes, with more than one page of keys",

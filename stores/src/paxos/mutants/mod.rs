@@ -13,7 +13,7 @@ use std::mem;
 use std::str::FromStr;
 
 use super::key_state::Phase;
-use super::message::Want;
+use super::message::KeyOperation;
 use super::{Options, Paxos, QuorumError, Quorums, Settings};
 use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{Command, Key, Output, Register};
@@ -172,8 +172,10 @@ impl Paxos {
         out: &mut Effects<Self>,
     ) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
-        let (reads, writes) =
-            key_state.queue.drain(..).partition(|pending| matches!(pending.want, Want::Read));
+        let (reads, writes) = key_state
+            .queue
+            .drain(..)
+            .partition(|pending| matches!(pending.want, KeyOperation::Read));
         key_state.queue = writes;
         for read in reads {
             self.reply(read.origin, key, Ok(Output::Value(state.value().clone())), out);

@@ -1,7 +1,7 @@
 //! Planted bugs in the proposer.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a proposer builds on the first state it receives instead of the one with the \
                      highest ballot",
             wild: "Lamport 1998, B3(B); the MIT 6.824 Paxos lab",
-            shows: Shows::Anomaly("acknowledged writes are lost, and old values come back"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost, and old values come back"),
             fault: "make a node miss writes, for example with a partition",
             hunt: Hunt {
                 workload: "append",
@@ -30,7 +30,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "ballots omit the node ID, so they are not unique",
             wild: "Rystsov, CASPaxos §2.2 and the README of gryadka: a ballot holds the unique id \
                    of its proposer",
-            shows: Shows::Anomaly("two states at one ballot: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two states at one ballot: acknowledged writes are lost"),
             fault: "two concurrent proposers",
             hunt: Hunt {
                 workload: "register",
@@ -48,7 +48,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a proposal is sent before its ballot is durably reserved",
             wild: "this project, found in simulation: a ballot reused after a crash; Chandra et \
                    al., Paxos Made Live (2007), §5.1",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "a ballot may be reused after a crash; clients notice only if both uses reach a \
                  quorum",
             ),
@@ -64,7 +64,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a read returns the latest state from the prepare phase, which may not be \
                      chosen",
             wild: "the first, retracted claim against CASPaxos (2017); CASSANDRA-12126",
-            shows: Shows::Anomaly("a read returns an older value than an earlier read"),
+            shows: BugSymptom::Anomaly("a read returns an older value than an earlier read"),
             fault: "crash or isolate a proposer after it has reached only some acceptors",
             hunt: Hunt {
                 workload: "register",
@@ -81,7 +81,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "a preempted proposer retries at a higher ballot from its stale cached state",
             wild: "Rystsov, CASPaxos §2.2.1: a conflict invalidates the cache",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a compare-and-set succeeds on an old value: acknowledged writes are lost",
             ),
             fault: "none needed: two nodes writing the same key suffice",
@@ -95,7 +95,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "an acceptance of an earlier proposal counts towards the current one",
             wild: "Lamport 1998, B2: a quorum of one ballot; the MIT 6.824 Paxos lab",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a state that only a minority has accepted counts as chosen: acknowledged writes \
                  are lost",
             ),
@@ -115,7 +115,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a proposal counts as chosen when one node has accepted it",
             wild: "Redis, asynchronous replication (Jepsen 2013)",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "isolate or crash a node",
             hunt: Hunt {
                 workload: "append",
@@ -133,7 +133,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "prepare quorums and accept quorums might not intersect",
             wild: "Howard et al., Flexible Paxos (2016), §3: the two kinds of quorum must \
                    intersect",
-            shows: Shows::Anomaly("acknowledged writes are lost, reads are stale"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost, reads are stale"),
             fault: "partitions",
             hunt: Hunt {
                 workload: "register",
@@ -151,7 +151,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a preempted write is reported as failed instead of indeterminate",
             wild: "scylladb issue 25602: an uncertain lightweight transaction that is reported as \
                    failed",
-            shows: Shows::Anomaly("a read returns the value of a failed write"),
+            shows: BugSymptom::Anomaly("a read returns the value of a failed write"),
             fault: "concurrent proposals",
             hunt: Hunt {
                 workload: "register",
@@ -169,7 +169,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a re-proposed command is executed again, although it may already be chosen",
             wild: "scylladb issue 25602; Cassandra lightweight transactions that are retried after \
                    a time-out",
-            shows: Shows::Anomaly("an appended element appears twice"),
+            shows: BugSymptom::Anomaly("an appended element appears twice"),
             fault: "concurrent proposals, with one node taking over from another",
             hunt: Hunt { workload: "append", nemesis: "link,pause", nodes: 3, reads: "read-index" },
         },
@@ -181,7 +181,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "a resent proposal reapplies its requests in a different order",
             wild: "a change function with side effects; Rystsov, CASPaxos §2.2",
-            shows: Shows::Anomaly("two states at one ballot: replicas hold different values"),
+            shows: BugSymptom::Anomaly("two states at one ballot: replicas hold different values"),
             fault: "lost messages under load",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

@@ -200,6 +200,16 @@ fn clients_cannot_access_the_configuration_register() {
     assert!(matches!(cluster.call(1, read), Err(Refusal::Inapplicable { .. })));
 }
 
+#[test]
+fn clients_cannot_use_the_timer_key_of_membership_changes() {
+    let mut cluster = Cluster::new(3, options());
+    let key = || crate::paxos::change::TIMER_KEY.into();
+    let write = without_session(Op::Put { key: key(), value: Value::Int(1) });
+    for request in [Request::Read(key()), write] {
+        assert!(matches!(cluster.call(1, request), Err(Refusal::Inapplicable { .. })));
+    }
+}
+
 /// Returns a cluster of four nodes that all hold the value 1, from which n4 was removed while
 /// isolated. n4 is unaware of its removal and keeps the value.
 fn with_removed_node() -> Cluster {

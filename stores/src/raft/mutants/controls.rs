@@ -2,7 +2,7 @@
 //! positive.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a new server becomes a voter before it has caught up",
             wild: "Raft without §4.2.1",
-            shows: Shows::Nothing(
+            shows: BugSymptom::Nothing(
                 "commits slow down, but the server acknowledges only entries that it has",
             ),
             fault: "membership changes",
@@ -31,7 +31,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "the leader sends TimeoutNow before the transfer target has caught up",
             wild: "Raft without the second step of §3.10",
-            shows: Shows::Nothing(
+            shows: BugSymptom::Nothing(
                 "the target still needs votes, and gets them only if its log is up to date",
             ),
             fault: "leadership transfers",
@@ -50,7 +50,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "the heartbeat interval is just below the election timeout",
             wild: "a common setting on busy machines",
-            shows: Shows::Nothing("there are more elections, but safety does not depend on timing"),
+            shows: BugSymptom::Nothing(
+                "there are more elections, but safety does not depend on timing",
+            ),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -62,7 +64,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a candidate raises its term by ten",
             wild: "terms with gaps, as after lost elections",
-            shows: Shows::Nothing("terms need only increase (Ongaro §3.3)"),
+            shows: BugSymptom::Nothing("terms need only increase (Ongaro §3.3)"),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -74,7 +76,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "nodes do not ignore candidates while they have a leader",
             wild: "Raft without §4.2.3 and pre-vote",
-            shows: Shows::Nothing(
+            shows: BugSymptom::Nothing(
                 "there are more elections, but each is safe, and reads still need a quorum",
             ),
             fault: "any fault",
@@ -93,7 +95,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "every command with a session is appended to the log twice",
             wild: "at-least-once delivery",
-            shows: Shows::Nothing("the session table detects the duplicate, so it has no effect"),
+            shows: BugSymptom::Nothing(
+                "the session table detects the duplicate, so it has no effect",
+            ),
             fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -105,7 +109,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "every AppendEntries response is sent twice",
             wild: "at-least-once delivery",
-            shows: Shows::Nothing("responses are idempotent"),
+            shows: BugSymptom::Nothing("responses are idempotent"),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -117,7 +121,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "an AppendEntries request carries at most one entry",
             wild: "no batching",
-            shows: Shows::Nothing("replication is only slower"),
+            shows: BugSymptom::Nothing("replication is only slower"),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -129,7 +133,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a follower rejects AppendEntries without a hint about where the logs diverge",
             wild: "Raft without the optimisation at the end of §3.5",
-            shows: Shows::Nothing("the leader finds the same match point with more round trips"),
+            shows: BugSymptom::Nothing(
+                "the leader finds the same match point with more round trips",
+            ),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",
@@ -146,7 +152,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "a leader sends entries only after they are durable on its own disk",
             wild: "Raft without §10.2.1",
-            shows: Shows::Nothing("replication is only slower"),
+            shows: BugSymptom::Nothing("replication is only slower"),
             fault: "slow disks",
             hunt: Hunt {
                 workload: "register",
@@ -163,7 +169,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a read waits for one more heartbeat round than necessary",
             wild: "overcautious reads",
-            shows: Shows::Nothing("a later round confirms the leadership just as well"),
+            shows: BugSymptom::Nothing("a later round confirms the leadership just as well"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",
@@ -180,7 +186,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "every entry is compacted as soon as it is applied",
             wild: "a compaction threshold set much too low",
-            shows: Shows::Nothing(
+            shows: BugSymptom::Nothing(
                 "a follower that needs a compacted entry gets the snapshot instead",
             ),
             fault: "any fault",
@@ -194,7 +200,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "leases last only a quarter of the election timeout, under clock drift",
             wild: "an overcautious setting",
-            shows: Shows::Nothing("a shorter lease only causes more quorum rounds"),
+            shows: BugSymptom::Nothing("a shorter lease only causes more quorum rounds"),
             fault: "clock faults and process pauses",
             hunt: Hunt {
                 workload: "register",
@@ -212,7 +218,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "snapshot isolation validates a transaction's read set as well as its write \
                      set",
             wild: "an overcautious setting",
-            shows: Shows::Nothing("more conflicts, and fewer anomalies than the level allows"),
+            shows: BugSymptom::Nothing("more conflicts, and fewer anomalies than the level allows"),
             fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -224,7 +230,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "read-only transactions go through the log",
             wild: "a store without a fast path for reads",
-            shows: Shows::Nothing("they are slower and can conflict, but return the same values"),
+            shows: BugSymptom::Nothing(
+                "they are slower and can conflict, but return the same values",
+            ),
             fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -237,7 +245,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a writing transaction reads all earlier entries in the leader's log, \
                      committed or not",
             wild: "resembles a dirty read",
-            shows: Shows::Nothing("the transaction commits only if all earlier entries do"),
+            shows: BugSymptom::Nothing("the transaction commits only if all earlier entries do"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "list-append",

@@ -1,7 +1,7 @@
 //! Planted bugs in persistence and crash recovery.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "a follower acknowledges entries before they are durable",
             wild: "etcd#14143; dragonboat#201",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "slow disks, then crash a majority",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
@@ -23,7 +23,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "every write is treated as durable before it reaches the disk",
             wild: "nats-server#7564",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "slow disks, then a power loss on a majority",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
@@ -36,7 +36,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a leader counts itself towards a commit before its own write is durable",
             wild: "Ongaro §10.2.1: the leader may write in parallel, but counts itself only \
                    afterwards",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "slow disks, then crash the leader and another node",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
@@ -48,7 +48,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "a vote is sent before it is durable",
             wild: "Ongaro, figure 3.1: updated on stable storage before responding; nodedb#161",
-            shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "slow disks, and crashes during elections",
             hunt: Hunt { workload: "append", nemesis: "kill,link", nodes: 3, reads: "read-index" },
         },
@@ -60,7 +60,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "a restarted node forgets its vote",
             wild: "nodedb#161; Ongaro §3.8",
-            shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "crash and restart nodes during elections",
             hunt: Hunt { workload: "append", nemesis: "kill,link", nodes: 3, reads: "read-index" },
         },
@@ -72,7 +72,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "a restarted node takes its term from its last log entry and forgets its vote",
             wild: "nodedb#161; Ongaro §3.8",
-            shows: Shows::Anomaly("a term is used twice: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("a term is used twice: acknowledged writes are lost"),
             fault: "crash all nodes and partition the network",
             hunt: Hunt {
                 workload: "append",
@@ -89,7 +89,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "recovery mistakes the last log entry for a torn write and drops it",
             wild: "Alagappan et al., Protocol-Aware Recovery (FAST 2018): truncating at a mismatch loses committed entries",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "crash all nodes",
             hunt: Hunt { workload: "append", nemesis: "kill", nodes: 5, reads: "read-index" },
         },
@@ -101,7 +101,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Durability,
             broken: "a restarted node loses all its state but rejoins under its old id",
             wild: "RethinkDB 2.2.3 (Jepsen, 2016); Protocol-Aware Recovery (FAST 2018)",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "crash a majority",
             hunt: Hunt { workload: "append", nemesis: "kill", nodes: 5, reads: "read-index" },
         },

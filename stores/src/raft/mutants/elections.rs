@@ -1,7 +1,7 @@
 //! Planted bugs in leader election.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a node votes for more than one candidate in a term",
             wild: "Ongaro §3.4, figure 3.1: votedFor; MIT 6.824, lab 2A",
-            shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "concurrent candidates, caused by leader crashes and delayed messages",
             hunt: Hunt {
                 workload: "append",
@@ -28,7 +28,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a node grants its vote without comparing logs",
             wild: "Ongaro §3.6.1, the election restriction; MIT 6.824, lab 2C",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a new leader lacks committed entries: acknowledged writes are lost",
             ),
             fault: "let a minority miss writes, then isolate the leader",
@@ -42,7 +42,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "logs are compared by length before the term of their last entries",
             wild: "Ongaro §3.6.1; MIT 6.824 lab 2B, TestBackup",
-            shows: Shows::Anomaly("a long stale log wins: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("a long stale log wins: acknowledged writes are lost"),
             fault: "isolate a leader with pending writes, heal, then crash the next leader",
             hunt: Hunt {
                 workload: "append",
@@ -59,7 +59,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "half of an even number of nodes counts as a majority",
             wild: "Ongaro §3.4 requires a majority; rounding n/2 up works only for odd n",
-            shows: Shows::Anomaly("split brain: two halves accept writes"),
+            shows: BugSymptom::Anomaly("split brain: two halves accept writes"),
             fault: "partition four nodes into two halves",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 4, reads: "read-index" },
         },
@@ -71,7 +71,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a duplicated vote is counted twice",
             wild: "Ongaro §3.4: a majority of nodes, not of messages; MIT 6.824, students' guide",
-            shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "duplicated messages while several candidates compete",
             hunt: Hunt {
                 workload: "append",
@@ -88,7 +88,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "votes from an earlier term count in the current election",
             wild: "MIT 6.824, students' guide: term confusion",
-            shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "delay votes until the candidate starts another election",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
         },
@@ -100,7 +100,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a leader that sees a higher term adopts it without stepping down",
             wild: "hashicorp/raft#695: a heartbeat raised the term under a leader",
-            shows: Shows::Anomaly("two leaders in a term: conflicting entries and lost writes"),
+            shows: BugSymptom::Anomaly(
+                "two leaders in a term: conflicting entries and lost writes",
+            ),
             fault: "isolate the leader and heal",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
@@ -112,7 +114,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a follower accepts entries from a leader of an earlier term",
             wild: "Ongaro §3.3 and figure 3.1: reply false if term < currentTerm",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "committed entries are overwritten: acknowledged writes are lost",
             ),
             fault: "delay the old leader's messages, or pause it",
@@ -131,7 +133,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a follower clears its vote when it first hears from the leader of the term",
             wild: "camunda#5356; CCF#8094; akka-raft#56",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "a node can vote twice; clients notice only if two leaders of a term both commit",
             ),
             fault: "vote requests that are retried after the election",
@@ -150,7 +152,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a candidate does not record its vote for itself",
             wild: "xraft#29",
-            shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "concurrent candidates",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

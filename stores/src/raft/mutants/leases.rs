@@ -1,7 +1,7 @@
 //! Planted bugs in lease-based reads.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 /// Fault schedule for `lease-forgotten`. One follower is cut off from the leader. Shortly
 /// afterwards the leader is isolated while a random node crashes and restarts, so that the first
@@ -27,7 +27,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a lease lasts the full minimum election timeout, with no margin for clock \
                      drift",
             wild: "Ongaro §6.4.1: divide by the clock drift bound; etcd#6005",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "clock drift, and isolate the leader",
@@ -46,7 +46,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a lease lasts longer than the election timeout",
             wild: "etcd#6005; Ongaro §6.4.1",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "isolate the leader",
@@ -66,7 +66,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a lease starts when heartbeat responses arrive, not when the heartbeats were \
                      sent",
             wild: "Ongaro §6.4.1: from the start of the round of heartbeats",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "delay responses, then isolate the leader",
@@ -85,7 +85,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a lease never expires while the node considers itself the leader",
             wild: "sofa-jraft#25; tikv#964",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "isolate or pause the leader",
@@ -104,7 +104,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "followers grant votes while their leader may hold a lease",
             wild: "Ongaro §6.4.1 relies on §4.2.3",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "partition some nodes away, so that they start elections",
@@ -118,7 +118,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a restarted node votes immediately, although its leader may hold a lease",
             wild: "Ongaro §6.4.1: the promise not to vote must survive a crash",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "crash followers, and isolate the leader",
@@ -138,7 +138,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a lease starts at the leader's last quorum check, not at the acknowledged \
                      heartbeat",
             wild: "sofa-jraft#34",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "isolate the leader",

@@ -1,7 +1,7 @@
 //! Planted bugs in membership changes and leadership transfer.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a leader starts a membership change before an entry of its own term is \
                      committed",
             wild: "Ongaro, bug in single-server membership changes (raft-dev, 2015)",
-            shows: Shows::Anomaly("disjoint majorities: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
             fault: "remove servers during leader changes, in a cluster of even size",
             hunt: Hunt {
                 workload: "append",
@@ -29,7 +29,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a leader starts a membership change while an earlier one is uncommitted",
             wild: "Ongaro §4.1: one change at a time; figure 4.3",
-            shows: Shows::Anomaly("disjoint majorities: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
             fault: "request several removals from a leader on the minority side",
             hunt: Hunt {
                 workload: "append",
@@ -46,7 +46,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a removed leader stays leader and counts itself towards majorities",
             wild: "Ongaro §4.2.2: a removed leader does not count itself, and then steps down",
-            shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "remove the leader, then isolate it with another node",
             hunt: Hunt {
                 workload: "append",
@@ -63,7 +63,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a learner's votes and acknowledgements count, but the quorum size ignores it",
             wild: "Ongaro §4.2.1: not yet counted towards majorities",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a quorum without a majority of voters: acknowledged writes are lost",
             ),
             fault: "add servers during a partition",
@@ -82,7 +82,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a snapshot stores the initial configuration instead of the current one",
             wild: "Ongaro §4.1 and §5.1: the latest configuration is a part of the snapshot",
-            shows: Shows::Anomaly("disjoint majorities: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
             fault: "membership changes, then crashes",
             hunt: Hunt {
                 workload: "append",
@@ -99,7 +99,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "voters skip the log comparison for the target of a leadership transfer",
             wild: "openraft, reject stale transfer-leader target (2026); Ongaro §3.10",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a new leader lacks committed entries: acknowledged writes are lost",
             ),
             fault: "transfer leadership while messages are delayed",
@@ -118,7 +118,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "a leader keeps serving lease reads after sending TimeoutNow",
             wild: "Ongaro §6.4.1 relies on §4.2.3, which a leadership transfer (§3.10) suspends",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "transfer leadership while messages are lost or delayed",

@@ -1,7 +1,7 @@
 //! Planted bugs in reads.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -12,7 +12,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a leader serves reads from its own state without confirming its leadership \
                      with a quorum",
             wild: "etcd 0.4 and Consul 0.4 (Jepsen, 2014); d-engine#381",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
             fault: "isolate the leader while clients stay connected to it",
@@ -31,7 +31,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "every node serves reads from its local state",
             wild: "etcd 2.0 with quorum=false (Jepsen, 2014); ZooKeeper documents it",
-            shows: Shows::Anomaly("stale read: a follower has not yet applied the latest write"),
+            shows: BugSymptom::Anomaly(
+                "stale read: a follower has not yet applied the latest write",
+            ),
             fault: "none needed; a partition prolongs the staleness",
             hunt: Hunt {
                 workload: "register",
@@ -48,7 +50,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a leader serves reads immediately, from uncommitted entries",
             wild: "VoltDB 6.3 (Jepsen, 2016); MongoDB 2.6 (Jepsen, 2015)",
-            shows: Shows::Anomaly("dirty read: a read returns a value that is never committed"),
+            shows: BugSymptom::Anomaly(
+                "dirty read: a read returns a value that is never committed",
+            ),
             fault: "isolate the leader with writes pending",
             hunt: Hunt {
                 workload: "register",
@@ -65,7 +69,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a new leader serves reads before an entry of its own term is committed",
             wild: "etcd#7331; tikv#6340; Ongaro §6.4, step 1",
-            shows: Shows::Anomaly("stale read right after a failover"),
+            shows: BugSymptom::Anomaly("stale read right after a failover"),
             fault: "crash or isolate the leader under load",
             hunt: Hunt {
                 workload: "register",
@@ -83,7 +87,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a heartbeat response sent before a read arrived counts as confirmation for \
                      that read",
             wild: "Ongaro §6.4, step 3: a heartbeat that began after the read",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "stale read: the leader may have been deposed since that response",
             ),
             fault: "delay messages until a new leader is active",
@@ -102,7 +106,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a read joins a heartbeat round that started before the read arrived",
             wild: "etcd#20418 and its family; Ongaro §6.4, step 3",
-            shows: Shows::Invariant(
+            shows: BugSymptom::Invariant(
                 "a read can be stale, but only if another leader commits a write within that round",
             ),
             fault: "responses in flight while the leader is deposed",

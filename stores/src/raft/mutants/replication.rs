@@ -1,7 +1,7 @@
 //! Planted bugs in log replication and commitment.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a leader accepts AppendEntries responses from an earlier term",
             wild: "MIT 6.824, students' guide: term confusion",
-            shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "depose and re-elect a leader while responses are in flight",
             hunt: Hunt {
                 workload: "append",
@@ -28,7 +28,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "entries of earlier terms are committed by counting replicas",
             wild: "Ongaro §3.6.2, figure 3.7 (figure 8 of the paper); logcabin#44",
-            shows: Shows::Anomaly("a committed entry is overwritten: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly(
+                "a committed entry is overwritten: acknowledged writes are lost",
+            ),
             fault: "crash one leader after another with slow disks",
             hunt: Hunt {
                 workload: "append",
@@ -45,7 +47,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a follower skips the prevLogTerm comparison in AppendEntries",
             wild: "Ongaro §3.5, the consistency check",
-            shows: Shows::Anomaly("logs diverge: different replicas have different values"),
+            shows: BugSymptom::Anomaly("logs diverge: different replicas have different values"),
             fault: "isolate a leader with writes pending, and heal",
             hunt: Hunt {
                 workload: "append",
@@ -63,7 +65,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a follower truncates its log on every AppendEntries request, even without a \
                      conflict",
             wild: "akka-entity-replication#151; MIT 6.824, students' guide",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a delayed message truncates acknowledged entries: writes are lost",
             ),
             fault: "reordered messages, then crash the leader",
@@ -77,7 +79,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a follower keeps entries that conflict with the leader's",
             wild: "Ongaro §3.5: delete the existing entry and all that follow it",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
             fault: "isolate a leader with writes pending, and heal",
@@ -97,7 +99,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a follower adopts the leader's commit index even beyond the entries it \
                      received",
             wild: "Ongaro, figure 3.1: min(leaderCommit, index of last new entry); MIT 6.824, students' guide",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "an uncommitted entry is applied: replicas differ after a failover",
             ),
             fault: "isolate a leader with writes pending, and heal",
@@ -117,7 +119,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "on any successful response, a leader assumes that all entries it sent have \
                      arrived",
             wild: "MIT 6.824, students' guide: matchIndex is not nextIndex - 1",
-            shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "drop messages and crash the leader",
             hunt: Hunt {
                 workload: "append",
@@ -135,7 +137,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a follower reports its whole log as matching, not only the entries that were \
                      checked",
             wild: "MIT 6.824, students' guide: matchIndex",
-            shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "isolate a leader with writes pending, and heal",
             hunt: Hunt {
                 workload: "append",
@@ -152,7 +154,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a leader acknowledges a write before it is replicated",
             wild: "asynchronous replication as in Redis Sentinel (Jepsen, 2013)",
-            shows: Shows::Anomaly("acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "isolate or crash the leader",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
@@ -164,7 +166,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a delayed message can lower a follower's commit index",
             wild: "Ongaro §3.5: the commit index increases monotonically",
-            shows: Shows::Invariant("the commit index decreases, but no entry is applied twice"),
+            shows: BugSymptom::Invariant(
+                "the commit index decreases, but no entry is applied twice",
+            ),
             fault: "reordered messages",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 5, reads: "read-index" },
         },
@@ -176,7 +180,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a conflicting entry is not truncated if it is the last in the log",
             wild: "qdrant#2508",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
             fault: "isolate a leader with one write pending, and heal",
@@ -190,7 +194,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a re-elected leader keeps its followers' old match indices",
             wild: "Ongaro, figure 3.1: matchIndex is reinitialized after election",
-            shows: Shows::Invariant("an entry is committed without being on a majority"),
+            shows: BugSymptom::Invariant("an entry is committed without being on a majority"),
             fault: "re-elect a former leader after its log was truncated",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

@@ -1,7 +1,7 @@
 //! Planted bugs in exactly-once execution and in responses to clients.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "a retried command is executed again",
             wild: "redisraft#52; Ongaro §6.3; MIT 6.824, lab 3A",
-            shows: Shows::Anomaly("an append takes effect twice"),
+            shows: BugSymptom::Anomaly("an append takes effect twice"),
             fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
                 workload: "append",
@@ -28,7 +28,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "only the leader records which commands were executed",
             wild: "Ongaro §6.3: the table is part of the replicated state",
-            shows: Shows::Anomaly("after a failover an append takes effect twice"),
+            shows: BugSymptom::Anomaly("after a failover an append takes effect twice"),
             fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
                 workload: "append",
@@ -45,7 +45,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "a client's next command is treated as a duplicate of its previous one",
             wild: "MIT 6.824, lab 3A: the table needs the sequence number",
-            shows: Shows::Anomaly("an acknowledged write never takes effect"),
+            shows: BugSymptom::Anomaly("an acknowledged write never takes effect"),
             fault: "none needed",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -58,7 +58,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a deposed leader reports pending writes as failed, although they are in its \
                      log",
             wild: "redisraft#23",
-            shows: Shows::Anomaly("a read returns the value of a failed write"),
+            shows: BugSymptom::Anomaly("a read returns the value of a failed write"),
             fault: "isolate the leader for longer than the client timeout",
             hunt: Hunt {
                 workload: "register",
@@ -77,7 +77,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
                      only the result",
             wild: "check-then-act outside the log; in Ongaro §6.3 commands execute only from the \
                    log",
-            shows: Shows::Anomaly("lost update: two compare-and-sets of the same value succeed"),
+            shows: BugSymptom::Anomaly(
+                "lost update: two compare-and-sets of the same value succeed",
+            ),
             fault: "slow disks, so that several compare-and-sets are pending",
             hunt: Hunt { workload: "register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -90,7 +92,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a waiting client gets the result of any entry applied at its index, even a \
                      later leader's",
             wild: "MIT 6.824, lab 3A: the entry at the index must be the one that was proposed",
-            shows: Shows::Anomaly("an acknowledged write never takes effect"),
+            shows: BugSymptom::Anomaly("an acknowledged write never takes effect"),
             fault: "isolate the leader with writes pending",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -103,7 +105,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "an overloaded leader reports a write as failed but still appends it to the \
                      log",
             wild: "a capacity check that comes after the append",
-            shows: Shows::Anomaly("a read returns the value of a failed write"),
+            shows: BugSymptom::Anomaly("a read returns the value of a failed write"),
             fault: "more concurrent writes than the leader accepts",
             hunt: Hunt {
                 workload: "register",
@@ -120,7 +122,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "commands are deduplicated by content instead of sequence number",
             wild: "deduplication by content or message hash",
-            shows: Shows::Anomaly("an acknowledged write never takes effect"),
+            shows: BugSymptom::Anomaly("an acknowledged write never takes effect"),
             fault: "none needed; a client writes the same value again",
             hunt: Hunt { workload: "delete", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
@@ -132,7 +134,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "a full session table evicts the newest session, not the least recently used",
             wild: "Ongaro §6.3: the least recently used sessions expire",
-            shows: Shows::Anomaly("a retried write takes effect twice"),
+            shows: BugSymptom::Anomaly("a retried write takes effect twice"),
             fault: "fill the session table, then crash the leader with writes pending",
             hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
@@ -144,7 +146,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "a write without a session is executed twice",
             wild: "a branch that tests never take, because all their clients have sessions",
-            shows: Shows::Anomaly("an append takes effect twice"),
+            shows: BugSymptom::Anomaly("an append takes effect twice"),
             fault: "none needed; a client without a session",
             hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
         },

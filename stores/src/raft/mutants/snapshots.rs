@@ -1,7 +1,7 @@
 //! Planted bugs in taking, sending and restoring snapshots.
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const TABLE: &[(Bug, Mutant)] = &[
     (
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a snapshot omits the session table",
             wild: "Ongaro §6.3; MIT 6.824, lab 3B",
-            shows: Shows::Anomaly("after a restart an append takes effect twice"),
+            shows: BugSymptom::Anomaly("after a restart an append takes effect twice"),
             fault: "crash nodes while the leader has writes pending",
             hunt: Hunt {
                 workload: "append",
@@ -28,7 +28,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a snapshot's metadata is persisted before its contents",
             wild: "redisraft#14",
-            shows: Shows::Anomaly("a restarted node has an empty state: stale and lost values"),
+            shows: BugSymptom::Anomaly(
+                "a restarted node has an empty state: stale and lost values",
+            ),
             fault: "slow disks, and crashes during compaction",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
@@ -40,7 +42,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a node installs a snapshot that is older than its commit index",
             wild: "Ongaro §5.3 and §7.1; etcd tests against it",
-            shows: Shows::Anomaly("acknowledged entries are dropped: writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
             fault: "duplicated or delayed chunks, then elections",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 3, reads: "read-index" },
         },
@@ -52,7 +54,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "compaction discards the whole log, including the entries after the snapshot",
             wild: "Ongaro §5.1 and §5.3: entries after the snapshot are retained",
-            shows: Shows::Anomaly("acknowledged entries are dropped: writes are lost"),
+            shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
             fault: "crash the leader while entries are in flight",
             hunt: Hunt {
                 workload: "append",
@@ -69,7 +71,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a follower installs a snapshot's index and term but keeps its old state",
             wild: "redisraft (Jepsen, 2020), among others",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "the follower misses writes, which clients notice once it becomes leader",
             ),
             fault: "keep a follower disconnected until it needs a snapshot",
@@ -88,7 +90,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a restarted node treats the first entry after its snapshot as already applied",
             wild: "etcd#13766: the applied index and the state were not stored together",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "one node misses a write, which clients notice once it becomes leader",
             ),
             fault: "crash nodes",
@@ -102,7 +104,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a snapshot's state omits the last entry that it claims to cover",
             wild: "off-by-one errors when a log is compacted",
-            shows: Shows::Anomaly("a write is lost on a node that restarts or gets the snapshot"),
+            shows: BugSymptom::Anomaly(
+                "a write is lost on a node that restarts or gets the snapshot",
+            ),
             fault: "crash nodes",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -115,7 +119,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a leader sends no snapshot to a follower whose next entry is the snapshot's \
                      last one",
             wild: "off-by-one errors when a log is compacted",
-            shows: Shows::Invariant("the leader enters an infinite loop"),
+            shows: BugSymptom::Invariant("the leader enters an infinite loop"),
             fault: "keep a follower disconnected while the log is compacted",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -127,7 +131,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Snapshots,
             broken: "a multi-byte character that is split across snapshot chunks is corrupted",
             wild: "text that is split by bytes and decoded chunk by chunk",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a key is lost, or a read returns a value that was never written",
             ),
             fault: "non-ASCII text, and a follower that needs a snapshot",

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::Bug;
-use crate::catalogue::{Area, Hunt, Mutant, Shows};
+use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 use crate::kv::{Output, Rejection, Step, Store, Transaction};
 use crate::raft::log::{Payload, Term};
 use crate::raft::{Isolation, Raft, State};
@@ -16,7 +16,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a retried transaction is executed again",
             wild: "MongoDB 4.2.6 (Jepsen, 2020): duplicate writes, by retried transactions",
-            shows: Shows::Anomaly("an append takes effect twice"),
+            shows: BugSymptom::Anomaly("an append takes effect twice"),
             fault: "crash or isolate the leader with transactions pending",
             hunt: Hunt {
                 workload: "list-append",
@@ -33,7 +33,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "transactions from an earlier term are applied without their last write",
             wild: "recovery that stops in the middle of a transaction; ARIES (TODS 1992) rules it out",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "money disappears after a failover: half of a transfer is missing",
             ),
             fault: "crash nodes, and let them catch up under another leader",
@@ -52,7 +52,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "the last write of a transaction goes into a separate log entry",
             wild: "a batch written in two records",
-            shows: Shows::Anomaly("a read sees a partially applied transaction"),
+            shows: BugSymptom::Anomaly("a read sees a partially applied transaction"),
             fault: "crash the leader between the two entries",
             hunt: Hunt {
                 workload: "list-append",
@@ -69,7 +69,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a transaction executes all its reads before its writes",
             wild: "reads that bypass the write buffer",
-            shows: Shows::Anomaly("a transaction does not see its own append"),
+            shows: BugSymptom::Anomaly("a transaction does not see its own append"),
             fault: "none needed",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -81,7 +81,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "snapshot isolation does not check for write-write conflicts",
             wild: "MariaDB Galera Cluster (Jepsen, 2015), which claimed snapshot isolation",
-            shows: Shows::Anomaly("lost update"),
+            shows: BugSymptom::Anomaly("lost update"),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "rw-register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -93,7 +93,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "the keys that a transaction appends to are missing from its write set",
             wild: "a write set that tracks only plain writes",
-            shows: Shows::Anomaly("lost update, where the second writer appends"),
+            shows: BugSymptom::Anomaly("lost update, where the second writer appends"),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -105,7 +105,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a serializable transaction validates only its write set",
             wild: "PostgreSQL 12.3 (Jepsen, 2020): conflicts over updated rows went unnoticed",
-            shows: Shows::Anomaly("write skew"),
+            shows: BugSymptom::Anomaly("write skew"),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "write-skew", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -117,7 +117,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "only the leader validates transactions; followers apply them all",
             wild: "a decision that is not part of the replicated state",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "writes of an aborted transaction become visible after a failover",
             ),
             fault: "crash or isolate the leader",
@@ -136,7 +136,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a Raft snapshot omits the key versions used for validation",
             wild: "the same mistake as a snapshot without sessions; Ongaro §6.3",
-            shows: Shows::Anomaly("a restarted node accepts transactions that the others reject"),
+            shows: BugSymptom::Anomaly(
+                "a restarted node accepts transactions that the others reject",
+            ),
             fault: "crash nodes under load",
             hunt: Hunt {
                 workload: "list-append",
@@ -154,7 +156,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a transaction's snapshot timestamp includes pending writes that it did not \
                      read",
             wild: "a start timestamp that is fetched after the reads",
-            shows: Shows::Anomaly("lost update"),
+            shows: BugSymptom::Anomaly("lost update"),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "rw-register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -166,7 +168,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a transaction's writes are applied although it aborts with a conflict",
             wild: "an abort that does not roll back",
-            shows: Shows::Anomaly("aborted read: writes of an aborted transaction are visible"),
+            shows: BugSymptom::Anomaly(
+                "aborted read: writes of an aborted transaction are visible",
+            ),
             fault: "none needed; slow disks cause more conflicts",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -178,7 +182,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "the keys of one transaction snapshot are read at different times",
             wild: "Dgraph 1.0.2 (Jepsen, 2018): read skew",
-            shows: Shows::Anomaly("read skew: the balances of all accounts do not add up"),
+            shows: BugSymptom::Anomaly("read skew: the balances of all accounts do not add up"),
             fault: "none needed",
             hunt: Hunt { workload: "bank", nemesis: "link", nodes: 5, reads: "read-index" },
         },
@@ -191,7 +195,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a leader takes transaction snapshots without confirming its leadership with \
                      a quorum",
             wild: "stale-read, for transactions",
-            shows: Shows::Anomaly(
+            shows: BugSymptom::Anomaly(
                 "a read-only transaction misses writes that committed before it started",
             ),
             fault: "isolate the leader while clients stay connected to it",
@@ -210,7 +214,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a transaction snapshot includes uncommitted entries from the leader's log",
             wild: "VoltDB 6.3 (Jepsen, 2016): dirty reads",
-            shows: Shows::Anomaly("a transaction reads a value that is never committed"),
+            shows: BugSymptom::Anomaly("a transaction reads a value that is never committed"),
             fault: "isolate or crash the leader with transactions pending",
             hunt: Hunt {
                 workload: "list-append",
@@ -228,7 +232,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "read committed computes the result of an append during the read phase, from \
                      stale values",
             wild: "TiDB 2.1.7 (Jepsen, 2019): writes were retried with old reads",
-            shows: Shows::Anomaly("appended list elements are lost"),
+            shows: BugSymptom::Anomaly("appended list elements are lost"),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },

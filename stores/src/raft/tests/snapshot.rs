@@ -1,6 +1,6 @@
 //! Tests of log compaction and snapshot transfer.
 
-use super::super::log::Place;
+use super::super::log::EntryId;
 use super::super::message::Chunk;
 use super::super::snapshot::Snapshot;
 use super::*;
@@ -17,7 +17,7 @@ fn compacted_leader() -> Node {
     node.acknowledged(N2, 5, 0);
     assert_eq!(node.raft.log.base().index, 0, "compaction waits for the next step");
     node.stored();
-    assert_eq!(node.raft.log.base(), Place { index: 5, term: 1 });
+    assert_eq!(node.raft.log.base(), EntryId { index: 5, term: 1 });
     node
 }
 
@@ -159,7 +159,7 @@ fn transfer_resumes_under_a_new_leader() {
     assert_eq!(last_chunk(&next, N3).offset, 0, "a new leader starts at offset 0");
     transfer(&mut next, &mut follower, |response| {
         *response
-            == Body::ChunkReceived { last: Place { index: 5, term: 1 }, at: 0, wanted, round: 0 }
+            == Body::ChunkReceived { last: EntryId { index: 5, term: 1 }, at: 0, wanted, round: 0 }
     });
     next.receive(N3, 2, follower.last_to(N2).body.clone());
     assert_eq!(last_chunk(&next, N3).offset, wanted);
@@ -170,7 +170,7 @@ fn transfer_resumes_under_a_new_leader() {
 #[test]
 fn entries_after_a_matching_snapshot_are_kept() {
     let snapshot = |term| {
-        let last = Place { index: 2, term };
+        let last = EntryId { index: 2, term };
         let text = Snapshot { last, members: Arc::default(), state: kv::Store::default() }.text();
         let chunk = Chunk { last, offset: 0, text, done: true };
         Body::InstallSnapshot { chunk, round: 0 }
@@ -203,9 +203,9 @@ fn append_that_overlaps_the_snapshot_skips_compacted_entries() {
 
 #[test]
 fn malformed_snapshot_is_rejected() {
-    let last = Place { index: 2, term: 1 };
+    let last = EntryId { index: 2, term: 1 };
     let other = Snapshot {
-        last: Place { index: 3, term: 1 },
+        last: EntryId { index: 3, term: 1 },
         members: Arc::default(),
         state: kv::Store::default(),
     };

@@ -20,11 +20,13 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_stores::observe::trace::{Event, NoEvent, read};
+use rashomon_stores::observe::trace::{Event, ParseTraceError, read};
 use rashomon_stores::replica::NodeId;
 
 /// The subdirectory of a run that holds the node traces.
 pub use rashomon_harness::run::run_dir::TRACES as DIRECTORY;
+
+pub use crate::deprecated::builtin_trace::*;
 
 /// An error for traces that are unreadable or inconsistent.
 #[derive(Debug, thiserror::Error)]
@@ -40,49 +42,49 @@ pub enum TraceError {
     Untraced(PathBuf),
     /// The file is not a valid trace.
     #[error("{} is not a node trace", .0.display())]
-    NoTrace(PathBuf, #[source] NoEvent),
+    NoTrace(PathBuf, #[source] ParseTraceError),
     /// The events of a node are not numbered consecutively.
     #[error(
         "{found} follows {expected} in the trace of its node: events are missing or duplicated"
     )]
     OutOfOrder {
         /// The event that is out of sequence.
-        found: Name,
+        found: EventId,
         /// The preceding event; its number is 0 at the start of the trace.
-        expected: Name,
+        expected: EventId,
     },
 }
 
 /// The identifier of an event: `n1:57` is the 57th event of node 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name {
+pub struct EventId {
     /// The node at which the event occurred.
     pub node: NodeId,
     /// The event's position in the node's trace, starting at 1.
     pub number: u64,
 }
 
-impl Name {
+impl EventId {
     /// Returns the identifier of `event`.
     pub fn of(event: &Event) -> Self {
-        Name { node: event.node, number: event.number() }
+        EventId { node: event.node, number: event.number() }
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for EventId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.node, self.number)
     }
 }
 
-impl FromStr for Name {
+impl FromStr for EventId {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.strip_prefix('n').and_then(|rest| rest.split_once(':'));
         let numbers = parts.map(|(node, number)| (node.parse(), number.parse()));
         match numbers {
-            Some((Ok(node), Ok(number))) => Ok(Name { node: NodeId(node), number }),
+            Some((Ok(node), Ok(number))) => Ok(EventId { node: NodeId(node), number }),
             _ => Err(format!("an event is named like n1:57, not {text:?}")),
         }
     }
@@ -106,7 +108,7 @@ pub fn order(one: &Event, other: &Event) -> Order {
     match (one.happened_before(other), other.happened_before(one)) {
         (true, _) => Order::Before,
         (_, true) => Order::After,
-        _ if Name::of(one) == Name::of(other) => Order::Same,
+        _ if EventId::of(one) == EventId::of(other) => Order::Same,
         _ => Order::Concurrent,
     }
 }
@@ -147,7 +149,7 @@ impl Traces {
     ///
     /// # Errors
     /// When `bytes` is not a valid trace.
-    pub fn add(&mut self, bytes: &[u8]) -> Result<usize, NoEvent> {
+    pub fn add(&mut self, bytes: &[u8]) -> Result<usize, ParseTraceError> {
         let found = read(bytes)?;
         for event in found.events {
             self.nodes.entry(event.node).or_default().push(event);
@@ -161,7 +163,7 @@ impl Traces {
     }
 
     /// Returns the event `name`, if the traces contain it.
-    pub fn get(&self, name: Name) -> Option<&Event> {
+    pub fn get(&self, name: EventId) -> Option<&Event> {
         let index = usize::try_from(name.number.checked_sub(1)?).ok()?;
         // Fast path: if no event is missing, the number gives the index.
         let events = self.nodes.get(&name.node)?;

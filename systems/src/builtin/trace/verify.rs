@@ -14,7 +14,9 @@ use rashomon_stores::clock::vector::Vector;
 use rashomon_stores::observe::trace::{Event, Kind};
 use rashomon_stores::replica::NodeId;
 
-use super::{Name, TraceError, Traces};
+use super::{EventId, TraceError, Traces};
+
+pub use crate::deprecated::builtin_trace_verify::*;
 
 /// The identity of a message: sender, sender's incarnation, receiver and sequence number.
 type MessageId = (NodeId, u64, NodeId, u64);
@@ -34,21 +36,21 @@ pub struct Verified {
 
 /// An inconsistency in the vector clocks.
 #[derive(Debug, thiserror::Error)]
-pub enum Wrong {
+pub enum VerifyError {
     /// The traces are malformed.
     #[error(transparent)]
     Trace(#[from] TraceError),
     /// A message was received but never sent.
     #[error("{0} receives a message that is not in the trace of its sender")]
-    NeverSent(Name),
+    NeverSent(EventId),
     /// The happened-before relation has a cycle.
     #[error("{0} happened before itself")]
-    Cycle(Name),
+    Cycle(EventId),
     /// A recorded clock differs from the recomputed one.
     #[error("the clock of {name} is {found}, but should be {expected}")]
     Clock {
         /// The event with the wrong clock.
-        name: Name,
+        name: EventId,
         /// The recorded clock.
         found: Vector,
         /// The recomputed clock.
@@ -63,16 +65,16 @@ pub type Graph<'a> = DiGraph<&'a Event, ()>;
 ///
 /// # Errors
 /// Returns the first inconsistency.
-pub fn verify(traces: &Traces) -> Result<Verified, Wrong> {
+pub fn verify(traces: &Traces) -> Result<Verified, VerifyError> {
     let (graph, mut verified) = graph(traces)?;
     let sorted = toposort(&graph, None);
-    let sorted = sorted.map_err(|cycle| Wrong::Cycle(Name::of(graph[cycle.node_id()])))?;
+    let sorted = sorted.map_err(|cycle| VerifyError::Cycle(EventId::of(graph[cycle.node_id()])))?;
     for index in sorted {
         let event = graph[index];
         let expected = expected(&graph, index);
         if event.clock != expected {
-            let (name, found) = (Name::of(event), event.clock.clone());
-            return Err(Wrong::Clock { name, found, expected });
+            let (name, found) = (EventId::of(event), event.clock.clone());
+            return Err(VerifyError::Clock { name, found, expected });
         }
         verified.events += 1;
     }
@@ -101,15 +103,15 @@ fn expected(graph: &Graph, index: NodeIndex) -> Vector {
 ///
 /// # Errors
 /// When events are missing, or a message was received but never sent.
-pub fn graph(traces: &Traces) -> Result<(Graph<'_>, Verified), Wrong> {
+pub fn graph(traces: &Traces) -> Result<(Graph<'_>, Verified), VerifyError> {
     let (mut graph, mut verified) = (Graph::new(), Verified::default());
     let mut sends: BTreeMap<MessageId, NodeIndex> = BTreeMap::new();
     for (node, events) in traces.nodes() {
         let mut last = None;
         for (number, event) in (1..).zip(events) {
             if event.number() != number {
-                let expected = Name { node: *node, number: number - 1 };
-                return Err(TraceError::OutOfOrder { found: Name::of(event), expected }.into());
+                let expected = EventId { node: *node, number: number - 1 };
+                return Err(TraceError::OutOfOrder { found: EventId::of(event), expected }.into());
             }
             let index = graph.add_node(event);
             last.replace(index).map(|last| graph.add_edge(last, index, ()));
@@ -128,7 +130,7 @@ pub fn graph(traces: &Traces) -> Result<(Graph<'_>, Verified), Wrong> {
                 verified.received += 1;
             }
             None if number > 0 && traces.nodes().contains_key(&from) => {
-                return Err(Wrong::NeverSent(Name::of(event)));
+                return Err(VerifyError::NeverSent(EventId::of(event)));
             }
             None => verified.believed += 1,
         }
