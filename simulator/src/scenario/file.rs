@@ -15,9 +15,10 @@ use super::{Scenario, ScenarioError};
 /// releases.
 const HEADER: &str = "# rashomon ";
 
-/// The keys of a scenario, and of its table `environment`.
+/// The keys of a scenario, and of its table `environment`, which older files call `climate`.
 const KEYS: &str = "store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
-    schedule operations roam client_links values sessionless small_limits climate";
+    schedule operations roam client_links values sessionless small_limits environment \
+    climate";
 const ENVIRONMENT_KEYS: &str =
     "latency fsync loss duplication holding held_max uneven power_loss drift_ppm every";
 
@@ -56,6 +57,12 @@ impl ScenarioFile {
             Err(error) => error,
         };
         let mut fields: Map<String, Value> = toml::from_str(text)?;
+        if fields.contains_key("environment") && fields.contains_key("climate") {
+            return Err(toml::de::Error::custom(
+                "both [environment] and its older name [climate] are given; move all their \
+                 settings to [environment]",
+            ));
+        }
         let is_newer = version.as_deref().is_some_and(version::is_newer);
         if !is_newer && !fields.contains_key("reads") && !fields.contains_key("luck") {
             return Err(error);
@@ -64,8 +71,10 @@ impl ScenarioFile {
         let mut ignored = Vec::from_iter(fields.remove("luck").map(|_| "luck".to_owned()));
         if is_newer {
             remove_unknown(&mut fields, KEYS, "", &mut ignored);
-            if let Some(Value::Object(environment)) = fields.get_mut("climate") {
-                remove_unknown(environment, ENVIRONMENT_KEYS, "climate.", &mut ignored);
+            for key in ["environment", "climate"] {
+                if let Some(Value::Object(environment)) = fields.get_mut(key) {
+                    remove_unknown(environment, ENVIRONMENT_KEYS, &format!("{key}."), &mut ignored);
+                }
             }
         }
         let scenario = serde_json::from_value(fields.into()).map_err(toml::de::Error::custom)?;
@@ -109,6 +118,36 @@ mod tests {
             let error = ScenarioFile::parse(&format!("{header}{body}")).unwrap_err();
             assert!(error.to_string().contains("unknown field"), "{error}");
         }
+    }
+
+    #[test]
+    fn the_environment_is_read_under_either_name_and_written_under_the_new_one() {
+        let tables = |key: &str| format!("[{key}]\ndrift_ppm = 7\n[{key}.every]\npause = '2s'\n");
+        let parse = |tables: &str| ScenarioFile::parse(&format!("{SCENARIO}{tables}"));
+        let scenario = parse(&tables("environment")).unwrap().scenario;
+        assert_eq!(scenario.climate.drift_ppm, 7);
+        assert_eq!(parse(&tables("climate")).unwrap().scenario, scenario);
+
+        let text = ScenarioFile::text(&scenario);
+        assert!(
+            text.contains("\n[environment]\n") && text.contains("\n[environment.every]\n"),
+            "{text}"
+        );
+        assert!(!text.contains("climate"), "{text}");
+        assert_eq!(ScenarioFile::parse(&text).unwrap().scenario, scenario);
+        let json = serde_json::to_value(&scenario).unwrap();
+        assert!(json["climate"].is_object() && json.get("environment").is_none(), "{json}");
+
+        for both in
+            [tables("climate") + &tables("environment"), "[environment]\n[climate.every]".into()]
+        {
+            let error = parse(&both).unwrap_err().to_string();
+            assert!(error.contains("both [environment] and its older name [climate]"), "{error}");
+        }
+        let later = format!("{HEADER}99.0.0\n{SCENARIO}[environment]\ndrift_ppm = 7\nwind = 2\n");
+        let later = ScenarioFile::parse(&later).unwrap();
+        assert_eq!(later.ignored, ["environment.wind"]);
+        assert_eq!(later.scenario.climate.drift_ppm, 7);
     }
 
     /// Serde lists the expected keys when it meets an unknown one.
