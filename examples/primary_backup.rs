@@ -18,7 +18,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::FaultPlan;
 use rashomon_report::{save, terminal::print};
-use rashomon_simulator::explore::{Manner, explore_of};
+use rashomon_simulator::explore::{ExploreOptions, explore_system};
 use rashomon_simulator::shrink::{Shrunk, Size, shrink};
 use rashomon_simulator::{Settings, Subject};
 use rashomon_stores::kv::Store;
@@ -27,8 +27,8 @@ use rashomon_stores::replica::{
     Effects, Input, NodeId, RecoverError, Refusal, Replica, Request, Role, Setup, Slot, Status,
     Time, Write,
 };
-use rashomon_stores::witness::NoWitness;
-use rashomon_systems::builtin::{OwnCore, node};
+use rashomon_stores::witness::NoInvariants;
+use rashomon_systems::builtin::{CustomCore, node};
 use serde::{Deserialize, Serialize};
 
 /// A node's replicated state. `version` counts the writes applied to it.
@@ -148,17 +148,17 @@ pub(crate) struct NaiveStore;
 
 impl Subject for NaiveStore {
     type Core = PrimaryBackup;
-    type Witness = NoWitness;
+    type Witness = NoInvariants;
 
     fn options(&self) {}
 
-    fn witness(&self) -> NoWitness {
-        NoWitness
+    fn witness(&self) -> NoInvariants {
+        NoInvariants
     }
 }
 
 /// Searches for a seed with a violation, and shrinks its scenario.
-pub(crate) fn hunt() -> Result<Shrunk, Box<dyn std::error::Error>> {
+pub(crate) fn find_and_shrink() -> Result<Shrunk, Box<dyn std::error::Error>> {
     let settings = Settings {
         profile: NaiveStore.profile("primary-backup", 3),
         bug: None,
@@ -173,8 +173,8 @@ pub(crate) fn hunt() -> Result<Shrunk, Box<dyn std::error::Error>> {
         time_limit: Duration::from_secs(10),
     };
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-    let options = Manner { jobs: 2, keep_going: false, stop: &stop, done: &done };
-    let found = explore_of(&NaiveStore, &settings, 1..=100, options)?;
+    let options = ExploreOptions { jobs: 2, keep_going: false, stop: &stop, done: &done };
+    let found = explore_system(&NaiveStore, &settings, 1..=100, options)?;
     let first = found.first.ok_or("no violation in a hundred seeds")?;
     println!("seed {}: {}\n", first.seed, first.judged.results.why);
     Ok(shrink(&NaiveStore, first.scenario, 5_000)?.ok_or("the violation did not reproduce")?)
@@ -183,7 +183,7 @@ pub(crate) fn hunt() -> Result<Shrunk, Box<dyn std::error::Error>> {
 /// Tests the store on real processes, and returns the results.
 pub(crate) async fn test_live(runs: &Path) -> Result<Results, Box<dyn std::error::Error>> {
     let profile = Profile { has_leader: true, ..NaiveStore.profile("primary-backup", 3) };
-    let system = OwnCore { profile: profile.clone(), nodes: 3..=3 };
+    let system = CustomCore { profile: profile.clone(), nodes: 3..=3 };
     let partitions = FaultPlan::Given(
         "at 1s cut n1 | n2, n3; at 3s heal; at 4s cut n1, n2 | n3; at 6s heal".parse()?,
     );
@@ -206,7 +206,7 @@ pub(crate) fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("{}", print(&runtime.block_on(test_live(Path::new("runs")))?));
         return Ok(());
     }
-    let shrunk = hunt()?;
+    let shrunk = find_and_shrink()?;
     let (from, to) = (shrunk.from, Size::of(&shrunk.run.scenario));
     println!("shrunk from {} operations and {} faults", from.operations, from.faults);
     println!("         to {} operations and {} faults:\n", to.operations, to.faults);

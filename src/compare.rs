@@ -9,7 +9,7 @@ use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::pool;
 use rashomon_simulator::system::Stores;
-use rashomon_simulator::verdict::{Seed, run_plan};
+use rashomon_simulator::verdict::{CheckedRun, run_plan};
 
 #[doc(hidden)]
 pub use crate::deprecated::compare::*;
@@ -70,7 +70,7 @@ pub(crate) fn simulate_all(
     Ok((standings, unsaved))
 }
 
-fn save(run: &mut Seed, directory: &Path) -> Result<(), Failure> {
+fn save(run: &mut CheckedRun, directory: &Path) -> Result<(), Failure> {
     fs::create_dir_all(directory)?;
     let directory = RunDir::open(directory);
     run.write_into(&directory)?;

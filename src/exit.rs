@@ -11,7 +11,7 @@
 //! | 130, 143 | stopped by Ctrl-C (130) or SIGTERM (143) |
 
 use rashomon_harness::campaign::Ending;
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 
 /// The outcome of a command, which determines its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,12 +46,12 @@ const ALL: [Exit; 8] = [
     Exit::Terminated,
 ];
 
-impl From<VerdictWord> for Exit {
-    fn from(verdict: VerdictWord) -> Self {
+impl From<VerdictKind> for Exit {
+    fn from(verdict: VerdictKind) -> Self {
         match verdict {
-            VerdictWord::Valid => Exit::Valid,
-            VerdictWord::Violation => Exit::Violation,
-            VerdictWord::Unknown => Exit::Unknown,
+            VerdictKind::Valid => Exit::Valid,
+            VerdictKind::Violation => Exit::Violation,
+            VerdictKind::Unknown => Exit::Unknown,
         }
     }
 }

@@ -5,7 +5,7 @@
 #[allow(dead_code, reason = "tests/suite/primary_backup.rs uses the rest")]
 mod example;
 
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 use rashomon_systems::builtin::node;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let runs = tempfile::tempdir()?;
     let results = tokio::runtime::Runtime::new()?.block_on(example::test_live(runs.path()))?;
-    assert_eq!(results.verdict, VerdictWord::Violation, "{}", results.why);
+    assert_eq!(results.verdict, VerdictKind::Violation, "{}", results.why);
     // The violation is usually a stale read from a lagging backup, and sometimes two reads that
     // observe two writes in opposite orders.
     assert!(results.finding.is_some() && results.why.contains(" read "), "{}", results.why);

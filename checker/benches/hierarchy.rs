@@ -16,7 +16,7 @@ use divan::counter::ItemsCount;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
-use rashomon_checker::consistency::{Finding, Guarantee, Options, atomicity, judge, staleness};
+use rashomon_checker::consistency::{Finding, Guarantee, Options, atomicity, check, staleness};
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use sizes::sizes;
 
@@ -81,7 +81,7 @@ fn all_models(bencher: Bencher<'_, '_>, operations: usize) {
     let history = history(operations);
     bencher
         .counter(ItemsCount::new(operations))
-        .bench_local(|| judge(&history, Guarantee::rungs(), &Options::default()));
+        .bench_local(|| check(&history, Guarantee::hierarchy(), &Options::default()));
 }
 
 /// A consistency model and a history size.
@@ -94,7 +94,7 @@ impl fmt::Display for Case {
 }
 
 fn cases() -> impl Iterator<Item = Case> {
-    Guarantee::rungs()
+    Guarantee::hierarchy()
         .iter()
         .flat_map(|model| sizes(MAX_OPERATIONS).map(move |size| Case(*model, size)))
 }
@@ -102,13 +102,13 @@ fn cases() -> impl Iterator<Item = Case> {
 #[divan::bench(args = cases(), sample_count = 3, sample_size = 1)]
 fn one_model(bencher: Bencher<'_, '_>, &Case(model, operations): &Case) {
     let history = history(operations);
-    let rows = judge(&history, &[model], &Options::default());
+    let rows = check(&history, &[model], &Options::default());
     // This store violates only the models that depend on real time.
     let uses_real_time = matches!(model, Guarantee::Regular | Guarantee::Safe);
     assert_eq!(matches!(rows[0].finding, Finding::Held { .. }), !uses_real_time, "{rows:?}");
     bencher
         .counter(ItemsCount::new(operations))
-        .bench_local(|| judge(&history, &[model], &Options::default()));
+        .bench_local(|| check(&history, &[model], &Options::default()));
 }
 
 #[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]

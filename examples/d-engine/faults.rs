@@ -10,8 +10,8 @@ use d_engine::{
 };
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::retry::Attempt;
+use rashomon_harness::results::VerdictKind;
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
@@ -78,7 +78,7 @@ impl<const STALE: bool> Engine<STALE> {
 
 /// Runs three nodes and ten clients for ten seconds, saves a report in `runs/` and returns the
 /// verdict.
-async fn verdict<E: Embedded>(schedule: &str) -> Result<VerdictWord, StartError> {
+async fn verdict<E: Embedded>(schedule: &str) -> Result<VerdictKind, StartError> {
     let system = InProcess::<E>::default();
     let mut plan = Plan::new(system.profile(3)?, 3, 1, Duration::from_secs(10));
     plan.faults = FaultPlan::Given(schedule.parse()?);
@@ -94,12 +94,12 @@ const FAULTS: &str =
 
 #[tokio::test]
 async fn it_is_linearizable() -> Result<(), StartError> {
-    assert_eq!(verdict::<Engine<false>>(FAULTS).await?, VerdictWord::Valid);
+    assert_eq!(verdict::<Engine<false>>(FAULTS).await?, VerdictKind::Valid);
     Ok(())
 }
 
 #[tokio::test]
 async fn eventual_reads_violate_linearizability() -> Result<(), StartError> {
-    assert_eq!(verdict::<Engine<true>>(FAULTS).await?, VerdictWord::Violation);
+    assert_eq!(verdict::<Engine<true>>(FAULTS).await?, VerdictKind::Violation);
     Ok(())
 }

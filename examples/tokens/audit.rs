@@ -12,7 +12,7 @@ use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Snapshots
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::observe::mutants::Bug;
 use rashomon_stores::replica::NodeId;
-use rashomon_stores::witness::{Breach, Witness};
+use rashomon_stores::witness::{InvariantViolation, InvariantChecker};
 
 use super::core::{INITIAL_BALANCE, Message, Tokens};
 
@@ -62,7 +62,7 @@ impl Auditor {
         let balances: u64 = cut.parts.values().map(|part| part.state.account.balance).sum();
         let mut seen = BTreeSet::new();
         let mut in_flight = 0;
-        for (from, to, message) in cut.on_its_way() {
+        for (from, to, message) in cut.in_flight() {
             let Message::Transfer { number, amount } = message else { continue };
             // A retransmitted transfer can appear twice; count it once.
             let receiver = &cut.parts[&to].state.account;
@@ -74,25 +74,25 @@ impl Auditor {
     }
 }
 
-impl Witness<Tokens> for Auditor {
-    fn noted(&mut self, _: NodeId, _: &String, _: &Tokens) -> Result<(), Breach> {
+impl InvariantChecker<Tokens> for Auditor {
+    fn noted(&mut self, _: NodeId, _: &String, _: &Tokens) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
-    fn stepped(&mut self, _: NodeId, _: &Tokens) -> Result<(), Breach> {
+    fn stepped(&mut self, _: NodeId, _: &Tokens) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
     fn crashed(&mut self, _: NodeId) {}
 
-    fn glanced(&mut self, _: &[(NodeId, &Tokens)], _: bool) -> Result<(), Breach> {
+    fn glanced(&mut self, _: &[(NodeId, &Tokens)], _: bool) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
-    fn cut(&mut self, cut: &Cut<Tokens, Message>) -> Result<(), Breach> {
+    fn cut(&mut self, cut: &Cut<Tokens, Message>) -> Result<(), InvariantViolation> {
         let expected = cut.parts.len() as u64 * INITIAL_BALANCE;
         let number = cut.snapshot;
-        let breach = |message: String| Err(Breach::new("conservation", message));
+        let breach = |message: String| Err(InvariantViolation::new("conservation", message));
         let ledgers = Auditor::total_from_ledgers(cut);
         if ledgers != expected {
             return breach(format!(
@@ -136,13 +136,13 @@ pub(crate) struct Audit {
 }
 
 /// Returns whether `seed` runs without faults, which every fourth seed does.
-pub(crate) fn is_fair(seed: u64) -> bool {
+pub(crate) fn is_fault_free(seed: u64) -> bool {
     seed.is_multiple_of(4)
 }
 
 /// Simulates one seed and checks its snapshots.
 pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
-    let fault_free = is_fair(seed);
+    let fault_free = is_fault_free(seed);
     let settings = Settings {
         profile: Subject::profile(&Bank { fault_free }, "tokens", NODES),
         bug: None,

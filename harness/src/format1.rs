@@ -192,7 +192,7 @@ fn contract(store: &str, nodes: u64) -> Guarantees {
     ];
     let given = optional.into_iter().filter_map(|(guarantee, holds)| holds.then_some(guarantee));
     let clocks = if siblings { Clocks::Unknown } else { Clocks::Hybrid };
-    Guarantees::these(Guarantees::lasting().others.into_iter().chain(given), clocks)
+    Guarantees::only(Guarantees::eventual().others.into_iter().chain(given), clocks)
 }
 
 #[cfg(test)]
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn old_plans_keep_their_settings_and_guarantees() {
-        let lasting = Guarantees::lasting().names();
+        let lasting = Guarantees::eventual().names();
         let election = json!({ "min_ms": 2000, "max_ms": 2200 });
         for (extra, store, guarantees) in [
             (json!({}), "raft", "linearizable".to_owned()),

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use rashomon_checker::verdict::{self, FindingKind, Findings};
-pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictWord};
+pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictKind};
 use serde::{Deserialize, Serialize};
 
 use crate::cause::Cause;
 use crate::figures::count;
 use crate::format1;
-use crate::guarantees::{self, Kept, LINEARIZABLE, Row};
+use crate::guarantees::{self, Status, LINEARIZABLE, Row};
 use crate::plan::Plan;
 use crate::run::Recovery;
 use crate::run::fault_log::{FaultSpan, LeaderChange, MemoryUse};
@@ -26,7 +26,7 @@ pub struct Results {
     /// The version of this schema.
     pub schema: u32,
     /// The verdict, which follows from the [findings](Self::findings).
-    pub verdict: VerdictWord,
+    pub verdict: VerdictKind,
     /// Whether the verdict is UNKNOWN because the run tested nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub untested: bool,
@@ -164,7 +164,7 @@ impl Results {
         }
         // Isolation levels are ordered so that the weakest violated one comes first.
         let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
-        rows.filter(is_example).find(|row| !row.given && row.verdict == Kept::Violated)
+        rows.filter(is_example).find(|row| !row.given && row.verdict == Status::Violated)
     }
 
     /// Returns the file name of the run's history.
@@ -175,7 +175,7 @@ impl Results {
 
     /// Returns the first claimed guarantee that was violated.
     pub fn first_violated(&self) -> Option<&Row> {
-        guarantees::broken(&self.guarantees)
+        guarantees::first_violated(&self.guarantees)
     }
 
     /// Returns the operations of the counterexample, or nothing if no guarantee was violated.

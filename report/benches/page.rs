@@ -11,7 +11,7 @@ use std::path::Path;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::{Spec, VerdictWord};
+use rashomon_checker::{Spec, VerdictKind};
 use rashomon_harness::judge::{coverage, functions};
 use rashomon_report::html::{Operations, Page, render_page, stride};
 use rustix::time::{ClockId, clock_gettime};
@@ -35,7 +35,7 @@ fn main() {
                 let report = Spec::new()
                     .check_file(file.path())
                     .expect("the generated history is well formed");
-                assert_eq!(report.verdict(), VerdictWord::Valid);
+                assert_eq!(report.verdict(), VerdictKind::Valid);
             });
             let mut bytes = 0;
             let report = best_of_three(|| bytes = page(file.path()).len());
@@ -66,7 +66,7 @@ fn page(file: &Path) -> String {
         .keep_operations()
         .check_file(file)
         .expect("the generated history is well formed");
-    assert_eq!(report.verdict(), VerdictWord::Valid);
+    assert_eq!(report.verdict(), VerdictKind::Valid);
     let history = &report.history;
     let page = Page {
         name: report.file.clone(),

@@ -7,7 +7,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use rashomon_harness::campaign::{
-    Cell, Counts, Doubt, Ending, Kind, Past, Record, Row, Shard, Summary, Trend,
+    Cell, Counts, InconclusiveRuns, Ending, Kind, Past, Record, Row, Shard, Summary, Trend,
 };
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
@@ -183,7 +183,7 @@ fn kind(kind: &Kind, place: &str) -> String {
 }
 
 /// Returns the heading for a group of runs without a verdict.
-pub(crate) fn undecided_title(doubt: &Doubt) -> String {
+pub(crate) fn undecided_title(doubt: &InconclusiveRuns) -> String {
     let outcome = match doubt.ending {
         Ending::Infrastructure => "could not be set up",
         Ending::Bug => "hit a bug in rashomon",
@@ -192,7 +192,7 @@ pub(crate) fn undecided_title(doubt: &Doubt) -> String {
     format!("{}: {} {outcome}", doubt.system, many(doubt.runs as usize, "run"))
 }
 
-fn doubt(doubt: &Doubt) -> String {
+fn doubt(doubt: &InconclusiveRuns) -> String {
     let first = &doubt.first;
     let why = short(&first.why);
     format!(
@@ -261,13 +261,13 @@ pub fn junit(runs: &[&Record]) -> String {
         let case = Case {
             name: format!("{} {} seed {}{round}", run.cell.workload, run.cell.faults, run.seed),
             ending: match run.ending {
-                Ending::Valid => cases::Ending::Valid,
-                Ending::Violation => cases::Ending::Violation,
+                Ending::Valid => cases::CaseOutcome::Valid,
+                Ending::Violation => cases::CaseOutcome::Violation,
                 Ending::Unknown if run.untested && tested.contains(&run.cell) => {
-                    cases::Ending::Skipped
+                    cases::CaseOutcome::Skipped
                 }
-                Ending::Unknown => cases::Ending::Unknown,
-                Ending::Infrastructure | Ending::Bug => cases::Ending::Error,
+                Ending::Unknown => cases::CaseOutcome::Unknown,
+                Ending::Infrastructure | Ending::Bug => cases::CaseOutcome::Error,
             },
             why: run.why.clone(),
             details: match run.ending {
@@ -286,7 +286,7 @@ pub fn junit(runs: &[&Record]) -> String {
 #[cfg(test)]
 mod tests {
     use rashomon_harness::campaign::{Part, Plan, Signature, Slot};
-    use rashomon_harness::comparison::plan::Manner;
+    use rashomon_harness::comparison::plan::Mode;
 
     use super::*;
 
@@ -304,7 +304,7 @@ mod tests {
             cell("paxos", None, "register"),
         ];
         let parts = cells.map(|cell| Part { cell, command: String::new() }).into();
-        let (manner, schema) = (Manner::Sim, Plan::SCHEMA);
+        let (manner, schema) = (Mode::Sim, Plan::SCHEMA);
         let plan = Plan { schema, manner, parts, first: 1, last: 10, repeat: 1, shards: 1 };
         let run = |slot: Slot| {
             let (ending, why) = match (slot.part, slot.seed) {

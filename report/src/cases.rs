@@ -2,13 +2,16 @@
 
 use std::fmt::Write;
 
+#[doc(hidden)]
+pub use crate::deprecated::cases::*;
+
 /// A test case: one history, run or campaign, and its result.
 #[derive(Clone, Debug)]
 pub struct Case {
     /// Name of the case, usually a file name.
     pub name: String,
     /// Outcome of the case.
-    pub ending: Ending,
+    pub ending: CaseOutcome,
     /// One sentence that explains the verdict.
     pub why: String,
     /// The counterexample as text. Empty if there is none.
@@ -21,7 +24,7 @@ pub struct Case {
 
 /// The outcome of a test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum CaseOutcome {
     /// No violation was found.
     Valid,
     /// A violation was found.
@@ -34,15 +37,15 @@ pub enum Ending {
     Skipped,
 }
 
-impl Ending {
+impl CaseOutcome {
     /// Returns the outcome in capitals, as printed on the terminal.
     pub fn as_str(self) -> &'static str {
         match self {
-            Ending::Valid => "VALID",
-            Ending::Violation => "VIOLATION",
-            Ending::Unknown => "UNKNOWN",
-            Ending::Error => "ERROR",
-            Ending::Skipped => "SKIPPED",
+            CaseOutcome::Valid => "VALID",
+            CaseOutcome::Violation => "VIOLATION",
+            CaseOutcome::Unknown => "UNKNOWN",
+            CaseOutcome::Error => "ERROR",
+            CaseOutcome::Skipped => "SKIPPED",
         }
     }
 }
@@ -62,9 +65,9 @@ fn counts<'a>(cases: impl Iterator<Item = &'a Case>) -> (String, u32) {
     let (mut tests, mut failures, mut errors, mut skipped, mut seconds) = (0, 0, 0, 0, 0.0);
     for case in cases {
         tests += 1;
-        failures += u32::from(case.ending == Ending::Violation);
-        errors += u32::from(matches!(case.ending, Ending::Unknown | Ending::Error));
-        skipped += u32::from(case.ending == Ending::Skipped);
+        failures += u32::from(case.ending == CaseOutcome::Violation);
+        errors += u32::from(matches!(case.ending, CaseOutcome::Unknown | CaseOutcome::Error));
+        skipped += u32::from(case.ending == CaseOutcome::Skipped);
         seconds += case.seconds;
     }
     let counts = format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"");
@@ -91,13 +94,13 @@ fn testcase(xml: &mut String, suite: &str, case: &Case) {
     let _ =
         write!(xml, "    <testcase classname=\"{suite}\" name=\"{name}\" time=\"{seconds:.3}\"");
     let element = match case.ending {
-        Ending::Valid => {
+        CaseOutcome::Valid => {
             *xml += "/>\n";
             return;
         }
-        Ending::Violation => "failure",
-        Ending::Unknown | Ending::Error => "error",
-        Ending::Skipped => "skipped",
+        CaseOutcome::Violation => "failure",
+        CaseOutcome::Unknown | CaseOutcome::Error => "error",
+        CaseOutcome::Skipped => "skipped",
     };
     let _ = write!(
         xml,
@@ -187,9 +190,9 @@ mod tests {
             seconds: 0.25,
         };
         [
-            case("a.edn", Ending::Valid, "linearizable", ""),
-            case("b|<b>.edn", Ending::Violation, "read \"1\" & 2", "|- read -|\n```\u{1b}"),
-            case("c.edn", Ending::Unknown, "nothing was observed", ""),
+            case("a.edn", CaseOutcome::Valid, "linearizable", ""),
+            case("b|<b>.edn", CaseOutcome::Violation, "read \"1\" & 2", "|- read -|\n```\u{1b}"),
+            case("c.edn", CaseOutcome::Unknown, "nothing was observed", ""),
         ]
     }
 
@@ -221,7 +224,7 @@ mod tests {
         ];
         let mut cases = cases().to_vec();
         cases.extend(
-            [Ending::Error, Ending::Skipped].map(|ending| Case { ending, ..cases[1].clone() }),
+            [CaseOutcome::Error, CaseOutcome::Skipped].map(|ending| Case { ending, ..cases[1].clone() }),
         );
         let xml =
             junit(&[Suite { name: "<a>", cases: &cases }, Suite { name: "empty", cases: &[] }]);

@@ -5,11 +5,14 @@ use std::fmt::Write;
 
 use rashomon_harness::campaign::{Ending, Plan, Record, Signature, Summary, runs_of};
 use rashomon_harness::figures::count;
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::results::{Results, VerdictKind};
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
 use crate::unclaimed;
+
+#[doc(hidden)]
+pub use crate::deprecated::home::*;
 
 /// The state of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -78,9 +81,9 @@ impl Entry {
             run,
             at,
             state: match results.verdict {
-                VerdictWord::Valid => State::Valid,
-                VerdictWord::Violation => State::Violation,
-                VerdictWord::Unknown => State::Unknown,
+                VerdictKind::Valid => State::Valid,
+                VerdictKind::Violation => State::Violation,
+                VerdictKind::Unknown => State::Unknown,
             },
             store: match &plan.bug {
                 Some(bug) => format!("{} with {bug}", plan.store),
@@ -96,7 +99,7 @@ impl Entry {
     }
 
     /// Returns `true` if each of `words` occurs in the entry's text fields or seed, ignoring case.
-    pub fn has(&self, words: &[String]) -> bool {
+    pub fn matches(&self, words: &[String]) -> bool {
         let Entry { run, store, workload, faults, seed, cause, why, .. } = self;
         let state = self.state.as_str();
         let line = format!("{run} {state} {store} {workload} {faults} {seed} {cause} {why}");
@@ -120,14 +123,14 @@ pub struct Campaign {
     /// The first seed.
     pub first: u64,
     /// One row for each combination of store, workload and faults.
-    pub rows: Vec<Seeds>,
+    pub rows: Vec<SeedRow>,
     /// Violations, grouped by kind.
-    pub kinds: Vec<Found>,
+    pub kinds: Vec<ViolationKind>,
 }
 
 /// The outcome of each seed for one combination of store, workload and faults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Seeds {
+pub struct SeedRow {
     /// The store, the workload and the faults.
     pub name: [String; 3],
     /// One character per seed: `v` for valid, `x` for a violation, `?` for unknown, `!` for an
@@ -137,7 +140,7 @@ pub struct Seeds {
 
 /// A kind of violation that a campaign found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Found {
+pub struct ViolationKind {
     /// The store and the violation's signature.
     pub title: String,
     /// Number of runs that had this violation.
@@ -159,7 +162,7 @@ impl Campaign {
     pub fn of(run: String, at: u64, plan: &Plan, records: &[Record], summary: &Summary) -> Self {
         let relative_path =
             |name: &String| if run.is_empty() { name.clone() } else { format!("{run}/{name}") };
-        let found = |kind: &rashomon_harness::campaign::Kind| Found {
+        let found = |kind: &rashomon_harness::campaign::Kind| ViolationKind {
             title: format!("{}: {}", kind.system, kind.signature),
             violations: kind.violations,
             runs: kind.runs,
@@ -179,7 +182,7 @@ impl Campaign {
     }
 }
 
-fn rows(plan: &Plan, records: &[Record]) -> Vec<Seeds> {
+fn rows(plan: &Plan, records: &[Record]) -> Vec<SeedRow> {
     let runs = runs_of(plan, records);
     let last = runs.iter().map(|run| run.seed).max().unwrap_or(plan.first);
     let length = (last - plan.first + 1) as usize;
@@ -199,7 +202,7 @@ fn rows(plan: &Plan, records: &[Record]) -> Vec<Seeds> {
             Some(Ending::Unknown) => '?',
             Some(Ending::Infrastructure | Ending::Bug) => '!',
         };
-        Seeds {
+        SeedRow {
             name: [cell.system(), cell.workload.clone(), cell.faults.clone()],
             signs: endings.into_iter().map(sign).collect(),
         }
@@ -293,7 +296,7 @@ mod tests {
         let text = table(&[&one, &other], 1_240);
         let line = "4 min  violation  raft with stale-read  register     7       2,407  stale read (linearizable)  a";
         assert_eq!(text.lines().nth(1), Some(line), "{text}");
-        let has = |words: &str| one.has(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        let has = |words: &str| one.matches(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
         assert!(has("Violation raft 7") && !has("valid paxos"));
     }
 }

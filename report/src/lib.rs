@@ -16,6 +16,7 @@
 pub mod campaign;
 pub mod cases;
 pub mod comparison;
+mod deprecated;
 pub mod home;
 pub mod html;
 mod stacks;

@@ -1,7 +1,7 @@
 //! Chooses the crash points whose stacks are shown with a violation.
 
 use rashomon_harness::results::{Coverage, OperationLine};
-use rashomon_harness::run::chronicle::FaultSpan;
+use rashomon_harness::run::fault_log::FaultSpan;
 
 /// Returns the last `count` crash points that were hit before the operations in `proof` completed,
 /// in time order, each with its stack. If `proof` is empty, returns the last ones of the run.

@@ -3,16 +3,16 @@
 //! A counterexample to such a guarantee is behaviour that the store allows. It never affects the
 //! verdict, so it must not read like a failure: the guarantee is "not met", never "violated".
 
-use rashomon_harness::guarantees::{Kept, LINEARIZABLE, Row};
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::guarantees::{Status, LINEARIZABLE, Row};
+use rashomon_harness::results::VerdictKind;
 
 /// Returns the result of checking a guarantee, in one or two words.
 pub(crate) fn status(row: &Row) -> &'static str {
     match row.verdict {
-        Kept::Held => "held",
-        Kept::Violated if row.given => "violated",
-        Kept::Violated => "not met",
-        Kept::Unknown => "undecided",
+        Status::Held => "held",
+        Status::Violated if row.given => "violated",
+        Status::Violated => "not met",
+        Status::Unknown => "undecided",
     }
 }
 
@@ -25,10 +25,10 @@ pub(crate) fn note(guarantee: &str) -> String {
 
 /// Returns the verdict's sentence `why` without any allowed anomaly. Results stored by earlier
 /// releases append one to the sentence of a valid run.
-pub(crate) fn verdict_sentence(verdict: VerdictWord, why: &str) -> &str {
+pub(crate) fn verdict_sentence(verdict: VerdictKind, why: &str) -> &str {
     let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
     match with_guarantee.and_then(|start| start.rsplit_once("; not ")) {
-        Some((held, _)) if verdict == VerdictWord::Valid => held,
+        Some((held, _)) if verdict == VerdictKind::Valid => held,
         _ => why,
     }
 }
@@ -39,8 +39,8 @@ mod tests {
 
     #[test]
     fn only_a_claimed_guarantee_is_violated() {
-        assert_eq!(status(&Row::new(LINEARIZABLE, true, Kept::Violated)), "violated");
-        assert_eq!(status(&Row::new(LINEARIZABLE, false, Kept::Violated)), "not met");
+        assert_eq!(status(&Row::new(LINEARIZABLE, true, Status::Violated)), "violated");
+        assert_eq!(status(&Row::new(LINEARIZABLE, false, Status::Violated)), "not met");
     }
 
     #[test]
@@ -53,8 +53,8 @@ mod tests {
     fn a_stored_valid_verdict_loses_its_allowed_anomaly() {
         let held = "5 operations keep every guarantee: sequential";
         let stored = format!("{held}; not linearizable, as expected of this store: a; not b");
-        assert_eq!(verdict_sentence(VerdictWord::Valid, &stored), held);
-        assert_eq!(verdict_sentence(VerdictWord::Valid, held), held);
-        assert_eq!(verdict_sentence(VerdictWord::Violation, &stored), stored);
+        assert_eq!(verdict_sentence(VerdictKind::Valid, &stored), held);
+        assert_eq!(verdict_sentence(VerdictKind::Valid, held), held);
+        assert_eq!(verdict_sentence(VerdictKind::Violation, &stored), stored);
     }
 }

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use rashomon_harness::system::Profile;
 use rashomon_simulator::checkpoints::Checkpoints;
 use rashomon_simulator::shrink::{Symptom, shrink};
-use rashomon_simulator::system::{SimError, Unwatched};
-use rashomon_simulator::verdict::{run_seed, run_seed_of};
+use rashomon_simulator::system::{SimError, StoresWithoutInvariants};
+use rashomon_simulator::verdict::{run_seed, run_system_seed};
 use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=200;
@@ -50,11 +50,11 @@ struct EventCounter(bool, AtomicU64);
 
 impl Simulated for EventCounter {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
-        Unwatched.profile(name, nodes)
+        StoresWithoutInvariants.profile(name, nodes)
     }
 
     fn simulate(&self, scenario: &Scenario, options: RecordOptions) -> Result<Recorded, SimError> {
-        Unwatched.simulate(scenario, options)
+        StoresWithoutInvariants.simulate(scenario, options)
     }
 
     fn resume(
@@ -64,7 +64,7 @@ impl Simulated for EventCounter {
     ) -> Result<Recorded, SimError> {
         checkpoints.skipped = 0;
         let recorded = match self.0 {
-            true => Unwatched.resume(scenario, checkpoints)?,
+            true => StoresWithoutInvariants.resume(scenario, checkpoints)?,
             false => self.simulate(scenario, RecordOptions::NOTHING)?,
         };
         self.1.fetch_add(recorded.simulated - checkpoints.skipped, Ordering::Relaxed);
@@ -77,7 +77,7 @@ impl Simulated for EventCounter {
 fn measure_shrinking(bug: &str) {
     let settings = Settings { bug: Some(bug.to_owned()), ..settings("raft") };
     let runs = SEEDS
-        .filter_map(|seed| run_seed_of(&Unwatched, &settings, seed, RecordOptions::NOTHING).ok());
+        .filter_map(|seed| run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING).ok());
     for run in runs.filter(|run| Symptom::of(run).is_some()).take(2) {
         let [slow, fast] = [false, true].map(|has_checkpoints| {
             let (system, started) =

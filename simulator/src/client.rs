@@ -1,4 +1,4 @@
-//! Simulated clients. They share the retry logic of live clients ([`rashomon_harness::pursuit`]),
+//! Simulated clients. They share the retry logic of live clients ([`rashomon_harness::retry`]),
 //! but exchange requests and responses as values instead of over HTTP.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::{Attempt, Next, Pursuit};
+use rashomon_harness::retry::{Attempt, Next, RetryState};
 use rashomon_harness::run::Worker;
 use rashomon_nemesis::Node;
 use rashomon_stores::kv::{self, Output, Rejection, Session};
@@ -67,7 +67,7 @@ pub(super) struct PendingOperation {
     pub(super) deadline: u64,
     /// The request whose response the client is waiting for, if any.
     pub(super) awaited: Option<RequestId>,
-    retry: Pursuit,
+    retry: RetryState,
     values: Values,
     /// The causal context that the store returned for the key, if any.
     returned_context: Option<kv::Context>,
@@ -119,8 +119,8 @@ impl Client {
         self.generation += 1;
         let ClientOptions { retries_safe, is_sessionless, values, .. } = self.options;
         let session = Session { client: self.session.clone(), sequence: self.sequence };
-        let retry = Pursuit::new(self.home, self.nodes, spec.is_read());
-        let retry = retry.reaching(NODES_MAX).repeating(retries_safe && !is_sessionless);
+        let retry = RetryState::new(self.home, self.nodes, spec.is_read());
+        let retry = retry.with_max_node(NODES_MAX).retry_indeterminate_writes(retries_safe && !is_sessionless);
         let request = request(&spec, (!is_sessionless).then_some(session));
         let mut request = request.expect("the store supports the workload's operations");
         values.encode(&mut request);

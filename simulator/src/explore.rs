@@ -16,7 +16,7 @@ use super::system::{Simulated, Stores};
 use super::verdict::{CheckedRun, SeedError, run_system_seed};
 use super::{FaultStats, RecordOptions, Settings, Traffic, pool};
 use rashomon_harness::guarantees::{self, Row};
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 
 pub use crate::deprecated::explore::*;
 
@@ -63,7 +63,7 @@ impl Coverage {
     fn of(seed: &CheckedRun) -> Self {
         let results = &seed.judged.results;
         let [operations, ok, fail, info] = results.totals().map(|count| count as u64);
-        let is = |word: VerdictWord| u64::from(results.verdict == word);
+        let is = |word: VerdictKind| u64::from(results.verdict == word);
         let mut faults: BTreeMap<String, (u64, u64)> = BTreeMap::new();
         for fault in &results.coverage.faults {
             let (injected, effective) = faults.entry(fault.kind.clone()).or_default();
@@ -71,15 +71,15 @@ impl Coverage {
             *effective += u64::from(fault.took_effect);
         }
         let is_unclaimed_violation =
-            |row: &&Row| !row.given && row.verdict == guarantees::Kept::Violated;
+            |row: &&Row| !row.given && row.verdict == guarantees::Status::Violated;
         let unclaimed = results.guarantees.iter().filter(is_unclaimed_violation);
         let sightings = seed.recorded.sightings.iter();
         Coverage {
             not_guaranteed: unclaimed.map(|row| (row.guarantee.clone(), 1)).collect(),
             seeds: 1,
-            valid: is(VerdictWord::Valid),
-            violations: is(VerdictWord::Violation),
-            unknown: is(VerdictWord::Unknown) - u64::from(results.untested),
+            valid: is(VerdictKind::Valid),
+            violations: is(VerdictKind::Violation),
+            unknown: is(VerdictKind::Unknown) - u64::from(results.untested),
             untested: u64::from(results.untested),
             operations,
             ok,
@@ -144,12 +144,12 @@ impl Exploration {
         let results = &run.judged.results;
         self.coverage.add(Coverage::of(&run));
         match results.verdict {
-            VerdictWord::Unknown if results.untested => {}
-            VerdictWord::Unknown => self.unknown.push((number, results.why.clone())),
-            VerdictWord::Violation => self.violations.push(number),
-            VerdictWord::Valid => {}
+            VerdictKind::Unknown if results.untested => {}
+            VerdictKind::Unknown => self.unknown.push((number, results.why.clone())),
+            VerdictKind::Violation => self.violations.push(number),
+            VerdictKind::Valid => {}
         }
-        if results.verdict == VerdictWord::Violation && self.first.is_none() {
+        if results.verdict == VerdictKind::Violation && self.first.is_none() {
             self.first = Some(Box::new(run));
         }
     }

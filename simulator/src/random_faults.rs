@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{FaultKind, FaultKinds, Moment};
+use rashomon_nemesis::{FaultKind, FaultKinds, TextDuration};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use crate::deprecated::random_faults::*;
@@ -183,7 +183,7 @@ impl fmt::Display for RandomFaults {
 
 impl Serialize for RandomFaults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let time = |every| Moment(Duration::from_nanos(every));
+        let time = |every| TextDuration(Duration::from_nanos(every));
         serializer.collect_map(self.enabled().map(|(fault, every)| (fault.name(), time(every))))
     }
 }
@@ -210,7 +210,7 @@ impl FromStr for RandomFault {
 
 fn parse_interval(text: &str) -> Result<u64, ParseRandomFaultError> {
     const MAX_INTERVAL: u64 = 3_600_000 * MILLISECOND;
-    let time = text.parse::<Moment>().ok().and_then(|time| u64::try_from(time.0.as_nanos()).ok());
+    let time = text.parse::<TextDuration>().ok().and_then(|time| u64::try_from(time.0.as_nanos()).ok());
     time.filter(|time| (MILLISECOND..=MAX_INTERVAL).contains(time))
         .ok_or_else(|| ParseRandomFaultError::Time(text.to_owned()))
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::campaign::Signature;
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::run_dir::RunDir;
 
 use crate::scenario::ScenarioFile;
@@ -151,7 +151,7 @@ impl Stored {
 }
 
 fn is_violation(run: &CheckedRun) -> bool {
-    run.judged.results.verdict == VerdictWord::Violation
+    run.judged.results.verdict == VerdictKind::Violation
 }
 
 /// Returns `true` if `run` has this kind of violation. An invariant violation counts even if
@@ -164,7 +164,7 @@ fn has_violation(run: &CheckedRun, violation: &str) -> bool {
 /// Returns the kind of violation in stored results, in the text form of a [`Symptom`].
 fn violation(results: &Results) -> Option<String> {
     let signature = Signature::of(results)?;
-    Some(match results.broken() {
+    Some(match results.first_violated() {
         Some(row) if row.transactions.is_some() => row.guarantee.to_string(),
         Some(row) => results.cause_of(row),
         None if results.recovery.missing.is_some() => Symptom::Stuck.to_string(),

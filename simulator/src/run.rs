@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use rashomon_checker::history::Event;
 use rashomon_harness::operation::{Answer, Operation};
-use rashomon_harness::pursuit::{Next, PAUSE};
+use rashomon_harness::retry::{Next, RETRY_DELAY};
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::recorder::Entry;
 use rashomon_harness::run::{
-    self as harness, Alarm, Effect, Input, Loudness, Query, Recovery, Worker, chronicle,
+    self as harness, Alarm, Effect, Input, Verbosity, Query, Recovery, Worker, fault_log,
     nanoseconds,
 };
 use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
@@ -106,7 +106,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         world.enable_tracking_for(&checker);
         let plan = scenario.live_plan(profile);
         let mut run = harness::Run::new(&plan, profile);
-        run.set_loudness(if record.story { Loudness::Everything } else { Loudness::Silent });
+        run.set_verbosity(if record.story { Verbosity::Everything } else { Verbosity::Silent });
         let count = run.clients();
         let client_options = ClientOptions {
             retries_safe: profile.retries_safe,
@@ -178,8 +178,8 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             story: self.world.event_log.map(EventLog::into_text),
             messages: self.world.message_recorder.map_or(Vec::new(), |recorder| recorder.messages),
             events: self.events,
-            struck: self.run.struck().to_vec(),
-            begun: self.run.begun().to_vec(),
+            struck: self.run.executed_steps().to_vec(),
+            begun: self.run.invoked().to_vec(),
         }
     }
 
@@ -189,7 +189,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     /// If a core fails, or the final invariant check does.
     fn run_phases(&mut self) -> Result<(), InvariantViolation> {
         if let Some(why) = self.run_until(u64::MAX)? {
-            self.record(chronicle::over_budget(&why));
+            self.record(fault_log::over_budget(&why));
             return Ok(());
         }
         self.world.end_bit_rot();
@@ -392,7 +392,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         let now = self.disrupted_messages();
         let has_increased =
             |fault: &u64| self.baselines.get(fault).is_some_and(|before| now > *before);
-        self.run.unproven().filter(has_increased).collect()
+        self.run.unobserved_link_faults().filter(has_increased).collect()
     }
 
     /// Returns the number of messages that link faults have dropped, held or delayed so far.
@@ -478,7 +478,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             let before = self.baselines.remove(fault).unwrap_or_default();
             let (count, description) = match action {
                 // A resource shortage took effect only if it stopped a node.
-                Action::Cure(_) if self.run.starves(*fault) => {
+                Action::Cure(_) if self.run.is_resource_shortage(*fault) => {
                     (affected, "nodes ended for want of it")
                 }
                 Action::Heal => {
@@ -525,7 +525,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         for FaultEvent { node, fault, change } in std::mem::take(&mut self.world.fault_events) {
             match change {
                 FaultChange::Started(sentence) => {
-                    let id = self.run.mishap(now, fault.name(), Node(node.0), &sentence);
+                    let id = self.run.record_random_fault(now, fault.name(), Node(node.0), &sentence);
                     self.random_faults.push((node, fault, id));
                     while let Some(Effect::Record(entry)) = self.run.next_effect() {
                         self.record(entry);
@@ -537,7 +537,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                     };
                     if let Some(index) = self.random_faults.iter().position(is_same) {
                         let (_, _, id) = self.random_faults.swap_remove(index);
-                        self.record(chronicle::healed(id, took_effect, &observed));
+                        self.record(fault_log::healed(id, took_effect, &observed));
                     }
                 }
             }
@@ -711,7 +711,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             Next::Ask => self.send_request(client),
             Next::AskLater => {
                 let (at, generation) =
-                    (self.world.now() + nanoseconds(PAUSE), self.clients[client].generation);
+                    (self.world.now() + nanoseconds(RETRY_DELAY), self.clients[client].generation);
                 self.world.wake_at(at, Wake::Retry { client, generation });
             }
             Next::End(answer) => return self.complete_operation(client, answer),

@@ -19,7 +19,7 @@ use rashomon_harness::script::Script;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, Moment, Schedule, UnknownNode};
+use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, TextDuration, Schedule, UnknownNode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::environment::{Environment, draw_kinds, scheduled};
@@ -180,7 +180,7 @@ impl Scenario {
                 &mut rng,
             );
         }
-        let mixture = settings.swarm.then(|| Mixture::draw(&profile.mixed_faults(), seed));
+        let mixture = settings.swarm.then(|| Mixture::generate(&profile.mixed_faults(), seed));
         if let Some(mixture) = &mixture {
             schedule = mixture.schedule(seed, time_limit, nodes);
             if mixture.weights.contains_key(&FaultKind::Membership) {
@@ -206,7 +206,7 @@ impl Scenario {
             operation_timeout: OPERATION_TIMEOUTS[timeout_index],
             mixture,
             schedule,
-            operations: Script::draw(
+            operations: Script::generate(
                 settings.workload,
                 (settings.concurrency, settings.rate),
                 time_limit,
@@ -364,9 +364,9 @@ fn is_zero(count: &u16) -> bool {
 }
 
 fn write_time<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    Moment(*time).serialize(serializer)
+    TextDuration(*time).serialize(serializer)
 }
 
 fn read_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-    Moment::deserialize(deserializer).map(|moment| moment.0)
+    TextDuration::deserialize(deserializer).map(|moment| moment.0)
 }

@@ -59,7 +59,7 @@ fn short_faults(
         let to = from + rng.random_range(2..120);
         let at = |hundredths: u64| Duration::from_millis(hundredths * 10);
         steps.push(ScheduleStep::at(at(from), random_fault(kind, rng)));
-        steps.push(ScheduleStep::at(at(to).min(duration), kind.mend()));
+        steps.push(ScheduleStep::at(at(to).min(duration), kind.healing_step()));
     }
 }
 
@@ -92,14 +92,14 @@ fn bursts(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng, steps: &mut Vec<S
             // Usually heal and inject at the same instant, so that the fault moves to other nodes.
             let action = rng.random_range(0..6);
             if action > 0 {
-                push(at, kind.mend());
+                push(at, kind.healing_step());
             }
             if action < 5 {
                 push(at, random_fault(kind, rng));
             }
             at += rng.random_range(1..=2 * mean_gap);
         }
-        kinds.iter().for_each(|kind| push(at, kind.mend()));
+        kinds.iter().for_each(|kind| push(at, kind.healing_step()));
         at += rng.random_range(50..1_200);
     }
 }
@@ -130,12 +130,12 @@ fn long_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<Sched
             while at < heal_at {
                 push(at, brief_fault(*other, rng));
                 at += 1 << rng.random_range(1..9);
-                push(at, other.mend());
+                push(at, other.healing_step());
                 at += 1 << rng.random_range(1..10);
             }
         }
         at = at.max(heal_at);
-        push(at, kind.mend());
+        push(at, kind.healing_step());
         at += rng.random_range(100..1_000);
     }
     steps
@@ -197,7 +197,7 @@ fn election_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<S
             let delay = Duration::from_micros(1 << rng.random_range(0..18));
             let armed = Duration::from_millis(at);
             let mut push = |fault| steps.push(ScheduleStep::upon_leader(armed, delay, fault));
-            push(kind.mend());
+            push(kind.healing_step());
             push(match kind {
                 FaultKind::Partition if isolate_leader => {
                     Fault::cut(Partition::both(Pick::Leader, Pick::Rest))
@@ -208,7 +208,7 @@ fn election_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<S
         }
         at += rng.random_range(0..1_000);
         let heal_at = Duration::from_millis(at);
-        steps.extend(kinds.iter().map(|kind| ScheduleStep::at(heal_at, kind.mend())));
+        steps.extend(kinds.iter().map(|kind| ScheduleStep::at(heal_at, kind.healing_step())));
         at += rng.random_range(50..1_000);
     }
     steps
@@ -232,7 +232,7 @@ fn random_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
             Fault::kill(PICKS[rng.random_range(0..PICKS.len())])
         }
         // Not generated here: other node and link faults come from the environment.
-        _ => kind.leader_strike(),
+        _ => kind.leader_fault(),
     }
 }
 

@@ -53,7 +53,7 @@ impl Symptom {
     /// Returns the symptom of `run`, or `None` if it has no violation.
     pub fn of(run: &CheckedRun) -> Option<Self> {
         let results = &run.judged.results;
-        if let Some(row) = results.broken() {
+        if let Some(row) = results.first_violated() {
             return Some(match &results.finding {
                 Some(finding) if row.guarantee == LINEARIZABLE => {
                     Symptom::Anomaly(finding.explanation.cause)
@@ -88,7 +88,7 @@ impl Size {
     pub fn of(scenario: &Scenario) -> Self {
         let steps = scenario.schedule.steps();
         Size {
-            faults: steps.iter().filter(|step| step.fault.is_strike()).count(),
+            faults: steps.iter().filter(|step| step.fault.is_injection()).count(),
             nodes: scenario.nodes,
             clients: clients(scenario).len(),
             operations: scenario.operations.operations().len(),

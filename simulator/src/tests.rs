@@ -25,7 +25,7 @@ use super::shrink::{Size, Symptom, shrink};
 use super::verdict::{CheckedRun, run_scenario, run_seed, write_history};
 use super::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
 use rashomon_harness::judge::{Scope, judge_events};
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
@@ -247,7 +247,7 @@ fn paused_node_does_nothing_until_resumed() {
         log_times(&run, "leads term").iter().any(|time| (2.0..4.0).contains(time)),
         "no new leader"
     );
-    assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
+    assert_eq!(run.judged.results.verdict, VerdictKind::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn scheduled_clock_jumps_and_disk_stalls_take_effect() {
         functions.filter_map(|it| Some(it.latency?.max_ns)).max().expect("an operation succeeded")
     };
     assert!(latency(&run) >= 60_000_000, "writes wait for the stalled fsync");
-    assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
+    assert_eq!(run.judged.results.verdict, VerdictKind::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn full_disk_stops_a_node_until_it_is_cleared() {
     let [stop] = stops.as_slice() else { panic!("expected exactly one stop: {stops:?}") };
     assert!((2.0..5.0).contains(stop), "{stop}");
     assert!(log_times(&run, " starts").contains(&5.0), "{:?}", log_times(&run, " starts"));
-    assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
+    assert_eq!(run.judged.results.verdict, VerdictKind::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
@@ -299,7 +299,7 @@ fn slow_links_delay_messages_without_losing_them() {
     assert_eq!(run.recorded.traffic.stopped + run.recorded.traffic.lost, 0);
     let latency = run.judged.results.functions.iter().filter_map(|it| Some(it.latency?.max_ns));
     assert!(latency.max() >= Some(40_000_000), "a quorum waits for the slow links");
-    assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
+    assert_eq!(run.judged.results.verdict, VerdictKind::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
@@ -445,7 +445,7 @@ fn without_faults_all_operations_succeed_after_the_election() {
     for seed in 1..=5 {
         let settings = settings(workload("append"), "none", None);
         let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
-        assert_eq!(run.judged.results.verdict, VerdictWord::Valid);
+        assert_eq!(run.judged.results.verdict, VerdictKind::Valid);
         let is_late = |event: &&Event| event.time > Some(3_000_000_000);
         let failed = run.recorded.events.iter().filter(is_late).find(|event| {
             matches!(event.process, Process::Client(_))
@@ -613,6 +613,6 @@ fn unresponsive_custom_core_fails_the_recovery_check() {
     let judged =
         judge_events(&scenario.plan(&profile), &run.events, run.recovery, &Scope::simulated(false))
             .expect("a well-formed history");
-    assert_eq!(judged.results.verdict, VerdictWord::Violation);
+    assert_eq!(judged.results.verdict, VerdictKind::Violation);
     assert!(judged.results.why.contains("did not recover"), "{}", judged.results.why);
 }

@@ -9,10 +9,10 @@ use std::time::SystemTime;
 use rashomon_checker::history::{Event, jsonl};
 use rashomon_checker::verdict::{Finding, FindingKind, Outcomes};
 use rashomon_harness::cause::Cause;
-use rashomon_harness::judge::{JudgeError, Judged, Scope, judge_events};
+use rashomon_harness::judge::{EvaluationError, Judged, Scope, judge_events};
 use rashomon_harness::plan::{Plan, PlanFile};
-use rashomon_harness::results::{MessageLine, VerdictWord};
-use rashomon_harness::run::chronicle;
+use rashomon_harness::results::{MessageLine, VerdictKind};
+use rashomon_harness::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::scenario::ScenarioFile;
@@ -30,7 +30,7 @@ pub enum SeedError {
     Simulate(u64, #[source] SimError),
     /// The seed's history could not be checked.
     #[error("the history of seed {0} could not be checked")]
-    Judge(u64, #[source] JudgeError),
+    Judge(u64, #[source] EvaluationError),
 }
 
 /// A scenario that has been run and checked.
@@ -122,16 +122,16 @@ fn check(
     let results = &mut judged.results;
     // A shrunk scenario has only a few operations, all of which a correct store may reject, so it
     // relies on the final reads and the invariants. It must pass once the bug is fixed.
-    if results.untested && (judged.history.working_operations().count() as u64) < Outcomes::OFTEN {
+    if results.untested && (judged.history.working_operations().count() as u64) < Outcomes::MIN_ATTEMPTS {
         results.waive(FindingKind::NoReads);
         results.waive(FindingKind::NoWrites);
     }
     if let Some(violation) = &recorded.breach {
         if let Some(cause) = &mut results.cause {
-            cause.add_inside(&violation.to_string(), likely_causes(violation));
+            cause.add_invariant_violation(&violation.to_string(), likely_causes(violation));
         }
         let mut message = violation.to_string();
-        if results.verdict != VerdictWord::Violation {
+        if results.verdict != VerdictKind::Violation {
             message += "; no client observed an anomaly";
             results.cause = Cause::suspecting(match violation.invariant {
                 // Many bugs violate this invariant, so these suspects apply only if clients saw no
@@ -235,7 +235,7 @@ impl CheckedRun {
                 )
         });
         let numbered = findings.zip(events.len() as u64..);
-        numbered.map(|(finding, index)| chronicle::finding(&finding).event(index, time)).collect()
+        numbered.map(|(finding, index)| fault_log::finding(&finding).event(index, time)).collect()
     }
 }
 

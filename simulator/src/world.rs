@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::results::MessageFate;
+use rashomon_harness::results::DeliveryStatus;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_nemesis::{Grudge, LinkFault, Part};
 use rashomon_stores::observe::Observer;
@@ -511,11 +511,11 @@ impl<R: Replica, W> World<R, W> {
     fn deliver(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) -> WorldEvent<W> {
         let message = &packet.message;
         if !self.network.admit(from, to) {
-            self.record_message((from, to), MessageFate::Cut, message);
+            self.record_message((from, to), DeliveryStatus::Cut, message);
             return WorldEvent::Nothing;
         }
         if self.network.is_held(from, to) {
-            self.record_message((from, to), MessageFate::Held, message);
+            self.record_message((from, to), DeliveryStatus::Held, message);
             self.network.hold(from, to, packet);
             return WorldEvent::Nothing;
         }
@@ -523,7 +523,7 @@ impl<R: Replica, W> World<R, W> {
             return WorldEvent::Nothing;
         }
         self.network.delivered(to, message);
-        self.record_message((from, to), MessageFate::Arrived, message);
+        self.record_message((from, to), DeliveryStatus::Arrived, message);
         if self.observer_options.is_some() {
             self.observe_running(to, |observer, now, view| {
                 observer.received(now, from, packet.envelope.as_deref(), message, view);
@@ -743,7 +743,7 @@ impl<R: Replica, W> World<R, W> {
     fn send(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) {
         let message = &packet.message;
         match self.network.send((from, to), message, self.now, &self.environment) {
-            Delivery::Lost => self.record_message((from, to), MessageFate::Lost, message),
+            Delivery::Lost => self.record_message((from, to), DeliveryStatus::Lost, message),
             Delivery::Held => self.network.hold(from, to, packet),
             Delivery::Arrives(delay, duplicate) => {
                 if let Some(duplicate_delay) = duplicate {

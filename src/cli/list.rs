@@ -86,7 +86,7 @@ fn entries(category: Category) -> Vec<(String, String)> {
         Category::Bugs => Vec::new(),
         Category::Reads => ReadMode::ALL.map(|mode| pair(mode.name(), "")).into(),
         Category::Stores => {
-            let describe = |system: &rashomon_systems::Listed| {
+            let describe = |system: &rashomon_systems::SystemEntry| {
                 let settings = match system.settings {
                     "" => String::new(),
                     settings => format!("; settings: {settings}"),

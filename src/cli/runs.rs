@@ -37,7 +37,7 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
         return no_runs(&arguments.out);
     }
     let runs = readable_runs(&arguments.out);
-    let matching: Vec<&Entry> = runs.iter().filter(|entry| entry.has(&arguments.words)).collect();
+    let matching: Vec<&Entry> = runs.iter().filter(|entry| entry.matches(&arguments.words)).collect();
     if arguments.json {
         print_json(&matching);
         return Exit::Valid;
@@ -107,7 +107,7 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
             entry.state == State::Valid || arguments.all && entry.state != State::Running;
         // Keep a killed run while it has a cleanup journal, which `rashomon heal` needs.
         let is_clean = !RunDir::open(arguments.out.join(&entry.run)).leases().exists();
-        has_prunable_state && is_clean && entry.at <= cutoff && entry.has(&arguments.words)
+        has_prunable_state && is_clean && entry.at <= cutoff && entry.matches(&arguments.words)
     };
     let runs = readable_runs(&arguments.out);
     let (mut bytes, mut removed) = (0, 0);

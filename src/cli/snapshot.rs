@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_nemesis::parse_duration;
-use rashomon_stores::node::{PartBody, Told};
+use rashomon_stores::node::{PartBody, InFlightMessage};
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use serde::Serialize;
 
 use super::{print_error, print_json, print_text};
 use crate::exit::Exit;
-use rashomon_systems::builtin::snapshot::{SnapshotError, addresses, converged, left_out, take};
+use rashomon_systems::builtin::snapshot::{SnapshotError, addresses, converged, missing_members, take};
 
 /// Take a consistent snapshot of a running cluster's nodes and in-flight messages
 #[derive(Debug, Args)]
@@ -60,7 +60,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
             };
         }
     };
-    let left_out = left_out(&cut);
+    let left_out = missing_members(&cut);
     for node in &left_out {
         print_stderr!("{node} is omitted from the snapshot: no node responded with that ID");
     }
@@ -69,7 +69,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
             schema: 1,
             snapshot: cut.snapshot,
             converged: converged(&cut),
-            on_its_way: cut.on_its_way().count(),
+            on_its_way: cut.in_flight().count(),
             missing: cut.missing(),
             left_out: &left_out,
             nodes: cut.parts.values().collect(),
@@ -80,7 +80,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
     Exit::Valid
 }
 
-fn text(cut: &Cut<Status, Told>) -> String {
+fn text(cut: &Cut<Status, InFlightMessage>) -> String {
     let mut text = format!("snapshot {} of {} nodes\n\n", cut.snapshot, cut.parts.len());
     text += "node   starts  role       term  committed  applied  digest\n";
     for (node, part) in &cut.parts {
@@ -97,12 +97,12 @@ fn text(cut: &Cut<Status, Told>) -> String {
             part.incarnation,
         );
     }
-    text += &format!("\nin flight: {} messages", cut.on_its_way().count());
+    text += &format!("\nin flight: {} messages", cut.in_flight().count());
     text += &match cut.missing() {
         0 => "\n".to_owned(),
         missing => format!(", and {missing} that are lost or late\n"),
     };
-    for (from, to, message) in cut.on_its_way() {
+    for (from, to, message) in cut.in_flight() {
         let changes = if message.changes == Some(true) {
             "  (would change the receiver's state)"
         } else {

@@ -249,7 +249,7 @@ mod tests {
         store.prop_flat_map(
             |(store, nodes, ms, [roam, client_links, trace_nodes, has_bug, expected])| {
                 let store: Store = store.parse().expect("a known store");
-                let nodes = if store.is_alone() { 1 } else { nodes };
+                let nodes = if store.is_single_node() { 1 } else { nodes };
                 let selected: SelectedStore = store.to_string().parse().expect("a known store");
                 let (_, profile) =
                     selected.nodes_and_profile(Some(nodes)).expect("a supported cluster size");

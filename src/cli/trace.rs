@@ -9,8 +9,8 @@ use rashomon_stores::observe::trace::{Event, Kind};
 use super::{print_error, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
-use rashomon_systems::builtin::trace::verify::{Verified, Wrong, verify};
-use rashomon_systems::builtin::trace::{Name, Order, Traces, order, shiviz};
+use rashomon_systems::builtin::trace::verify::{Verified, VerifyError, verify};
+use rashomon_systems::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
 /// Merge node traces, verify their vector clocks, and compare events
 #[derive(Debug, Args)]
@@ -21,7 +21,7 @@ pub(super) struct TraceArguments {
     files: Vec<PathBuf>,
     /// Print which of two events happened first. n1:57 means the 57th event of node n1
     #[arg(long, num_args = 2, value_names = ["EVENT", "EVENT"])]
-    order: Vec<Name>,
+    order: Vec<EventId>,
     /// Print the events of all nodes in a causally consistent order
     #[arg(long)]
     merge: bool,
@@ -43,7 +43,7 @@ pub(super) fn run(arguments: &TraceArguments) -> Exit {
     }
     let verified = match verify(&traces) {
         Ok(verified) => verified,
-        Err(Wrong::Trace(error)) => {
+        Err(VerifyError::Trace(error)) => {
             print_error(&error, None);
             return Exit::Usage;
         }
@@ -92,7 +92,7 @@ fn show(
 }
 
 fn line(event: &Event) -> String {
-    format!("{:<9} {event}   [{}]", Name::of(event).to_string(), event.clock)
+    format!("{:<9} {event}   [{}]", EventId::of(event).to_string(), event.clock)
 }
 
 fn summary(traces: &Traces, verified: Verified) -> String {

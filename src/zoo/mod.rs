@@ -16,15 +16,15 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::cause::Cause;
-use rashomon_harness::guarantees::{Kept, Row};
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::guarantees::{Status, Row};
+use rashomon_harness::results::VerdictKind;
 use rashomon_nemesis::ParseError;
 use rashomon_simulator::choices::{ANY, Choices};
-use rashomon_simulator::environment::suiting;
-use rashomon_simulator::system::{Simulated, Stores, Unwatched};
-use rashomon_simulator::verdict::{Seed, SeedError, run_scenario};
+use rashomon_simulator::environment::supported_kinds;
+use rashomon_simulator::system::{Simulated, Stores, StoresWithoutInvariants};
+use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings};
-use rashomon_stores::catalogue::{Mutant, Shows, Store};
+use rashomon_stores::catalogue::{Mutant, BugSymptom, Store};
 use rashomon_systems::builtin;
 use serde::Serialize;
 
@@ -137,7 +137,7 @@ pub struct Report {
 /// checks every entry.
 pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     let hunt = mutant.hunt;
-    let profile = builtin::profile(store.hunted_with(mutant), hunt.nodes);
+    let profile = builtin::profile(store.with_settings_for(mutant), hunt.nodes);
     let profile = profile.expect("the catalogue entry has a supported cluster size");
     let is_any_workload = hunt.workload == ANY;
     Settings {
@@ -153,12 +153,12 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
             .nemesis
             .parse()
             .map_err(|error: ParseError| error.to_string())
-            .and_then(|kinds| suiting(kinds, &profile))
+            .and_then(|kinds| supported_kinds(kinds, &profile))
             .expect("the catalogue entry has fault kinds that the store supports"),
         profile,
         swarm: false,
         schedule: store
-            .hunted_under(mutant)
+            .schedule_for(mutant)
             .map(|steps| steps.parse().expect("the catalogue entry has a valid schedule")),
         nodes: hunt.nodes,
         concurrency: 10,
@@ -193,14 +193,14 @@ pub fn hunt_until(
     let timeout = if mutant.is_control() { Duration::from_secs(86_400) } else { limits.time_limit };
     let bounds = Bounds { jobs: limits.jobs, last, deadline: started + timeout, stop };
     let found = match mutant.shows {
-        Shows::Anomaly(_) => lowest_seed(bounds, |seed| find_anomaly(&settings, seed, None)),
-        Shows::Broken(guarantee) => {
+        BugSymptom::Anomaly(_) => lowest_seed(bounds, |seed| find_anomaly(&settings, seed, None)),
+        BugSymptom::Broken(guarantee) => {
             lowest_seed(bounds, |seed| find_anomaly(&settings, seed, Some(guarantee)))
         }
-        Shows::Invariant(_) => {
+        BugSymptom::Invariant(_) => {
             lowest_seed(bounds, |seed| find_invariant_violation(&settings, seed))
         }
-        Shows::Nothing(_) => lowest_seed(bounds, |seed| find_any_violation(&settings, seed)),
+        BugSymptom::Nothing(_) => lowest_seed(bounds, |seed| find_any_violation(&settings, seed)),
     }?;
     let wall_s = started.elapsed().as_secs_f64();
     // The second search needs a new deadline, because the first may have used up all its time.
@@ -246,7 +246,7 @@ type SeedResult = Result<(u64, Option<Detection>), SeedError>;
 /// Runs `seed` without invariants, and checks the client history for a violation of `guarantee`, or
 /// of any claimed guarantee if `None`.
 fn find_anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> SeedResult {
-    let run = run_scenario(&Unwatched, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
+    let run = run_scenario(&StoresWithoutInvariants, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     Ok((run.recorded.virtual_ns, seen_by_clients(&run, guarantee)))
 }
 
@@ -259,14 +259,14 @@ fn cause(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
 
 /// Returns `true` if the client history of `run` violates `guarantee`, or any claimed guarantee if
 /// `None`.
-pub fn is_visible_to_clients(run: &Seed, guarantee: Option<&str>) -> bool {
+pub fn is_visible_to_clients(run: &CheckedRun, guarantee: Option<&str>) -> bool {
     seen_by_clients(run, guarantee).is_some()
 }
 
-fn seen_by_clients(run: &Seed, guarantee: Option<&str>) -> Option<Detection> {
+fn seen_by_clients(run: &CheckedRun, guarantee: Option<&str>) -> Option<Detection> {
     let results = &run.judged.results;
     let is_match = |row: &&Row| {
-        row.given && row.verdict == Kept::Violated && guarantee.is_none_or(|it| it == row.guarantee)
+        row.given && row.verdict == Status::Violated && guarantee.is_none_or(|it| it == row.guarantee)
     };
     let row = results.guarantees.iter().find(is_match)?;
     let shown = results.cause_of(row);
@@ -292,7 +292,7 @@ fn find_invariant_violation(settings: &Settings, seed: u64) -> SeedResult {
 fn find_any_violation(settings: &Settings, seed: u64) -> SeedResult {
     let run = run_scenario(&Stores, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     let results = &run.judged.results;
-    let flagged = results.verdict == VerdictWord::Violation;
+    let flagged = results.verdict == VerdictKind::Violation;
     let detection = || Detection {
         shown: "violation".to_owned(),
         sentence: results.why.clone(),
@@ -310,7 +310,7 @@ fn first_invariant_violation(
     found: &Found<Detection>,
     bounds: Bounds<'_>,
 ) -> Result<Option<(u64, &'static str)>, SeedError> {
-    if !matches!(mutant.shows, Shows::Anomaly(_) | Shows::Broken(_)) {
+    if !matches!(mutant.shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_)) {
         return Ok(None);
     }
     let last = found.tried.min(bounds.last);

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use rashomon_stores::catalogue::{Mutant, Shows};
+use rashomon_stores::catalogue::{Mutant, BugSymptom};
 
 use super::Report;
 
@@ -78,10 +78,10 @@ fn summary(reports: &[Report], control_seeds: u64) -> String {
 /// Describes the expected symptom of `mutant`.
 fn shows(mutant: &Mutant) -> String {
     match mutant.shows {
-        Shows::Anomaly(what) => what.to_owned(),
-        Shows::Broken(guarantee) => format!("not {guarantee}"),
-        Shows::Invariant(what) => format!("nothing that clients see: {what}"),
-        Shows::Nothing(why) => format!("nothing, it is right: {why}"),
+        BugSymptom::Anomaly(what) => what.to_owned(),
+        BugSymptom::Broken(guarantee) => format!("not {guarantee}"),
+        BugSymptom::Invariant(what) => format!("nothing that clients see: {what}"),
+        BugSymptom::Nothing(why) => format!("nothing, it is right: {why}"),
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use rashomon_harness::cause::suspects;
-use rashomon_harness::guarantees::{broken, broken_for_good};
+use rashomon_harness::guarantees::{first_violated, first_certain_violation};
 use rashomon_harness::judge::{Scope, judge_events};
 use rashomon_simulator::verdict::run_seed;
 
@@ -172,9 +172,9 @@ fn definite_violation_in_a_prefix_is_a_violation_of_the_whole_run() {
                     judge_events(plan, &events[..until], recovery, &Scope::simulated(false));
                 judged.expect("a prefix of a history is a valid history").results.guarantees
             };
-            let is_broken = broken(&run.judged.results.guarantees).is_some();
+            let is_broken = first_violated(&run.judged.results.guarantees).is_some();
             for part in 1..4 {
-                if let Some(row) = broken_for_good(&rows(events.len() * part / 4)) {
+                if let Some(row) = first_certain_violation(&rows(events.len() * part / 4)) {
                     assert!(is_broken, "{} with seed {seed}, {part}/4: {row:?}", mutant.name);
                     early += 1;
                 }

@@ -12,7 +12,7 @@ use rashomon_checker::consistency::{Guarantee, MISMATCH};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::{Attempt, Next, PAUSE, Pursuit};
+use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
 use rashomon_harness::workload::{Generator, WorkloadName};
@@ -478,8 +478,8 @@ impl<A: Api> RetryingClient<A> {
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let nodes = highest_number(&endpoints);
         self.home = endpoint_or_next(&endpoints, self.home).node;
-        let mut retry = Pursuit::new(self.home, nodes, workload.is_read(operation))
-            .repeating(api.retries_safe())
+        let mut retry = RetryState::new(self.home, nodes, workload.is_read(operation))
+            .retry_indeterminate_writes(api.retries_safe())
             .rejections_per_attempt();
         if *rotates_home {
             self.home = Node(self.home.0 % nodes + 1);
@@ -492,7 +492,7 @@ impl<A: Api> RetryingClient<A> {
             let sticky = *sticky || self.is_pinned && matches!(attempt, Attempt::Unsure(_));
             match retry.after(attempt, remaining()) {
                 Next::Ask => {}
-                Next::AskLater => tokio::time::sleep(PAUSE).await,
+                Next::AskLater => tokio::time::sleep(RETRY_DELAY).await,
                 Next::End(answer) => {
                     let node = self.connection.responding_node().unwrap_or(answer.node);
                     return Answer { node, ..answer };

@@ -27,7 +27,7 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Ended, Leader, Profile, System, SystemError, Unsettled,
@@ -323,7 +323,7 @@ impl<E: Embedded> Running<E> {
         fault: Option<u64>,
         ends: &[u64],
     ) -> Result<Applied, SystemError> {
-        let impacts = self.links.bites();
+        let impacts = self.links.impacts();
         let applied = self.apply_action(action, kept).await?;
         self.active.extend(fault.map(|fault| (fault, (action.clone(), applied.took_effect))));
         let ended = |&fault: &u64| {
@@ -345,7 +345,7 @@ impl<E: Embedded> Running<E> {
         let (all, mut applied) = (&self.handle.api, Applied::default());
         let is_any_up = |nodes: &BTreeSet<Node>| all.up().keys().any(|node| nodes.contains(node));
         match action {
-            Action::Link(fault, grudge) => self.links.strike(*fault, grudge)?,
+            Action::Link(fault, grudge) => self.links.inject(*fault, grudge)?,
             Action::Heal => _ = self.links.heal(),
             Action::Shutdown(Shutdown::Kill, nodes) => {
                 applied.took_effect = is_any_up(nodes);
@@ -399,7 +399,7 @@ impl<E: Embedded> Cluster for Running<E> {
     }
 
     fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        let impacts = self.links.bites();
+        let impacts = self.links.impacts();
         faults.retain(|fault| {
             self.active.get(fault).is_some_and(|it| affected_traffic(&it.0, &impacts))
         });

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
 use rashomon_nemesis::{
-    Action, Bite, InjectError, Injector, KeptFaults, Network, Node, Outcome, Part, Shutdown,
+    Action, LinkImpact, InjectError, Injector, KeptFaults, Network, Node, Outcome, Part, Shutdown,
 };
 
 use crate::monitor::{Circumstance, Monitor};
@@ -180,7 +180,7 @@ impl<W: Network> Faults<W> {
                 // faults always count.
                 let may_keep_running = !W::HEARD && node_fault.part() == Part::Disk;
                 let was_affected = |node| {
-                    !node_fault.starves() || may_keep_running || outcome.restarted.contains(node)
+                    !node_fault.exhausts_resource() || may_keep_running || outcome.restarted.contains(node)
                 };
                 (effect.ailing.iter().any(was_affected), format!("{effect}; {outcome}"))
             }
@@ -190,7 +190,7 @@ impl<W: Network> Faults<W> {
     }
 
     /// Returns the link faults among `faults` that have affected any traffic.
-    pub(crate) fn took_effect(&self, mut faults: Vec<u64>, impacts: &[Bite]) -> Vec<u64> {
+    pub(crate) fn took_effect(&self, mut faults: Vec<u64>, impacts: &[LinkImpact]) -> Vec<u64> {
         let action = |fault: &u64| self.active.get(fault).map(|(action, _)| action);
         faults
             .retain(|fault| action(fault).is_some_and(|action| affected_traffic(action, impacts)));
@@ -199,9 +199,9 @@ impl<W: Network> Faults<W> {
 }
 
 /// Whether `action` is a link fault that has affected any traffic.
-pub(crate) fn affected_traffic(action: &Action, impacts: &[Bite]) -> bool {
+pub(crate) fn affected_traffic(action: &Action, impacts: &[LinkImpact]) -> bool {
     let Action::Link(_, grudge) = action else { return false };
-    impacts.iter().any(|impact| impact.bit() && grudge.silences(impact.from, impact.to))
+    impacts.iter().any(|impact| impact.took_effect() && grudge.contains(impact.from, impact.to))
 }
 
 #[cfg(all(test, target_os = "linux"))]

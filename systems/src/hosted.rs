@@ -18,7 +18,7 @@ use rashomon_harness::judge::Caveat;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::run::{PATIENCE, node_data};
+use rashomon_harness::run::{PROGRESS_TIMEOUT, node_data};
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Leader, Membership, Profile, SystemError, Unsettled,
     Unsuitable,
@@ -74,7 +74,7 @@ pub(crate) fn profile() -> Profile {
         name: String::new(),
         functions: FUNCTIONS,
         faults: faults(),
-        guarantees: Guarantees::these([], Clocks::PERFECT),
+        guarantees: Guarantees::only([], Clocks::PERFECT),
         has_leader: true,
         changes_members: false,
         hands_over: false,
@@ -209,7 +209,7 @@ pub(crate) trait Database: Api {
     /// Returns the recovery timeout: how long the cluster may make no progress after all faults are
     /// healed.
     fn recovery_timeout(&self) -> Duration {
-        PATIENCE
+        PROGRESS_TIMEOUT
     }
 }
 
@@ -288,7 +288,7 @@ fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), 
     let volume = std::fs::create_dir_all(&data)
         .map_err(|source| DiskError::Io { path: data.clone(), source })
         .and_then(|()| Volume::create(&data, &data.with_extension("disk"), DISK_BYTES, &journal));
-    hosts.equip(node, volume.map_err(HostsError::from)?);
+    hosts.attach_disk(node, volume.map_err(HostsError::from)?);
     Ok(())
 }
 
@@ -571,7 +571,7 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
         Box::pin(async {
-            let impacts = self.faults.injector.hosts().bites().await.unwrap_or_default();
+            let impacts = self.faults.injector.hosts().impacts().await.unwrap_or_default();
             self.faults.took_effect(faults, &impacts)
         })
     }
@@ -704,7 +704,7 @@ impl<D: Database> Cluster for Hosted<D> {
         let (Membership::Left(node) | Membership::Stays(node) | Membership::Retired(node)) = change;
         let stays = matches!(change, Membership::Stays(_));
         let injector = &mut self.faults.injector;
-        injector.is_to_leave(node, !stays);
+        injector.set_removed(node, !stays);
         if !stays {
             self.handle.members.leave(node);
         }

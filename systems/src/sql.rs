@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, field};
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::workload::bank::ACCOUNTS;
 
 use crate::api::TIMEOUT;

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use rashomon_harness::system::Profile;
-use rashomon_simulator::explore::{Manner, explore_of};
+use rashomon_simulator::explore::{ExploreOptions, explore_system};
 use rashomon_simulator::system::SimError;
 use rashomon_simulator::verdict::write_history;
 use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
@@ -31,7 +31,7 @@ impl Simulated for RecordingStores {
     }
 
     fn simulate(&self, scenario: &Scenario, _options: RecordOptions) -> Result<Recorded, SimError> {
-        let recorded = Stores.simulate(scenario, RecordOptions::STORY)?;
+        let recorded = Stores.simulate(scenario, RecordOptions::EVENT_LOG)?;
         let mut history = Vec::new();
         write_history(&recorded.events, &mut history).expect("writing to memory succeeds");
         let story = recorded.story.clone().expect("a trace was requested");
@@ -56,9 +56,9 @@ fn run_in_process(jobs: usize) -> Traces {
         time_limit: Duration::from_secs(3),
     };
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-    let options = Manner { jobs, keep_going: true, stop: &stop, done: &done };
+    let options = ExploreOptions { jobs, keep_going: true, stop: &stop, done: &done };
     let system = RecordingStores::default();
-    explore_of(&system, &settings, 1..=SEEDS, options).expect("every seed can be run");
+    explore_system(&system, &settings, 1..=SEEDS, options).expect("every seed can be run");
     system.0.into_inner().expect("no thread has panicked")
 }
 

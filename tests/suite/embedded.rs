@@ -9,8 +9,8 @@ use rashomon_checker::history::Value;
 use rashomon_harness::judge::judge;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::retry::Attempt;
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::live::run_to_end;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
@@ -81,7 +81,7 @@ async fn partitions_and_pauses_cause_timeouts_and_a_crash_loses_memory() {
         run("at 2s kill leader; at 2s restart"),
     );
     for results in [cut, paused] {
-        assert_eq!(results.verdict, VerdictWord::Valid, "{}", results.why);
+        assert_eq!(results.verdict, VerdictKind::Valid, "{}", results.why);
         let [.., indeterminate] = results.totals();
         assert!(indeterminate > 0, "the fault had no effect");
     }

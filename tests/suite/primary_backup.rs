@@ -9,7 +9,7 @@ mod example;
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_naive_primary_backup_is_caught_and_shrunk() {
-    let shrunk = example::hunt().expect("the bug is found");
+    let shrunk = example::find_and_shrink().expect("the bug is found");
     assert!(matches!(shrunk.symptom, Symptom::Anomaly(_)), "{:?}", shrunk.symptom);
     let size = Size::of(&shrunk.run.scenario);
     assert!(size.operations <= 4 && size.faults <= 1, "{size:?}");

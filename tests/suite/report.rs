@@ -11,9 +11,9 @@ use rashomon_checker::model::Model;
 use rashomon_harness::cause::{Cause, Statement};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::{Coverage, Finding, Results, VerdictWord};
+use rashomon_harness::results::{Coverage, Finding, Results, VerdictKind};
 use rashomon_harness::run::Recovery;
-use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
+use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_nemesis::FaultPlan;
 use rashomon_report::html;
 
@@ -89,7 +89,7 @@ at 1s cut leader | rest
     let leader = LeaderChange { time_ns: 1_400_000_000, node: "n2".into(), term: 2 };
     let results = Results {
         schema: Results::SCHEMA,
-        verdict: VerdictWord::Violation,
+        verdict: VerdictKind::Violation,
         untested: false,
         why: explanation.sentence().to_owned(),
         model: model.to_string(),

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use rashomon_nemesis::hosts::sandbox_of_root;
+use rashomon_nemesis::hosts::privileged_sandbox;
 
 use crate::support::TestDir;
 
@@ -24,7 +24,7 @@ logs = "cat /run/{node}.log"
 fn faults_are_injected_and_healed_over_ssh() {
     let probe_script =
         "for it in sshd ssh etcd nft ps; do PATH=$PATH:/usr/sbin command -v $it || exit 1; done";
-    let sandbox = || sandbox_of_root(Path::new("sh")).ok();
+    let sandbox = || privileged_sandbox(Path::new("sh")).ok();
     let probe = sandbox().and_then(|mut it| it.args(["-c", probe_script]).output().ok());
     if !probe.is_some_and(|probe| probe.status.success()) {
         rashomon_prerequisite::missing("it needs root, sshd, etcd and nft");

@@ -49,7 +49,7 @@ fn a_seed_reproduces_its_snapshots() {
     for seed in [3, 4] {
         let runs = [0, 1].map(|_| audit::audit(seed, None).expect("the simulation runs"));
         assert_eq!(runs[0].seen, runs[1].seen);
-        assert!(runs[0].breach.is_none() && audit::is_fair(seed) == (seed == 4));
+        assert!(runs[0].breach.is_none() && audit::is_fault_free(seed) == (seed == 4));
     }
     let violations =
         [0, 1].map(|_| audit::audit(4, Some(Bug::ChannelForgotten)).expect("the simulation runs"));

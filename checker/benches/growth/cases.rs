@@ -9,7 +9,7 @@ use rashomon_checker::verdict::guarantees::Guarantees;
 
 use crate::guarantees::{self, Bug, FLIP, STORE_BUFFER, THIN_AIR, TWO_ORDERS};
 use crate::models::{self, Next};
-use crate::script::{Plant, Script};
+use crate::script::{Placement, HistoryBuilder};
 use crate::transactions::{self, Anomaly};
 use crate::txn_store;
 
@@ -24,14 +24,14 @@ pub(crate) struct Case {
     pub(crate) generate: Box<dyn Fn(usize) -> String>,
 }
 
-type Workload = Rc<dyn Fn(&mut Script)>;
+type Workload = Rc<dyn Fn(&mut HistoryBuilder)>;
 
 /// Placements for workloads whose valid history another case covers.
-const VIOLATIONS: &[Plant] = &[Plant::Early, Plant::Late, Plant::Many];
+const VIOLATIONS: &[Placement] = &[Placement::Early, Placement::Late, Placement::Many];
 /// All placements except stale reads of values from the start of the history.
-const WITHOUT_OLD: &[Plant] = &[Plant::Valid, Plant::Early, Plant::Late, Plant::Many];
-const ALL: &[Plant] =
-    &[Plant::Valid, Plant::Early, Plant::Late, Plant::Many, Plant::LateOld, Plant::ManyOld];
+const WITHOUT_OLD: &[Placement] = &[Placement::Valid, Placement::Early, Placement::Late, Placement::Many];
+const ALL: &[Placement] =
+    &[Placement::Valid, Placement::Early, Placement::Late, Placement::Many, Placement::LateOld, Placement::ManyOld];
 
 pub(crate) fn all() -> Vec<Case> {
     let mut cases = Cases(Vec::new());
@@ -48,21 +48,21 @@ impl Cases {
         &mut self,
         name: &str,
         (spec, violated_level): (&Spec, Option<&'static str>),
-        plants: &[Plant],
+        plants: &[Placement],
         workload: &Workload,
     ) {
         for &plant in plants {
             let workload = Rc::clone(workload);
             let generate = move |steps| {
-                let mut script = Script::new(steps, plant);
+                let mut script = HistoryBuilder::new(steps, plant);
                 workload(&mut script);
                 script.finish()
             };
             self.0.push(Case {
                 name: format!("{name}/{}", plant.name()),
                 spec: spec.clone(),
-                is_valid: plant == Plant::Valid,
-                violated_level: violated_level.filter(|_| plant != Plant::Valid),
+                is_valid: plant == Placement::Valid,
+                violated_level: violated_level.filter(|_| plant != Placement::Valid),
                 generate: Box::new(generate),
             });
         }
@@ -70,7 +70,7 @@ impl Cases {
 
     fn models(&mut self) {
         // A case name is the model's name, optionally followed by `+` and a variant.
-        let mut add = |name: &str, plants, workload: fn(&mut Script)| {
+        let mut add = |name: &str, plants, workload: fn(&mut HistoryBuilder)| {
             let model: ModelChoice = base_name(name).parse().expect("the model name is valid");
             let spec = Spec::new().model(model);
             self.add(
@@ -112,14 +112,14 @@ impl Cases {
     }
 
     fn guarantees(&mut self) {
-        let mut add = |name: &str, plants, workload: fn(&mut Script)| {
+        let mut add = |name: &str, plants, workload: fn(&mut HistoryBuilder)| {
             let guarantees: Guarantees =
                 base_name(name).parse().expect("the guarantee name is valid");
             let spec = Spec::new().guarantees(guarantees);
             let workload = with_variant(name, workload);
             self.add(&format!("guarantee/{name}"), (&spec, None), plants, &workload);
         };
-        let stale_read = |it: &mut Script| guarantees::replicas(it, Bug::StaleRead);
+        let stale_read = |it: &mut HistoryBuilder| guarantees::replicas(it, Bug::StaleRead);
         for name in [
             "sequential",
             "causal-memory",
@@ -142,7 +142,7 @@ impl Cases {
             add(name, ALL, |it| models::register(it, false));
         }
         for name in ["regular+cas", "causal+cas", "read-your-writes+cas", "monotonic-reads+cas"] {
-            add(name, &[Plant::Late], |it| models::register(it, true));
+            add(name, &[Placement::Late], |it| models::register(it, true));
         }
         for name in ["no-lost-writes", "monotonic-writes", "writes-follow-reads"] {
             add(name, WITHOUT_OLD, |it| guarantees::replicas(it, Bug::LostWrite));
@@ -194,7 +194,7 @@ impl Cases {
             transactions::store(script, false, Anomaly::StaleRead { in_session: true });
         });
         let check = (&Spec::new(), Some("session-read-atomic"));
-        self.add("txn/registers/in-call-order", check, &[Plant::LateOld], &in_call_order);
+        self.add("txn/registers/in-call-order", check, &[Placement::LateOld], &in_call_order);
         self.0.push(Case {
             name: "txn/registers/wide-without-times/valid".to_owned(),
             spec: Spec::new().levels(["serializable".parse().expect("the level name is valid")]),
@@ -210,7 +210,7 @@ fn base_name(name: &str) -> &str {
 }
 
 /// Returns `workload`, with indeterminate operations if `name` ends in `+crashes`.
-fn with_variant(name: &str, workload: impl Fn(&mut Script) + 'static) -> Workload {
+fn with_variant(name: &str, workload: impl Fn(&mut HistoryBuilder) + 'static) -> Workload {
     let crashes = name.ends_with("+crashes");
     Rc::new(move |script| {
         script.crashes = crashes;

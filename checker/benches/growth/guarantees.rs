@@ -1,6 +1,6 @@
 //! Workloads for the guarantees that are weaker than linearizability.
 
-use crate::script::{Op, Plant, Script, list, nullable};
+use crate::script::{Op, Placement, HistoryBuilder, list, nullable};
 
 const KEYS: usize = 5;
 
@@ -33,7 +33,7 @@ pub(crate) const THIN_AIR: Bug = Bug::Steps(&[(0, "read", 0, 1)]);
 
 /// Generates operations on a sequentially consistent store with one replica per client. Replicas
 /// lag by up to 20 writes.
-pub(crate) fn replicas(script: &mut Script, bug: Bug) {
+pub(crate) fn replicas(script: &mut HistoryBuilder, bug: Bug) {
     let mut store = Replicas::default();
     let first = store.write_isolated(script);
     // For each key, the incorrect value that the final reads will return.
@@ -106,7 +106,7 @@ impl Replicas {
     }
 
     /// Records client 0 writing a fresh value to key 0 and reading it back. Returns the value.
-    fn write_isolated(&mut self, script: &mut Script) -> u64 {
+    fn write_isolated(&mut self, script: &mut HistoryBuilder) -> u64 {
         let value = script.fresh_value();
         self.write(0, 0, Some(value));
         script.isolated(0, Op::update("write", value).key(0));
@@ -126,7 +126,7 @@ impl Replicas {
 /// Generates operations on one key with siblings (concurrent versions). A write replaces the values
 /// that its client last read. In a violation, one read returns a replaced value together with its
 /// replacement, and the next returns neither.
-pub(crate) fn siblings(script: &mut Script) {
+pub(crate) fn siblings(script: &mut HistoryBuilder) {
     let mut values: Vec<u64> = Vec::new();
     let mut seen = std::collections::HashMap::<usize, Vec<u64>>::new();
     while let Some(is_violation) = script.advance() {
@@ -151,6 +151,6 @@ pub(crate) fn siblings(script: &mut Script) {
         }
     }
     script.final_reads();
-    let values = if script.plant == Plant::Valid { values } else { Vec::new() };
+    let values = if script.plant == Placement::Valid { values } else { Vec::new() };
     script.isolated(2, Op::query("read", list(values)));
 }

@@ -20,7 +20,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 use std::{env, fs};
 
-use rashomon_checker::VerdictWord;
+use rashomon_checker::VerdictKind;
 use rashomon_checker::linearizability::Options;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
@@ -116,7 +116,7 @@ fn measure(case: &Case, file: &Path) -> Measurement {
     let spec = case.spec.clone().limits(Options::within(TIME_LIMIT));
     let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));
     let seconds = cpu_seconds() - started;
-    let verdict = if case.is_valid { VerdictWord::Valid } else { VerdictWord::Violation };
+    let verdict = if case.is_valid { VerdictKind::Valid } else { VerdictKind::Violation };
     let is_reported = |level: &str| report.proof.contains(&format!("violates {level}\n"));
     let is_expected = report.verdict() == verdict && case.violated_level.is_none_or(is_reported);
     let mismatch =

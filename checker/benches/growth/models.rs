@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use crate::script::{Op, Script, list, nullable};
+use crate::script::{Op, HistoryBuilder, list, nullable};
 
 /// Generates reads and writes of two registers. With `repeats`, values come from a set of five and
 /// some writes are `cas`.
-pub(crate) fn register(script: &mut Script, repeats: bool) {
+pub(crate) fn register(script: &mut HistoryBuilder, repeats: bool) {
     const FIRST: u64 = 1 << 30;
     let mut state = [None; 2];
     script.isolated(0, Op::update("write", FIRST).key(0));
@@ -33,7 +33,7 @@ pub(crate) fn register(script: &mut Script, repeats: bool) {
     }
 }
 
-pub(crate) fn multi_register(script: &mut Script) {
+pub(crate) fn multi_register(script: &mut HistoryBuilder) {
     let mut state = [0; 3];
     let write = |key, value| format!(r#"["write",{key},{value}]"#);
     let read = |key, value: String| format!(r#"["read",{key},{value}]"#);
@@ -57,7 +57,7 @@ pub(crate) fn multi_register(script: &mut Script) {
     }
 }
 
-pub(crate) fn kv(script: &mut Script) {
+pub(crate) fn kv(script: &mut HistoryBuilder) {
     let quoted = |text: &str| format!("\"{text}\"");
     let mut state = "first;".to_owned();
     script.isolated(0, Op::update("put", quoted(&state)).key(0));
@@ -84,7 +84,7 @@ pub(crate) fn kv(script: &mut Script) {
     }
 }
 
-pub(crate) fn lock(script: &mut Script) {
+pub(crate) fn lock(script: &mut HistoryBuilder) {
     while let Some(is_violation) = script.advance() {
         if is_violation {
             script.isolated(0, Op::query("acquire", "null"));
@@ -98,7 +98,7 @@ pub(crate) fn lock(script: &mut Script) {
     }
 }
 
-pub(crate) fn set(script: &mut Script) {
+pub(crate) fn set(script: &mut HistoryBuilder) {
     let mut state = [false; 4];
     while let Some(is_violation) = script.advance() {
         let element = script.random_below(state.len());
@@ -116,7 +116,7 @@ pub(crate) fn set(script: &mut Script) {
 }
 
 /// Generates additions to a set, and 20 reads. A violation loses an element.
-pub(crate) fn growing_set(script: &mut Script, add: &str) {
+pub(crate) fn growing_set(script: &mut HistoryBuilder, add: &str) {
     let mut elements = Vec::new();
     while let Some(is_violation) = script.advance() {
         let element = script.fresh_value();
@@ -134,7 +134,7 @@ pub(crate) fn growing_set(script: &mut Script, add: &str) {
 
 /// Generates increments and reads. A violation reads an earlier sum or, with `too_high`, a sum that
 /// has not been reached.
-pub(crate) fn counter(script: &mut Script, too_high: bool) {
+pub(crate) fn counter(script: &mut HistoryBuilder, too_high: bool) {
     let mut sum = 0;
     while let Some(is_violation) = script.advance() {
         if is_violation {
@@ -158,10 +158,10 @@ pub(crate) enum Next {
 }
 
 /// Generates insertions and removals. A violation removes two elements in the wrong order.
-pub(crate) fn container(script: &mut Script, [put, take]: [&str; 2], next: Next) {
+pub(crate) fn container(script: &mut HistoryBuilder, [put, take]: [&str; 2], next: Next) {
     // The next element to remove is at the front.
     let mut items = VecDeque::new();
-    let insert = |script: &mut Script, items: &mut VecDeque<u64>| {
+    let insert = |script: &mut HistoryBuilder, items: &mut VecDeque<u64>| {
         let item = (script.random_below(64) as u64) << 24 | script.fresh_value();
         let position = match next {
             Next::Oldest => items.len(),
@@ -187,7 +187,7 @@ pub(crate) fn container(script: &mut Script, [put, take]: [&str; 2], next: Next)
 }
 
 /// Generates calls of `f`, which returns increasing numbers. A violation repeats an earlier number.
-pub(crate) fn tokens(script: &mut Script, f: &str) {
+pub(crate) fn tokens(script: &mut HistoryBuilder, f: &str) {
     while let Some(is_violation) = script.advance() {
         if is_violation {
             let (old, new) = (script.fresh_value(), script.fresh_value());
@@ -201,7 +201,7 @@ pub(crate) fn tokens(script: &mut Script, f: &str) {
     }
 }
 
-pub(crate) fn etcd(script: &mut Script) {
+pub(crate) fn etcd(script: &mut HistoryBuilder) {
     let put = |revision: u64| {
         let put = format!(r#"{{"Key":"a","Value":{{"Value":"{revision}"}}}}"#);
         Op::new(
@@ -233,7 +233,7 @@ pub(crate) fn etcd(script: &mut Script) {
     }
 }
 
-pub(crate) fn bank(script: &mut Script) {
+pub(crate) fn bank(script: &mut HistoryBuilder) {
     let mut balances = [20; 5];
     while let Some(is_violation) = script.advance() {
         let (from, to) = (script.random_below(5), script.random_below(5));
@@ -250,7 +250,7 @@ pub(crate) fn bank(script: &mut Script) {
     }
 }
 
-pub(crate) fn total_queue(script: &mut Script) {
+pub(crate) fn total_queue(script: &mut HistoryBuilder) {
     let mut messages = VecDeque::new();
     while let Some(is_lost) = script.advance() {
         if is_lost || script.random_below(2) == 0 {
@@ -264,7 +264,7 @@ pub(crate) fn total_queue(script: &mut Script) {
     script.isolated(0, Op::query("drain", list(messages)));
 }
 
-pub(crate) fn echo(script: &mut Script) {
+pub(crate) fn echo(script: &mut HistoryBuilder) {
     while let Some(is_violation) = script.advance() {
         let message = script.fresh_value();
         script.any(Op::new("echo", message, message + u64::from(is_violation)));
@@ -273,7 +273,7 @@ pub(crate) fn echo(script: &mut Script) {
 
 /// Generates sends and polls on a log with one partition and two consumers. A violation loses a
 /// message.
-pub(crate) fn log(script: &mut Script) {
+pub(crate) fn log(script: &mut HistoryBuilder) {
     let (mut messages, mut polled) = (Vec::new(), [0; 2]);
     let mut poll = |consumer: usize, messages: &[String]| {
         let from = std::mem::replace(&mut polled[consumer], messages.len());
@@ -296,7 +296,7 @@ pub(crate) fn log(script: &mut Script) {
 }
 
 /// Generates puts, and one watch per 50 puts. In a violation, the watch skips an event.
-pub(crate) fn watch(script: &mut Script) {
+pub(crate) fn watch(script: &mut HistoryBuilder) {
     let (mut events, mut start) = (Vec::new(), 1);
     while let Some(is_skipped) = script.advance() {
         let (revision, key) = (script.fresh_value(), format!("\"k{}\"", script.random_below(5)));
@@ -312,7 +312,7 @@ pub(crate) fn watch(script: &mut Script) {
 }
 
 /// Generates renewals of one long lease. A violation reports the lease as expired.
-pub(crate) fn lease(script: &mut Script) {
+pub(crate) fn lease(script: &mut HistoryBuilder) {
     const TTL_MS: u64 = 1_000_000;
     script.isolated(0, Op::update("grant", TTL_MS).key(0));
     while let Some(is_violation) = script.advance() {
@@ -325,7 +325,7 @@ pub(crate) fn lease(script: &mut Script) {
 
 /// Generates Jepsen's `sequential` workload. A violation reads a subkey but misses the preceding
 /// one.
-pub(crate) fn subkeys(script: &mut Script) {
+pub(crate) fn subkeys(script: &mut HistoryBuilder) {
     while let Some(is_violation) = script.advance() {
         let key = script.fresh_value();
         script.any(Op::update("write", key));

@@ -14,7 +14,7 @@ const SPACING: usize = 100;
 
 /// Positions at which violations are planted in a history.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Plant {
+pub(crate) enum Placement {
     Valid,
     Early,
     Late,
@@ -25,17 +25,17 @@ pub(crate) enum Plant {
     ManyOld,
 }
 
-impl Plant {
+impl Placement {
     pub(crate) fn name(self) -> &'static str {
         ["valid", "early", "late", "many", "late-old", "many-old"][self as usize]
     }
 }
 
 /// A history under construction.
-pub(crate) struct Script {
+pub(crate) struct HistoryBuilder {
     pub(crate) steps: usize,
     pub(crate) step: usize,
-    pub(crate) plant: Plant,
+    pub(crate) plant: Placement,
     /// Whether 1% of the concurrent operations are indeterminate. The client then continues as a
     /// new process.
     pub(crate) crashes: bool,
@@ -50,9 +50,9 @@ pub(crate) struct Script {
     last_value: u64,
 }
 
-impl Script {
-    pub(crate) fn new(steps: usize, plant: Plant) -> Self {
-        Script {
+impl HistoryBuilder {
+    pub(crate) fn new(steps: usize, plant: Placement) -> Self {
+        HistoryBuilder {
             steps,
             step: 0,
             plant,
@@ -71,16 +71,16 @@ impl Script {
     pub(crate) fn advance(&mut self) -> Option<bool> {
         self.step += 1;
         (self.step <= self.steps).then_some(match self.plant {
-            Plant::Valid => false,
-            Plant::Early => self.step == SPACING,
-            Plant::Late | Plant::LateOld => self.step + SPACING == self.steps,
-            Plant::Many | Plant::ManyOld => self.step.is_multiple_of(SPACING),
+            Placement::Valid => false,
+            Placement::Early => self.step == SPACING,
+            Placement::Late | Placement::LateOld => self.step + SPACING == self.steps,
+            Placement::Many | Placement::ManyOld => self.step.is_multiple_of(SPACING),
         })
     }
 
     /// Returns the value for a stale read: `first` for `LateOld` and `ManyOld`, otherwise `recent`.
     pub(crate) fn stale<T>(&self, first: T, recent: T) -> T {
-        if matches!(self.plant, Plant::LateOld | Plant::ManyOld) { first } else { recent }
+        if matches!(self.plant, Placement::LateOld | Placement::ManyOld) { first } else { recent }
     }
 
     pub(crate) fn random_below(&mut self, end: usize) -> usize {

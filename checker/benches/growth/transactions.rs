@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::script::{Op, Script, list, nullable};
+use crate::script::{Op, HistoryBuilder, list, nullable};
 
 /// The anomaly to plant in a strictly serializable store.
 #[derive(Clone, Copy)]
@@ -16,7 +16,7 @@ pub(crate) enum Anomaly {
 
 /// Generates transactions of 1 to 4 operations on 5 keys, one of which is replaced after every 50
 /// transactions. Half of the operations are blind writes.
-pub(crate) fn store(script: &mut Script, is_list: bool, anomaly: Anomaly) {
+pub(crate) fn store(script: &mut HistoryBuilder, is_list: bool, anomaly: Anomaly) {
     let mut store = Store { is_list, values: HashMap::new() };
     let first = [script.fresh_value(), script.fresh_value()];
     first.into_iter().for_each(|value| script.isolated(0, store.run(&[(0, Some(value))])));

@@ -6,7 +6,7 @@ use rashomon_checker::verdict::FindingKind;
 use serde::{Deserialize, Serialize};
 
 use super::plan::Cell;
-use crate::results::{Results, VerdictWord};
+use crate::results::{Results, VerdictKind};
 
 /// The outcome of a run. Variants are ordered by priority: the greatest wins when runs are
 /// combined.
@@ -44,12 +44,12 @@ impl Ending {
     }
 }
 
-impl From<VerdictWord> for Ending {
-    fn from(verdict: VerdictWord) -> Self {
+impl From<VerdictKind> for Ending {
+    fn from(verdict: VerdictKind) -> Self {
         match verdict {
-            VerdictWord::Valid => Ending::Valid,
-            VerdictWord::Unknown => Ending::Unknown,
-            VerdictWord::Violation => Ending::Violation,
+            VerdictKind::Valid => Ending::Valid,
+            VerdictKind::Unknown => Ending::Unknown,
+            VerdictKind::Violation => Ending::Violation,
         }
     }
 }
@@ -67,7 +67,7 @@ pub struct Signature {
 impl Signature {
     /// Returns the signature of the run's violation, if it has one.
     pub fn of(results: &Results) -> Option<Self> {
-        if results.verdict != VerdictWord::Violation {
+        if results.verdict != VerdictKind::Violation {
             return None;
         }
         let of = |guarantee: &str, cause: String| Signature { guarantee: guarantee.into(), cause };

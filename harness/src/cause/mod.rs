@@ -91,7 +91,7 @@ impl Cause {
     /// Diagnoses the first violated guarantee. Returns `None` if there is no violation or nothing
     /// to report about it.
     pub fn of(case: &Case<'_>) -> Option<Self> {
-        let row = guarantees::broken(case.guarantees);
+        let row = guarantees::first_violated(case.guarantees);
         let conflict = match (case.finding, row) {
             // There are no rows if only linearizability was checked.
             (Some(finding), None) if case.guarantees.is_empty() => Conflict::of_finding(finding),

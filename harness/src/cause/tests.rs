@@ -6,7 +6,7 @@ use rashomon_checker::linearizability::{Options, Verdict, check};
 use rashomon_nemesis::{Action, FileFault, Shutdown};
 
 use super::*;
-use crate::guarantees::{Guarantees, Judgement};
+use crate::guarantees::{Guarantees, GuaranteeCheck};
 use crate::isolation;
 use crate::judge::coverage;
 
@@ -73,7 +73,7 @@ fn cause(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> Caus
     let verdict = check(&history, &"register".parse().expect("a model"), &Options::default());
     let verdict = verdict.expect("operations of a register");
     let options = consistency::Options::default();
-    let judgement = Judgement { guarantees: &given, all: false, options: &options };
+    let judgement = GuaranteeCheck { guarantees: &given, all: false, options: &options };
     let rows = judgement.rows(&history, given.linearizable.then_some(&verdict));
     let finding = match &verdict {
         Verdict::Invalid(explanation) => Some(Finding::of(&history, explanation)),
@@ -233,7 +233,7 @@ fn transaction_lost_after_a_kill_points_to_the_restart() {
         let events = events(parts);
         let history = History::from_events(&events).expect("a history");
         let levels = ["serializable".parse().expect("a level")];
-        let judged = isolation::judge(&history, (&levels, &[]), true).expect("transactions");
+        let judged = isolation::check(&history, (&levels, &[]), true).expect("transactions");
         let (coverage, guarantees) = (coverage(&history), &*judged.rows);
         let (history, coverage) = (&history, &coverage);
         let case = Case { history, coverage, finding: None, guarantees, system: "postgres" };

@@ -6,7 +6,7 @@ use rashomon_checker::consistency::{Anomaly, Guarantee};
 use rashomon_checker::transactions;
 use serde::{Deserialize, Serialize};
 
-use crate::guarantees::{Before, Guarantees, Kept, LINEARIZABLE, Row};
+use crate::guarantees::{OrderConstraint, Guarantees, Status, LINEARIZABLE, Row};
 use crate::isolation;
 use crate::results::{Coverage, Finding, OperationLine, Results};
 use crate::subject::Subject;
@@ -26,7 +26,7 @@ pub struct Example {
     pub anomaly: Option<Anomaly>,
     /// The cycle of ordering constraints, if the proof is a cycle.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub cycle: Vec<Before>,
+    pub cycle: Vec<OrderConstraint>,
     /// The dependency cycle, if the guarantee is an isolation level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Box<transactions::Violation>>,
@@ -110,11 +110,11 @@ impl GuaranteeSummary {
 
     /// Returns the overall status: violated if any run violated the guarantee, else held if it held
     /// in any.
-    pub fn status(&self) -> Kept {
+    pub fn status(&self) -> Status {
         match self {
-            GuaranteeSummary { violated: 1.., .. } => Kept::Violated,
-            GuaranteeSummary { held: 1.., .. } => Kept::Held,
-            _ => Kept::Unknown,
+            GuaranteeSummary { violated: 1.., .. } => Status::Violated,
+            GuaranteeSummary { held: 1.., .. } => Status::Held,
+            _ => Status::Unknown,
         }
     }
 }
@@ -157,12 +157,12 @@ impl Hierarchy {
             self.0 = results.guarantees.iter().filter(|row| !row.is_finding()).map(entry).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
-        let is_linearizable = strongest.is_some_and(|row| row.verdict == Kept::Held);
+        let is_linearizable = strongest.is_some_and(|row| row.verdict == Status::Held);
         for entry in &mut self.0 {
             let row = results.guarantees.iter().find(|row| row.guarantee == entry.name);
             match row {
                 // A run that tested too little is no evidence that a guarantee holds.
-                _ if results.untested && row.is_none_or(|row| row.verdict == Kept::Held) => {
+                _ if results.untested && row.is_none_or(|row| row.verdict == Status::Held) => {
                     entry.unknown += 1;
                 }
                 Some(row) => entry.add(row, results),
@@ -182,12 +182,12 @@ impl Hierarchy {
 impl GuaranteeSummary {
     fn add(&mut self, row: &Row, results: &Results) {
         match row.verdict {
-            Kept::Held => self.held += 1,
-            Kept::Unknown => {
+            Status::Held => self.held += 1,
+            Status::Unknown => {
                 self.unknown += 1;
                 self.doubt = self.doubt.take().or_else(|| row.why.clone());
             }
-            Kept::Violated => {
+            Status::Violated => {
                 self.violated += 1;
                 let smallest = self.example.as_ref().map_or(usize::MAX, |it| it.operations.len());
                 if row.operations.len() < smallest {

@@ -5,7 +5,7 @@ use rashomon_checker::history::Event;
 use rashomon_checker::verdict::FindingKind;
 
 use super::measure::Measures;
-use crate::judge::{JudgeError, Judged, Scope, judge_events};
+use crate::judge::{EvaluationError, Judged, Scope, judge_events};
 use crate::plan::Plan;
 use crate::run::Recovery;
 use crate::script::Script;
@@ -32,7 +32,7 @@ impl MeasuredRun {
         events: &[Event],
         recovery: Recovery,
         scope: &Scope,
-    ) -> Result<Self, JudgeError> {
+    ) -> Result<Self, EvaluationError> {
         let mut judged = judge_events(plan, events, recovery, scope)?;
         if judged.results.coverage.faults.is_empty() {
             judged.results.waive(FindingKind::NoEffectiveFault);

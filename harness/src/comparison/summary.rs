@@ -12,7 +12,7 @@ use super::plan::SharedPlan;
 use super::tradeoff::Tradeoff;
 use crate::guarantees::Guarantees;
 use crate::judge::Judged;
-use crate::results::{Latency, Results, VerdictWord};
+use crate::results::{Latency, Results, VerdictKind};
 use crate::run::fault_log::FaultSpan;
 use crate::system::Profile;
 use crate::workload::WorkloadName;
@@ -43,7 +43,7 @@ pub struct RunLine {
     /// The seed.
     pub seed: u64,
     /// The verdict.
-    pub verdict: VerdictWord,
+    pub verdict: VerdictKind,
     /// A one-sentence reason for the verdict.
     pub why: String,
     /// The run's directory, if it has one.
@@ -141,7 +141,7 @@ pub struct StoreSummary {
     /// The guarantees that the verdict is based on.
     pub guarantees: Guarantees,
     /// The worst verdict of any run.
-    pub verdict: VerdictWord,
+    pub verdict: VerdictKind,
     /// A one-sentence reason for the verdict.
     pub why: String,
     /// The results of every guarantee, claimed or not.
@@ -198,7 +198,7 @@ impl StoreSummary {
         StoreSummary {
             name: crate::plan::as_given(&candidate.profile.name).to_owned(),
             nodes: candidate.nodes,
-            verdict: VerdictWord::Valid,
+            verdict: VerdictKind::Valid,
             why: String::new(),
             ladder: Hierarchy::new(&guarantees, workload),
             guarantees,
@@ -248,10 +248,10 @@ impl StoreSummary {
     }
 
     fn record_verdict(&mut self, results: &Results) {
-        let severity = |word: VerdictWord| match word {
-            VerdictWord::Valid => 0,
-            VerdictWord::Unknown => 1,
-            VerdictWord::Violation => 2,
+        let severity = |word: VerdictKind| match word {
+            VerdictKind::Valid => 0,
+            VerdictKind::Unknown => 1,
+            VerdictKind::Violation => 2,
         };
         if self.runs.is_empty() || severity(results.verdict) > severity(self.verdict) {
             self.verdict = results.verdict;

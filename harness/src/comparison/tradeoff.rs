@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::plan::Mode;
 use super::summary::{RequestStats, StoreSummary};
 use crate::figures::{count, many, span};
-use crate::guarantees::{Kept, LINEARIZABLE};
+use crate::guarantees::{Status, LINEARIZABLE};
 
 /// The property that a store favoured in the measured runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -56,7 +56,7 @@ impl Tradeoff {
     /// Classifies a store by the results of its runs.
     pub fn of(summary: &StoreSummary) -> Self {
         let linearizable =
-            summary.ladder.get(LINEARIZABLE).map_or(Kept::Unknown, |entry| entry.status());
+            summary.ladder.get(LINEARIZABLE).map_or(Status::Unknown, |entry| entry.status());
         let minority = &summary.cost.minority;
         let before = &summary.cost.before;
         let baseline = before.availability.filter(|_| before.due >= MIN_REQUESTS).unwrap_or(1.0);
@@ -64,18 +64,18 @@ impl Tradeoff {
             minority.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline);
         let partition = match (linearizable, available) {
             _ if minority.due < MIN_REQUESTS => Choice::Untested,
-            (Kept::Unknown, _) => Choice::Untested,
+            (Status::Unknown, _) => Choice::Untested,
             _ if baseline < MIN_BASELINE => Choice::Busy,
-            (Kept::Held, true) => Choice::Both,
-            (Kept::Held, false) => Choice::Consistency,
-            (Kept::Violated, true) => Choice::Availability,
-            (Kept::Violated, false) => Choice::Neither,
+            (Status::Held, true) => Choice::Both,
+            (Status::Held, false) => Choice::Consistency,
+            (Status::Violated, true) => Choice::Availability,
+            (Status::Violated, false) => Choice::Neither,
         };
         let age = &summary.age;
         let calm = match linearizable {
             // The staleness of reads that return siblings is unknown.
             _ if age.reads < MIN_REQUESTS || age.reads < age.unjudged => Choice::Untested,
-            Kept::Unknown => Choice::Untested,
+            Status::Unknown => Choice::Untested,
             _ if age.stale_in_calm > 0 => Choice::Latency,
             // A single node does not coordinate, so it has no trade-off.
             _ if summary.nodes == 1 => Choice::Both,

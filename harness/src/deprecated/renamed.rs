@@ -9,7 +9,7 @@ use crate::cause::Cause;
 use crate::comparison::hierarchy::{GuaranteeSummary, Hierarchy};
 use crate::comparison::plan::SharedPlan;
 use crate::comparison::tradeoff::Tradeoff;
-use crate::guarantees::{Kept, Row};
+use crate::guarantees::{Status, Row};
 use crate::results::Results;
 use crate::retry::RetryState;
 use crate::run::{Run, Verbosity};
@@ -117,8 +117,14 @@ pub(crate) mod cause_nodes {
 pub(crate) mod judge {
     use std::path::Path;
 
-    use crate::judge::JudgeError;
     use crate::plan::Plan;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `EvaluationError`")]
+    pub use crate::judge::EvaluationError as JudgeError;
+    #[doc(hidden)]
+    #[deprecated(note = "use `StreamResult`")]
+    pub use crate::judge::StreamResult as Found;
 
     #[doc(hidden)]
     #[deprecated(note = "use `has_certain_violation`")]
@@ -131,6 +137,9 @@ pub(crate) mod results {
     #[doc(hidden)]
     #[deprecated(note = "use `DeliveryStatus`")]
     pub use crate::results::DeliveryStatus as MessageFate;
+    #[doc(hidden)]
+    #[deprecated(note = "use `VerdictKind`")]
+    pub use crate::results::VerdictKind as VerdictWord;
 }
 
 pub(crate) mod campaign {
@@ -303,7 +312,7 @@ impl Hierarchy {
 #[doc(hidden)]
 impl GuaranteeSummary {
     #[deprecated(note = "use `GuaranteeSummary::status`")]
-    pub fn kept(&self) -> Kept {
+    pub fn kept(&self) -> Status {
         self.status()
     }
 }

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::patterns::{FLIP, TRUNCATE};
 use super::trial::{Step, Timeline};
 use crate::campaign::{Ending, Record, Signature};
-use crate::guarantees::{Kept, Row};
+use crate::guarantees::{Status, Row};
 use crate::judge::Caveat;
-use crate::results::{Results, VerdictWord};
+use crate::results::{Results, VerdictKind};
 use crate::run::fault_log::FaultSpan;
 use crate::run::run_dir::RunDir;
 use crate::system::System;
@@ -63,7 +63,7 @@ impl Outcome {
             ..Outcome::default()
         };
         let documented = Caveat::explaining(directory, results);
-        if results.verdict == VerdictWord::Valid {
+        if results.verdict == VerdictKind::Valid {
             outcome.weaknesses = permitted_anomalies(results, &documented);
         }
         let Some(signature) = record.kind.clone() else { return outcome };
@@ -180,7 +180,7 @@ fn without_guarantees(results: &Results) -> Results {
 }
 
 fn is_loss(row: &Row) -> bool {
-    row.guarantee.starts_with("no-lost-") && row.verdict == Kept::Violated
+    row.guarantee.starts_with("no-lost-") && row.verdict == Status::Violated
 }
 
 fn signature_of(row: &Row, results: &Results) -> Signature {
@@ -194,7 +194,7 @@ fn permitted_anomalies(results: &Results, documented: &[String]) -> Vec<Weakness
     let mut listed = BTreeSet::new();
     let rows = results.guarantees.iter().filter(|row| {
         let matters = Some(&row.guarantee) == explained || is_loss(row);
-        matters && !row.given && row.verdict == Kept::Violated && listed.insert(&row.guarantee)
+        matters && !row.given && row.verdict == Status::Violated && listed.insert(&row.guarantee)
     });
     let weakness = |row: &Row| {
         let is_explained = Some(&row.guarantee) == explained;

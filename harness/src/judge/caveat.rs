@@ -6,7 +6,7 @@ use std::{fs, io};
 use rashomon_checker::explain::Cause;
 use rashomon_checker::transactions::Anomaly;
 use rashomon_checker::verdict::FindingKind;
-use rashomon_checker::verdict::guarantees::{Kept, LINEARIZABLE, Row};
+use rashomon_checker::verdict::guarantees::{Status, LINEARIZABLE, Row};
 use rashomon_nemesis::{Action, Shutdown};
 use serde::{Deserialize, Serialize};
 
@@ -116,10 +116,10 @@ pub(super) fn matching(directory: &RunDir, results: &Results) -> Vec<String> {
 
 /// Classifies the violation in `row`. `cause` comes from the linearizability counterexample.
 fn symptom(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
-    if row.verdict != Kept::Violated {
+    if row.verdict != Status::Violated {
         return None;
     }
-    let violated = || rows.iter().filter(|row| row.verdict == Kept::Violated);
+    let violated = || rows.iter().filter(|row| row.verdict == Status::Violated);
     let is_recency =
         |row: &Row| row.guarantee == LINEARIZABLE || RECENCY.contains(&&*row.guarantee);
     let is_loss = |row: &Row| {
@@ -134,7 +134,7 @@ fn symptom(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
         _ if row.guarantee != LINEARIZABLE => is_recency(row),
         Some(Cause::LostUpdate) => {
             let is_durable =
-                |row: &Row| DURABILITY.contains(&&*row.guarantee) && row.verdict == Kept::Held;
+                |row: &Row| DURABILITY.contains(&&*row.guarantee) && row.verdict == Status::Held;
             return (!rows.iter().any(is_durable)).then_some(Symptom::LostWrite);
         }
         cause => cause == Some(Cause::StaleRead),

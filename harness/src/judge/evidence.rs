@@ -134,7 +134,7 @@ fn missing(
         if is_missing {
             let message = format!(
                 "no {what} succeeded while clients were working, so consistency was not tested{}",
-                outcomes.remark()
+                outcomes.error_clause()
             );
             findings.push(Finding::new(kind, message));
         }

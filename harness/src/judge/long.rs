@@ -13,7 +13,7 @@ use rashomon_checker::verdict::{Findings, Report};
 
 use super::coverage::{coverage, fault_intervals, overlap};
 use super::evidence::Evidence;
-use super::{End, Found, JudgeError, Judged, Scope, conclude};
+use super::{End, StreamResult, EvaluationError, Judged, Scope, conclude};
 use crate::figures::count;
 use crate::operation::is_read;
 use crate::plan::Plan;
@@ -109,8 +109,8 @@ impl Digest {
         self,
         plan: &Plan,
         recovery: Recovery,
-        found: Found,
-    ) -> Result<Judged, JudgeError> {
+        found: StreamResult,
+    ) -> Result<Judged, EvaluationError> {
         self.conclude(plan, (recovery, Findings::default()), found)
     }
 
@@ -118,12 +118,12 @@ impl Digest {
         mut self,
         plan: &Plan,
         (recovery, mut findings): End,
-        found: Found,
-    ) -> Result<Judged, JudgeError> {
+        found: StreamResult,
+    ) -> Result<Judged, EvaluationError> {
         self.count_overlaps();
         let (mut events, rows) = match found {
-            Found::Violation(events) => (events, None),
-            Found::Rows(rows) => (self.take_latest(), Some(rows)),
+            StreamResult::Violation(events) => (events, None),
+            StreamResult::Rows(rows) => (self.take_latest(), Some(rows)),
         };
         events.append(&mut self.named);
         events.sort_by_key(|event| event.index);

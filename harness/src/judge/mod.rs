@@ -15,14 +15,14 @@ use std::time::Duration;
 use rashomon_checker::history::{Event, History, ReadOptions, load_file};
 use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::model::ModelProgram;
-pub use rashomon_checker::verdict::JudgeError;
+pub use rashomon_checker::verdict::EvaluationError;
 pub use rashomon_checker::verdict::guarantees::collection_rows as judge_collection;
-pub use rashomon_checker::verdict::stream::{ByKey, Found};
+pub use rashomon_checker::verdict::stream::{ByKey, StreamResult};
 use rashomon_checker::verdict::{Extra, Finding, FindingKind, Findings, Outcomes, Report, Spec};
 
 use crate::cause::{Case, Cause};
 use crate::plan::{Plan, models};
-use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictWord};
+use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictKind};
 use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
 
@@ -69,7 +69,7 @@ impl Scope {
         Scope { all, limits }
     }
 
-    fn spec(&self, plan: &Plan) -> Result<Spec, JudgeError> {
+    fn spec(&self, plan: &Plan) -> Result<Spec, EvaluationError> {
         let extra = match self.all {
             // For Maelstrom exercises, counterexamples to guarantees that were not requested are
             // just noise.
@@ -93,7 +93,7 @@ fn model_program(plan: &Plan) -> Option<&'static ModelProgram> {
 }
 
 /// Checks `history` against the model of the plan's workload.
-fn check(plan: &Plan, spec: &Spec, history: &History) -> Result<Report, JudgeError> {
+fn check(plan: &Plan, spec: &Spec, history: &History) -> Result<Report, EvaluationError> {
     match model_program(plan) {
         Some(program) => spec.check_by_program(program, history),
         None => spec.check_as(&plan.workload.model.parse()?, history),
@@ -109,7 +109,7 @@ pub fn judge(
     directory: &RunDir,
     recovery: Recovery,
     stopped_by: Option<&str>,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, EvaluationError> {
     let judged = judge_file(plan, directory, (recovery, Findings::default()), &Scope::live())?;
     complete(judged, directory, stopped_by)
 }
@@ -123,7 +123,7 @@ pub(crate) fn judge_file(
     directory: &RunDir,
     end: End,
     scope: &Scope,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, EvaluationError> {
     // Load operations directly, because they take far less memory than their events.
     let loaded = load_file(&directory.history(), ReadOptions::default())?;
     judge_history(plan, loaded.history, end, scope)
@@ -137,7 +137,7 @@ pub fn complete(
     mut judged: Judged,
     directory: &RunDir,
     stopped_by: Option<&str>,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, EvaluationError> {
     let Remarks { warnings, figures, broken } = remarks(directory)?;
     let results = &mut judged.results;
     results.warnings = warnings;
@@ -147,7 +147,7 @@ pub fn complete(
     }
     let documented = caveat::matching(directory, results);
     results.warnings.extend(documented);
-    if results.verdict == VerdictWord::Valid {
+    if results.verdict == VerdictKind::Valid {
         let Results { plan, coverage, figures, .. } = results;
         figures.extend(coverage::missed_failover(plan.nodes, plan.time_limit(), coverage));
     }
@@ -174,7 +174,7 @@ pub fn judge_events(
     events: &[Event],
     recovery: Recovery,
     scope: &Scope,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, EvaluationError> {
     judge_history(plan, History::from_events(events)?, (recovery, Findings::default()), scope)
 }
 
@@ -183,14 +183,14 @@ pub fn judge_events(
 ///
 /// # Errors
 /// See [`judge`].
-pub fn has_certain_violation(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
+pub fn has_certain_violation(plan: &Plan, history: &Path) -> Result<bool, EvaluationError> {
     let history = load_file(history, ReadOptions::default())?.history;
     let spec = Scope::live().spec(plan)?.extra(Extra::Nothing);
     Ok(check(plan, &spec, &history)?.certain_violation().is_some())
 }
 
 /// Returns the specification for checking a live run while it is in progress.
-pub(crate) fn live_spec(plan: &Plan) -> Result<Spec, JudgeError> {
+pub(crate) fn live_spec(plan: &Plan) -> Result<Spec, EvaluationError> {
     Ok(Scope::live().spec(plan)?.extra(Extra::Nothing).certify(false))
 }
 
@@ -199,7 +199,7 @@ fn judge_history(
     history: History,
     (recovery, mut findings): End,
     scope: &Scope,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, EvaluationError> {
     let report = check(plan, &scope.spec(plan)?, &history)?;
     let mut figures = (coverage(&history), functions(&history));
     if let Some(custom) = plan.workload.custom() {

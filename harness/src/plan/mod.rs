@@ -137,7 +137,7 @@ impl Plan {
     pub fn online_model(&self) -> Option<Model> {
         let has_keys = matches!(self.workload.reads, Reads::Each(_));
         let Ok(Subject::Object(model)) = self.workload.model.parse() else { return None };
-        (has_keys && ByKey::can_judge(&model, &self.guarantees)).then_some(model)
+        (has_keys && ByKey::supports(&model, &self.guarantees)).then_some(model)
     }
 
     /// Returns the store's title for reports: `orders (store.toml:w=1)` for a store file named

@@ -6,12 +6,12 @@ use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 
-use rashomon_checker::verdict::stream::{Found, INTERVAL};
+use rashomon_checker::verdict::stream::{StreamResult, INTERVAL};
 use rashomon_checker::verdict::{Finding, Findings};
 
 use super::Recovery;
 use super::run_dir::RunDir;
-use crate::judge::{Digest, End, JudgeError, Judged, Scope, complete, judge_file, live_spec};
+use crate::judge::{Digest, End, EvaluationError, Judged, Scope, complete, judge_file, live_spec};
 use crate::plan::Plan;
 
 /// Runs with at most this many operations are rechecked as a whole at the end, which gives more
@@ -21,7 +21,7 @@ const MAX_RECHECK_OPERATIONS: usize = 1_000_000;
 const REPORT_OPERATIONS: usize = 50_000;
 
 /// The verdict and statistics of a run that is too long to load.
-pub(super) type Summary = (Found, Digest);
+pub(super) type Summary = (StreamResult, Digest);
 
 /// The thread that checks a growing history.
 #[derive(Debug)]
@@ -112,7 +112,7 @@ pub(super) fn conclude(
     summary: Option<Summary>,
     end: End,
     scope: &Scope,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, EvaluationError> {
     let judged = match summary {
         Some((found, digest)) => digest.conclude(plan, end, found),
         None => judge_file(plan, directory, end, scope),

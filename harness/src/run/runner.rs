@@ -8,14 +8,14 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use rashomon_checker::linearizability::{Limit, Options};
-use rashomon_checker::verdict::{FindingKind, Findings, VerdictWord};
+use rashomon_checker::verdict::{FindingKind, Findings, VerdictKind};
 use tokio::sync::{oneshot, watch};
 
 use super::live::{self, Control, Ending, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{Follower, Summary, conclude};
 use super::run_dir::RunDir;
 use super::{Recovery, inputs};
-use crate::judge::{JudgeError, Judged, Scope};
+use crate::judge::{EvaluationError, Judged, Scope};
 use crate::plan::{Plan, PlanFile};
 use crate::system::System;
 
@@ -71,7 +71,7 @@ pub enum RunnerError {
     Stopped,
     /// The history could not be checked.
     #[error(transparent)]
-    Check(#[from] JudgeError),
+    Check(#[from] EvaluationError),
 }
 
 impl RunnerError {
@@ -80,7 +80,7 @@ impl RunnerError {
     pub fn is_bug(&self, plan: &Plan) -> bool {
         match self {
             RunnerError::Check(
-                JudgeError::Model(_) | JudgeError::Collection(_) | JudgeError::Transactions(_),
+                EvaluationError::Model(_) | EvaluationError::Collection(_) | EvaluationError::Transactions(_),
             ) => plan.workload.custom().is_none(),
             error => matches!(error, RunnerError::Check(_)),
         }
@@ -156,12 +156,12 @@ impl<'a> Runner<'a> {
         };
         let results = &mut judged.results;
         // A violation found during the run still counts if the final check is undecided.
-        let is_undecided = results.verdict != VerdictWord::Violation
+        let is_undecided = results.verdict != VerdictKind::Violation
             && results.findings().iter().any(|it| it.kind == FindingKind::Undecided);
         if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided) {
             results.add_finding(proved);
         }
-        if results.verdict == VerdictWord::Violation {
+        if results.verdict == VerdictKind::Violation {
             results.figures.extend(data.keep(directory));
         }
         results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
@@ -193,7 +193,7 @@ impl FinalCheck<'_> {
         &self,
         follower: Follower,
         mut stop: watch::Receiver<bool>,
-    ) -> Result<Judged, JudgeError> {
+    ) -> Result<Judged, EvaluationError> {
         let is_long = follower.is_summarizing();
         let thorough = self.start(Scope::live(), move || follower.finish());
         // Only the follower can check a history that is too long to load.
@@ -215,7 +215,7 @@ impl FinalCheck<'_> {
         &self,
         scope: Scope,
         summary: impl FnOnce() -> Option<Summary> + Send + 'static,
-    ) -> Result<Judged, JudgeError> {
+    ) -> Result<Judged, EvaluationError> {
         let (plan, directory) = (self.plan.clone(), self.directory.clone());
         let (recovery, findings) = (self.recovery.clone(), self.findings.clone());
         let (done, is_done) = oneshot::channel::<()>();

@@ -3,11 +3,11 @@
 use std::fmt::Write;
 
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::ladder::Rung;
-use rashomon_harness::comparison::reading::{percent, writes};
-use rashomon_harness::comparison::standing::{Cost, Share, Standing};
+use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
+use rashomon_harness::comparison::tradeoff::{percent, writes};
+use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
 use rashomon_harness::figures::span;
-use rashomon_harness::guarantees::Kept;
+use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Latency;
 
 use super::{common_status, differing, failure_word, headline, worst};
@@ -52,10 +52,10 @@ pub(super) fn text(comparison: &Comparison) -> String {
 }
 
 /// Returns the guarantees that have the same status in all stores, grouped by that status.
-fn shared_results(stores: &[Standing]) -> Vec<(&'static str, Vec<&str>)> {
+fn shared_results(stores: &[StoreSummary]) -> Vec<(&'static str, Vec<&str>)> {
     let [first, _, ..] = stores else { return Vec::new() };
-    let words = [(Kept::Held, "held"), (Kept::Violated, "not met"), (Kept::Unknown, "undecided")];
-    let names = |status: Kept| {
+    let words = [(Status::Held, "held"), (Status::Violated, "not met"), (Status::Unknown, "undecided")];
+    let names = |status: Status| {
         let guarantees = first.ladder.0.iter().enumerate();
         let shared = guarantees.filter(|(index, _)| common_status(stores, *index) == Some(status));
         shared.map(|(_, guarantee)| &*guarantee.name).collect::<Vec<_>>()
@@ -65,7 +65,7 @@ fn shared_results(stores: &[Standing]) -> Vec<(&'static str, Vec<&str>)> {
 }
 
 /// Splits the stores into groups whose columns fit into one table.
-fn split_by_width(stores: &[Standing]) -> Vec<&[Standing]> {
+fn split_by_width(stores: &[StoreSummary]) -> Vec<&[StoreSummary]> {
     let (mut groups, mut first, mut width) = (Vec::new(), 0, LABEL_WIDTH);
     for (index, store) in stores.iter().enumerate() {
         let column = column_width(store);
@@ -79,12 +79,12 @@ fn split_by_width(stores: &[Standing]) -> Vec<&[Standing]> {
     groups
 }
 
-fn column_width(store: &Standing) -> usize {
+fn column_width(store: &StoreSummary) -> usize {
     store.name.len().max(MIN_COLUMN_WIDTH) + 2
 }
 
-fn table(out: &mut String, stores: &[Standing], guarantees: &[usize]) {
-    let mut row = |label: &str, cell: &dyn Fn(&Standing) -> String| {
+fn table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
+    let mut row = |label: &str, cell: &dyn Fn(&StoreSummary) -> String| {
         let mut line = format!("{label:LABEL_WIDTH$}");
         for store in stores {
             let _ = write!(line, "{:1$} ", cell(store), column_width(store) - 1);
@@ -120,16 +120,16 @@ fn table(out: &mut String, stores: &[Standing], guarantees: &[usize]) {
     row("  maximum", &|store| span(store.age.behind.max_ns));
     row("k-atomicity (writes)", &|store| writes(store.age.k));
     row("delta-atomicity (time)", &|store| store.age.delta_ns.map_or("–".into(), span));
-    row("PACELC", &|store| store.reading.letters());
+    row("PACELC", &|store| store.reading.pacelc());
 }
 
 /// Formats a guarantee's status, with the number of runs if there are several: `held 20/20 *`.
-fn status(guarantee: &Rung) -> String {
+fn status(guarantee: &GuaranteeSummary) -> String {
     let mark = if guarantee.given { " *" } else { "" };
-    let (word, runs) = match guarantee.kept() {
-        Kept::Unknown => return format!("undecided{mark}"),
-        Kept::Held => ("held", guarantee.held),
-        Kept::Violated => (failure_word(guarantee), guarantee.violated),
+    let (word, runs) = match guarantee.status() {
+        Status::Unknown => return format!("undecided{mark}"),
+        Status::Held => ("held", guarantee.held),
+        Status::Violated => (failure_word(guarantee), guarantee.violated),
     };
     match guarantee.held + guarantee.violated + guarantee.unknown {
         1 => format!("{word}{mark}"),
@@ -137,6 +137,6 @@ fn status(guarantee: &Rung) -> String {
     }
 }
 
-fn latency(requests: &Share, quantile: impl Fn(&Latency) -> u64) -> String {
+fn latency(requests: &RequestStats, quantile: impl Fn(&Latency) -> u64) -> String {
     requests.latency.as_ref().map_or("–".into(), |latency| span(quantile(latency)))
 }

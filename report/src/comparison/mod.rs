@@ -4,13 +4,13 @@ mod details;
 mod summary;
 
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::ladder::{Interval, Rung};
-use rashomon_harness::comparison::plan::{Common, Manner};
-use rashomon_harness::comparison::reading::Choice;
-use rashomon_harness::comparison::standing::Standing;
+use rashomon_harness::comparison::hierarchy::{Interval, GuaranteeSummary};
+use rashomon_harness::comparison::plan::{SharedPlan, Mode};
+use rashomon_harness::comparison::tradeoff::Choice;
+use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::{many, span};
-use rashomon_harness::guarantees::Kept;
-use rashomon_harness::results::{Latency, VerdictWord};
+use rashomon_harness::guarantees::Status;
+use rashomon_harness::results::{Latency, VerdictKind};
 
 use crate::terminal::{Detail, Ink, Look};
 
@@ -34,14 +34,14 @@ pub fn text(comparison: &Comparison, look: &Look) -> String {
         out += &details::text(comparison);
         out += "\n";
     }
-    let failures = stores.iter().filter(|store| store.verdict != VerdictWord::Valid);
-    let failures: Vec<&Standing> = failures.collect();
+    let failures = stores.iter().filter(|store| store.verdict != VerdictKind::Valid);
+    let failures: Vec<&StoreSummary> = failures.collect();
     if failures.is_empty() {
         let message = "every store met the guarantees that it claims";
-        out += &look.field(Ink::Good, VerdictWord::Valid.as_str(), message);
+        out += &look.field(Ink::Good, VerdictKind::Valid.as_str(), message);
     }
     for store in failures {
-        let ink = if store.verdict == VerdictWord::Violation { Ink::Bad } else { Ink::Open };
+        let ink = if store.verdict == VerdictKind::Violation { Ink::Bad } else { Ink::Open };
         out += &look.field(ink, store.verdict.as_str(), &format!("{}: {}", store.name, store.why));
     }
     out
@@ -51,8 +51,8 @@ pub fn text(comparison: &Comparison, look: &Look) -> String {
 pub(crate) fn title(comparison: &Comparison) -> String {
     let plan = &comparison.plan;
     let mode = match comparison.manner {
-        Manner::Live => "on real processes",
-        Manner::Sim => "in simulation",
+        Mode::Live => "on real processes",
+        Mode::Sim => "in simulation",
     };
     let faults = match (&plan.schedule, plan.nemesis.to_string().as_str()) {
         (Some(_), _) => "a fixed fault schedule".to_owned(),
@@ -65,7 +65,7 @@ pub(crate) fn title(comparison: &Comparison) -> String {
 }
 
 /// Returns the second line of a comparison: the cluster size, the load and the seeds.
-pub(crate) fn settings(plan: &Common) -> String {
+pub(crate) fn settings(plan: &SharedPlan) -> String {
     format!(
         "{}, {} requests/s for {} s, {} per store from seed {}",
         many(plan.nodes.into(), "node"),
@@ -77,7 +77,7 @@ pub(crate) fn settings(plan: &Common) -> String {
 }
 
 /// Summarises a comparison in one sentence: `raft stayed linearizable; eventual stayed available`.
-pub fn headline(standings: &[Standing]) -> String {
+pub fn headline(standings: &[StoreSummary]) -> String {
     let sentence = |(clause, names): &(String, Vec<&str>)| format!("{} {clause}", list(names));
     grouped(standings, |store| Some(clause(store)))
         .iter()
@@ -88,8 +88,8 @@ pub fn headline(standings: &[Standing]) -> String {
 
 /// Groups the stores' names by `key`, in order of first appearance. Omits stores without a key.
 fn grouped(
-    stores: &[Standing],
-    key: impl Fn(&Standing) -> Option<String>,
+    stores: &[StoreSummary],
+    key: impl Fn(&StoreSummary) -> Option<String>,
 ) -> Vec<(String, Vec<&str>)> {
     let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
     for store in stores {
@@ -111,12 +111,12 @@ fn list(names: &[&str]) -> String {
 }
 
 /// Returns the strongest guarantee that no run violated, and its index in the hierarchy.
-pub(crate) fn strongest(store: &Standing) -> Option<(usize, &Rung)> {
-    store.ladder.0.iter().enumerate().find(|(_, guarantee)| guarantee.kept() == Kept::Held)
+pub(crate) fn strongest(store: &StoreSummary) -> Option<(usize, &GuaranteeSummary)> {
+    store.ladder.0.iter().enumerate().find(|(_, guarantee)| guarantee.status() == Status::Held)
 }
 
 /// Returns the words that follow a store's name in the headline.
-fn clause(store: &Standing) -> String {
+fn clause(store: &StoreSummary) -> String {
     let held =
         strongest(store).map_or("met no guarantee".to_owned(), |(_, guarantee)| match &*guarantee
             .name
@@ -126,11 +126,11 @@ fn clause(store: &Standing) -> String {
             }
             name => format!("met {name}"),
         });
-    let is_violated = store.ladder.0.iter().any(|it| it.given && it.kept() == Kept::Violated);
+    let is_violated = store.ladder.0.iter().any(|it| it.given && it.status() == Status::Violated);
     match (store.verdict, store.reading.partition) {
-        (VerdictWord::Violation, _) if is_violated => "violated a guarantee".to_owned(),
-        (VerdictWord::Violation, _) => "had a violation".to_owned(),
-        (VerdictWord::Unknown, _) => "could not be checked".to_owned(),
+        (VerdictKind::Violation, _) if is_violated => "violated a guarantee".to_owned(),
+        (VerdictKind::Violation, _) => "had a violation".to_owned(),
+        (VerdictKind::Unknown, _) => "could not be checked".to_owned(),
         (_, Choice::Availability) => "stayed available".to_owned(),
         (_, Choice::Both) => format!("{held} and stayed available"),
         _ => held,
@@ -138,12 +138,12 @@ fn clause(store: &Standing) -> String {
 }
 
 /// Returns the word for a guarantee that has a counterexample. Only a claimed one is "violated".
-pub(crate) fn failure_word(guarantee: &Rung) -> &'static str {
+pub(crate) fn failure_word(guarantee: &GuaranteeSummary) -> &'static str {
     if guarantee.given { "violated" } else { "not met" }
 }
 
 /// Returns the indices of the guarantees in which the stores differ. For one store, returns all.
-pub(crate) fn differing(stores: &[Standing]) -> Vec<usize> {
+pub(crate) fn differing(stores: &[StoreSummary]) -> Vec<usize> {
     let guarantees = stores.first().map_or(0, |store| store.ladder.0.len());
     (0..guarantees)
         .filter(|&index| stores.len() < 2 || common_status(stores, index).is_none())
@@ -151,11 +151,11 @@ pub(crate) fn differing(stores: &[Standing]) -> Vec<usize> {
 }
 
 /// Returns the status of a guarantee if all stores share it, and it holds wherever it is claimed.
-fn common_status(stores: &[Standing], index: usize) -> Option<Kept> {
-    let status = stores.first()?.ladder.0[index].kept();
-    let is_same = |store: &Standing| {
+fn common_status(stores: &[StoreSummary], index: usize) -> Option<Status> {
+    let status = stores.first()?.ladder.0[index].status();
+    let is_same = |store: &StoreSummary| {
         let guarantee = &store.ladder.0[index];
-        guarantee.kept() == status && !(guarantee.given && status != Kept::Held)
+        guarantee.status() == status && !(guarantee.given && status != Status::Held)
     };
     stores.iter().all(is_same).then_some(status)
 }
@@ -177,11 +177,11 @@ pub(crate) fn worst(times: Option<Latency>, never: u64) -> String {
 }
 
 /// Returns the latency before the first fault, or after faults if no request came before one.
-pub(crate) fn healthy_latency(store: &Standing) -> Option<Latency> {
+pub(crate) fn healthy_latency(store: &StoreSummary) -> Option<Latency> {
     store.cost.before.latency.or(store.cost.after.latency)
 }
 
 /// Returns whether any client was on one side of a partition.
-pub(crate) fn has_sides(stores: &[Standing]) -> bool {
+pub(crate) fn has_sides(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.cost.majority.due + store.cost.minority.due > 0)
 }

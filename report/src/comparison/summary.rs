@@ -2,11 +2,11 @@
 
 use rashomon_checker::text::printable;
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::plan::Manner;
-use rashomon_harness::comparison::reading::{Choice, percent};
-use rashomon_harness::comparison::standing::Standing;
+use rashomon_harness::comparison::plan::Mode;
+use rashomon_harness::comparison::tradeoff::{Choice, percent};
+use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::span;
-use rashomon_harness::guarantees::Kept;
+use rashomon_harness::guarantees::Status;
 
 use super::{grouped, has_sides, healthy_latency, list, strongest};
 use crate::terminal::{Ink, Look};
@@ -15,7 +15,7 @@ use crate::terminal::{Ink, Look};
 const GAP: usize = 2;
 
 /// A column's heading, and the function that formats its cell for a store.
-type Column = (&'static str, fn(&Standing) -> String);
+type Column = (&'static str, fn(&StoreSummary) -> String);
 
 /// Returns the table's columns, in groups under a shared heading.
 fn columns(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
@@ -46,12 +46,12 @@ fn columns(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
     groups
 }
 
-fn has_staleness(stores: &[Standing]) -> bool {
+fn has_staleness(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.age.reads > 0)
 }
 
-fn consistency(store: &Standing) -> String {
-    let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.kept() != Kept::Unknown);
+fn consistency(store: &StoreSummary) -> String {
+    let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.status() != Status::Unknown);
     match strongest(store) {
         Some((_, held)) => {
             format!("{}{}", printable(&held.name), if held.given { "*" } else { "" })
@@ -61,7 +61,7 @@ fn consistency(store: &Standing) -> String {
     }
 }
 
-fn stale_share(store: &Standing) -> String {
+fn stale_share(store: &StoreSummary) -> String {
     match (store.age.stale, store.age.reads) {
         (_, 0) => "–".into(),
         (0, _) => "none".into(),
@@ -70,7 +70,7 @@ fn stale_share(store: &Standing) -> String {
     }
 }
 
-fn oldest_read(store: &Standing) -> String {
+fn oldest_read(store: &StoreSummary) -> String {
     if store.age.stale == 0 { "–".into() } else { span(store.age.behind.max_ns) }
 }
 
@@ -124,8 +124,8 @@ pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
     let overloaded: Vec<&str> = overloaded.map(|store| store.name.as_str()).collect();
     if !overloaded.is_empty() {
         let advice = match comparison.manner {
-            Manner::Live => "the machine was probably overloaded; lower --rate",
-            Manner::Sim => "the figures do not show the effect of faults",
+            Mode::Live => "the machine was probably overloaded; lower --rate",
+            Mode::Sim => "the figures do not show the effect of faults",
         };
         let names = list(&overloaded);
         let note = format!("{names} served under half of the requests before any fault: {advice}");
@@ -135,8 +135,8 @@ pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
 }
 
 /// Lists the guarantees that a store does not claim and that have a counterexample, if any.
-fn unclaimed_and_unmet(store: &Standing) -> Option<String> {
-    let unmet = store.ladder.0.iter().filter(|it| !it.given && it.kept() == Kept::Violated);
+fn unclaimed_and_unmet(store: &StoreSummary) -> Option<String> {
+    let unmet = store.ladder.0.iter().filter(|it| !it.given && it.status() == Status::Violated);
     let names: Vec<&str> = unmet.map(|guarantee| &*guarantee.name).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }

@@ -2,7 +2,7 @@
 
 use rashomon_checker::transactions::Violation;
 use rashomon_harness::guarantees::LINEARIZABLE;
-use rashomon_harness::results::{Finding, VerdictWord};
+use rashomon_harness::results::{Finding, VerdictKind};
 use rashomon_harness::run::name_final_readers;
 
 use super::markup::text;
@@ -19,7 +19,7 @@ impl<'a> AllowedAnomaly<'a> {
     /// Returns the anomaly to show on `page`, if any. A page about a violation shows none, because
     /// the two could be confused.
     pub(super) fn of(page: &Page<'a>) -> Option<Self> {
-        if page.verdict == VerdictWord::Violation {
+        if page.verdict == VerdictKind::Violation {
             return None;
         }
         if let Some(finding) = page.finding.filter(|_| !page.claims_linearizability()) {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::run::chronicle::FaultSpan;
+use rashomon_harness::run::fault_log::FaultSpan;
 
 /// The SVG fill patterns. The timeline's script draws the same ones.
 const PATTERNS: [&str; 4] = [

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use rashomon_harness::campaign::{Ending, Example, Row, Summary};
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 
 use super::markup::{href, text};
 use super::{begin, sign};
@@ -13,9 +13,9 @@ use crate::campaign::{Grid, LEGEND, frequency, past, sentence, undecided_title};
 /// Renders a campaign's page. Its links are relative to the campaign's directory.
 pub fn render(summary: &Summary) -> String {
     let verdict = match summary.verdict {
-        Ending::Valid => VerdictWord::Valid,
-        Ending::Violation => VerdictWord::Violation,
-        Ending::Unknown | Ending::Infrastructure | Ending::Bug => VerdictWord::Unknown,
+        Ending::Valid => VerdictKind::Valid,
+        Ending::Violation => VerdictKind::Violation,
+        Ending::Unknown | Ending::Infrastructure | Ending::Bug => VerdictKind::Unknown,
     };
     let (word, [first, last]) = (summary.verdict.as_str(), summary.seeds);
     let mut page = String::new();

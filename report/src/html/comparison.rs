@@ -8,12 +8,12 @@ use super::shown::{self, Shown};
 use super::{bands, begin, cycle, picture, sign, tables};
 use crate::comparison::{differing, failure_word, headline, interval, settings, title, worst};
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::ladder::{Example, Rung};
-use rashomon_harness::comparison::reading::{Choice, percent, writes};
-use rashomon_harness::comparison::standing::{Cost, Share, Standing};
+use rashomon_harness::comparison::hierarchy::{Example, GuaranteeSummary};
+use rashomon_harness::comparison::tradeoff::{Choice, percent, writes};
+use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
 use rashomon_harness::figures::{count, span};
-use rashomon_harness::guarantees::Kept;
-use rashomon_harness::results::{Latency, VerdictWord};
+use rashomon_harness::guarantees::Status;
+use rashomon_harness::results::{Latency, VerdictKind};
 
 mod charts;
 mod overview;
@@ -43,12 +43,12 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
 }
 
 /// Returns the worst verdict of any store.
-pub fn verdict(standings: &[Standing]) -> VerdictWord {
+pub fn verdict(standings: &[StoreSummary]) -> VerdictKind {
     let any = |word| standings.iter().any(|standing| standing.verdict == word);
     match () {
-        () if any(VerdictWord::Violation) => VerdictWord::Violation,
-        () if any(VerdictWord::Unknown) => VerdictWord::Unknown,
-        () => VerdictWord::Valid,
+        () if any(VerdictKind::Violation) => VerdictKind::Violation,
+        () if any(VerdictKind::Unknown) => VerdictKind::Unknown,
+        () => VerdictKind::Valid,
     }
 }
 
@@ -58,9 +58,9 @@ fn head(page: &mut String, comparison: &Comparison) {
     let names: Vec<String> = comparison.standings.iter().map(|it| it.name.to_string()).collect();
     let names = names.join(" · ");
     let words = match verdict {
-        VerdictWord::Valid => "Every store met the guarantees that it claims",
-        VerdictWord::Violation => "A store violated a guarantee that it claims",
-        VerdictWord::Unknown => "Some stores could not be checked conclusively",
+        VerdictKind::Valid => "Every store met the guarantees that it claims",
+        VerdictKind::Violation => "A store violated a guarantee that it claims",
+        VerdictKind::Unknown => "Some stores could not be checked conclusively",
     };
     begin(page, &names, verdict, "");
     let _ = write!(
@@ -80,8 +80,8 @@ fn sentences(page: &mut String, comparison: &Comparison) {
 }
 
 /// Lists the stores whose verdict is not VALID.
-fn failures(page: &mut String, standings: &[Standing]) {
-    let bad = standings.iter().filter(|it| it.verdict != VerdictWord::Valid);
+fn failures(page: &mut String, standings: &[StoreSummary]) {
+    let bad = standings.iter().filter(|it| it.verdict != VerdictKind::Valid);
     for standing in bad {
         let word = standing.verdict.as_str();
         let _ = write!(
@@ -94,7 +94,7 @@ fn failures(page: &mut String, standings: &[Standing]) {
 }
 
 /// Opens a table that has one column per store.
-fn heading(page: &mut String, standings: &[Standing], first: &str) {
+fn heading(page: &mut String, standings: &[StoreSummary], first: &str) {
     let _ =
         write!(page, "<div class=\"scroll\"><table class=\"stores\"><thead><tr><th>{first}</th>");
     for (place, standing) in standings.iter().enumerate() {
@@ -103,7 +103,7 @@ fn heading(page: &mut String, standings: &[Standing], first: &str) {
     *page += "</tr></thead><tbody>";
 }
 
-fn guarantees(page: &mut String, standings: &[Standing]) {
+fn guarantees(page: &mut String, standings: &[StoreSummary]) {
     *page += "<section><h2>Guarantees</h2>";
     let all = standings.first().map_or(0, |standing| standing.ladder.0.len());
     let differ = differing(standings);
@@ -127,7 +127,7 @@ fn guarantees(page: &mut String, standings: &[Standing]) {
 }
 
 /// Writes a table of the guarantees whose indices are `rows`.
-fn guarantee_table(page: &mut String, standings: &[Standing], rows: &[usize]) {
+fn guarantee_table(page: &mut String, standings: &[StoreSummary], rows: &[usize]) {
     heading(page, standings, "Guarantee");
     for &row in rows {
         let name = &standings[0].ladder.0[row].name;
@@ -140,17 +140,17 @@ fn guarantee_table(page: &mut String, standings: &[Standing], rows: &[usize]) {
     *page += "</tbody></table></div>";
 }
 
-fn cell(page: &mut String, rung: &Rung, (column, row): (usize, usize)) {
+fn cell(page: &mut String, rung: &GuaranteeSummary, (column, row): (usize, usize)) {
     let mark = if rung.given { " <b title=\"claimed by the store\">●</b>" } else { "" };
     let all = rung.held + rung.violated + rung.unknown;
     let rate =
         rung.broken_rate.filter(|_| all >= MIN_RUNS_FOR_RATE).map_or(String::new(), |rate| {
             format!("<br><small>failure rate {}</small>", interval(rate))
         });
-    let (class, words) = match rung.kept() {
-        Kept::Held => ("held", format!("held in {}/{all}", rung.held)),
-        Kept::Unknown => ("unsure", "undecided".to_owned()),
-        Kept::Violated => {
+    let (class, words) = match rung.status() {
+        Status::Held => ("held", format!("held in {}/{all}", rung.held)),
+        Status::Unknown => ("unsure", "undecided".to_owned()),
+        Status::Violated => {
             let class = if rung.given { "broken promised" } else { "broken" };
             let words = format!("{} in {}/{all}", failure_word(rung), rung.violated);
             (class, format!("<a href=\"#example-{column}-{row}\">{words}</a>"))
@@ -161,10 +161,10 @@ fn cell(page: &mut String, rung: &Rung, (column, row): (usize, usize)) {
     let _ = write!(page, "<td class=\"{class}\"{doubt}>{words}{mark}{rate}</td>");
 }
 
-fn cost(page: &mut String, standings: &[Standing]) {
+fn cost(page: &mut String, standings: &[StoreSummary]) {
     *page += "<section><h2>Availability, latency and staleness</h2>";
     heading(page, standings, "");
-    let mut row = |name: &str, figure: &dyn Fn(&Standing) -> String| {
+    let mut row = |name: &str, figure: &dyn Fn(&StoreSummary) -> String| {
         let _ = write!(page, "<tr><td>{name}</td>");
         for standing in standings {
             let _ = write!(page, "<td>{}</td>", figure(standing));
@@ -208,7 +208,7 @@ fn cost(page: &mut String, standings: &[Standing]) {
               rows are derived from these measurements.</p></section>";
 }
 
-type PhaseOf = fn(&Cost) -> &Share;
+type PhaseOf = fn(&Cost) -> &RequestStats;
 
 const PHASES: [(&str, PhaseOf); 5] = [
     ("before faults", |cost| &cost.before),
@@ -218,7 +218,7 @@ const PHASES: [(&str, PhaseOf); 5] = [
     ("on the minority side", |cost| &cost.minority),
 ];
 
-fn availability(share: &Share) -> String {
+fn availability(share: &RequestStats) -> String {
     let counts = format!("{} of {}", count(share.answered as usize), count(share.due as usize));
     format!("{} <small>{counts}</small>", percent(share))
 }
@@ -265,8 +265,8 @@ fn examples(page: &mut String, comparison: &Comparison) {
 fn example(
     page: &mut String,
     (column, row): (usize, usize),
-    standing: &Standing,
-    rung: &Rung,
+    standing: &StoreSummary,
+    rung: &GuaranteeSummary,
     example: &Example,
 ) {
     let plain = |line| Shown { line, role: None, culprit: false };
@@ -305,14 +305,14 @@ fn plan(page: &mut String, comparison: &Comparison, place: &Path) {
         comparison.digest,
         text(&comparison.reproduce),
     );
-    let (_, schedule) = plan.drawn(plan.seed);
+    let (_, schedule) = plan.generate(plan.seed);
     let _ = write!(page, "<pre>{}</pre>", text(schedule));
     *page += "<div class=\"scroll\"><table><thead><tr><th>Run</th><th>Verdict</th><th>Reason</th></tr></thead><tbody>";
     for standing in &comparison.standings {
         for run in standing
             .runs
             .iter()
-            .filter(|run| run.directory.is_some() || run.verdict != VerdictWord::Valid)
+            .filter(|run| run.directory.is_some() || run.verdict != VerdictKind::Valid)
         {
             let name = format!("{}, seed {}", standing.name, run.seed);
             let below = run.directory.as_deref().and_then(|path| path.strip_prefix(place).ok());

@@ -11,10 +11,10 @@ use super::encode::tick;
 use super::markup::plain;
 use super::shown::Shown;
 use rashomon_harness::cause::clocks::offsets;
-use rashomon_harness::cause::nodes::{Condition, concerned};
+use rashomon_harness::cause::nodes::{Condition, affected_nodes};
 use rashomon_harness::results::{OperationLine, Results};
 use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
+use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
 
 /// The contents of the `#report` JSON block. Times are in ticks, as in the encoded operations.
 #[derive(Debug, Serialize)]
@@ -84,7 +84,7 @@ impl Data {
             bit: fault.took_effect,
             from: tick(Clock::Time, fault.from_ns),
             to: fault.to_ns.map(|to| tick(Clock::Time, to)),
-            nodes: concerned(fault, &nodes)
+            nodes: affected_nodes(fault, &nodes)
                 .into_iter()
                 .map(|(node, condition, words)| (plain(node), condition, plain(&words)))
                 .collect(),

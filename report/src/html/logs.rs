@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use rashomon_checker::history::Outcome;
 use rashomon_harness::figures::{self, many};
-use rashomon_harness::results::{OperationLine, VerdictWord};
+use rashomon_harness::results::{OperationLine, VerdictKind};
 use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
 
@@ -98,7 +98,7 @@ impl<'a> Logs<'a> {
         let end = operations.lines().iter().filter_map(|it| it.to_ns).max().unwrap_or(0);
         let focus =
             times().min().zip(times().max()).map_or(end..=end, |(first, last)| first..=last);
-        let (max_lines, bytes) = LIMITS[usize::from(page.verdict != VerdictWord::Violation)];
+        let (max_lines, bytes) = LIMITS[usize::from(page.verdict != VerdictKind::Violation)];
         let since = if evidence.is_empty() { 1 } else { *focus.start() };
         let mut lines = Vec::new();
         for node in &nodes {
@@ -137,7 +137,7 @@ impl<'a> Logs<'a> {
         marked.sort_by_key(|(_, line)| (line.severity, !is_involved(line)));
         marked.truncate(MAX_HIGHLIGHTS);
         marked.sort_by_key(|(number, _)| *number);
-        if marked.is_empty() || self.page.verdict != VerdictWord::Violation {
+        if marked.is_empty() || self.page.verdict != VerdictKind::Violation {
             return String::new();
         }
         let mut html = String::from(

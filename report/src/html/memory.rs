@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use rashomon_harness::figures;
-use rashomon_harness::run::chronicle::MemoryUse;
+use rashomon_harness::run::fault_log::MemoryUse;
 
 use super::axis::{self, LEFT, RIGHT, WIDTH};
 use super::markup::text;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::diagram::{Delivery, Lane, Mark, Row, draw};
 use super::shown::Shown;
 use rashomon_harness::figures;
-use rashomon_harness::results::{MessageFate, MessageLine};
+use rashomon_harness::results::{DeliveryStatus, MessageLine};
 
 /// Renders the section. Returns an empty string if no messages were recorded.
 pub(super) fn section(messages: &[MessageLine], shown: &[Shown<'_>]) -> String {
@@ -34,10 +34,10 @@ pub(super) fn section(messages: &[MessageLine], shown: &[Shown<'_>]) -> String {
 
 fn arrow(message: &MessageLine, from: usize, to: usize) -> Row {
     let (class, end, outcome) = match message.fate {
-        MessageFate::Arrived => ("arrived", Delivery::Arrived(message.time_ns), ""),
-        MessageFate::Lost => ("lost", Delivery::Lost, "lost: "),
-        MessageFate::Cut => ("lost", Delivery::Lost, "dropped by a partition: "),
-        MessageFate::Held => ("lost", Delivery::Lost, "held back: "),
+        DeliveryStatus::Arrived => ("arrived", Delivery::Arrived(message.time_ns), ""),
+        DeliveryStatus::Lost => ("lost", Delivery::Lost, "lost: "),
+        DeliveryStatus::Cut => ("lost", Delivery::Lost, "dropped by a partition: "),
+        DeliveryStatus::Held => ("lost", Delivery::Lost, "held back: "),
     };
     Row {
         at: message.time_ns,

@@ -51,7 +51,7 @@ use crate::unclaimed;
 use rashomon_harness::cause::Cause;
 use rashomon_harness::figures;
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Row};
-use rashomon_harness::results::{Coverage, Finding, FunctionSummary, Results, VerdictWord};
+use rashomon_harness::results::{Coverage, Finding, FunctionSummary, Results, VerdictKind};
 use rashomon_harness::script::Script;
 
 /// The contents of a report, for a run or for an externally recorded history.
@@ -62,7 +62,7 @@ pub struct Page<'a> {
     /// A short description of what was checked, shown in the header.
     pub about: String,
     /// The verdict.
-    pub verdict: VerdictWord,
+    pub verdict: VerdictKind,
     /// One sentence that explains the verdict.
     pub why: &'a str,
     /// A possible explanation of the violation other than a bug in the store.
@@ -136,14 +136,14 @@ pub fn render(results: &Results, operations: &Operations) -> String {
 pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
     let allowed = AllowedAnomaly::of(page);
     // Only a counterexample to a claimed guarantee may be presented as the violation.
-    let is_finding_decisive = guarantees::broken(page.guarantees)
+    let is_finding_decisive = guarantees::first_violated(page.guarantees)
         .map_or(page.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
     let page = &Page {
         finding: page.finding.filter(|_| is_finding_decisive),
         why: unclaimed::verdict_sentence(page.verdict, page.why),
         ..page.clone()
     };
-    let shown = match (page.finding, guarantees::broken(page.guarantees)) {
+    let shown = match (page.finding, guarantees::first_violated(page.guarantees)) {
         (Some(finding), _) => shown::of_finding(finding),
         (None, Some(row)) => shown::of_row(row),
         (None, None) => Vec::new(),
@@ -153,7 +153,7 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
     html += &bands::definitions();
     header(&mut html, page);
     html += "<main>";
-    let is_violation = page.verdict == VerdictWord::Violation;
+    let is_violation = page.verdict == VerdictKind::Violation;
     let evidence = shown.iter().map(|it| it.line).filter(|_| is_violation).collect();
     let logs = logs::Logs::read(page, evidence, operations);
     explanation(
@@ -182,16 +182,16 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
 
 /// Returns a verdict's CSS class and SVG icon. The icon serves readers who cannot distinguish the
 /// colours.
-fn sign(verdict: VerdictWord) -> (&'static str, &'static str) {
+fn sign(verdict: VerdictKind) -> (&'static str, &'static str) {
     match verdict {
-        VerdictWord::Valid => {
+        VerdictKind::Valid => {
             ("valid", r#"<circle cx="12" cy="12" r="11"/><path d="m6.5 12.5 4 4 7-8"/>"#)
         }
-        VerdictWord::Violation => (
+        VerdictKind::Violation => (
             "violation",
             r#"<path class="shape" d="M7.5 1h9L23 7.5v9L16.5 23h-9L1 16.5v-9z"/><path d="m8 8 8 8m0-8-8 8"/>"#,
         ),
-        VerdictWord::Unknown => (
+        VerdictKind::Unknown => (
             "unknown",
             r#"<path class="shape" d="M12 .5 23.5 12 12 23.5.5 12z"/><path d="M9 9.3c.3-3.8 6-3.8 6 0 0 2-3 2.2-3 4.7m0 3v.5"/>"#,
         ),
@@ -204,7 +204,7 @@ fn head(html: &mut String, page: &Page<'_>) {
 }
 
 /// Writes the start of a page, with a policy that allows only `script` and the style sheet.
-fn begin(html: &mut String, title: &str, verdict: VerdictWord, script: &str) {
+fn begin(html: &mut String, title: &str, verdict: VerdictKind, script: &str) {
     let (class, _) = sign(verdict);
     // Writing to a string cannot fail.
     let _ = write!(
@@ -223,7 +223,7 @@ fn begin(html: &mut String, title: &str, verdict: VerdictWord, script: &str) {
 /// Writes the sticky header: the verdict, its cause, and the name of the run.
 fn header(html: &mut String, page: &Page<'_>) {
     let (_, sign) = sign(page.verdict);
-    let cause = match (guarantees::broken(page.guarantees), page.finding) {
+    let cause = match (guarantees::first_violated(page.guarantees), page.finding) {
         (Some(row), _) if row.guarantee != LINEARIZABLE => Some(&*row.guarantee),
         (_, Some(finding)) => Some(finding.explanation.cause.as_str()),
         _ => None,
@@ -258,7 +258,7 @@ fn explanation(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], log_line
         *html += &counterexample_figure(page, page.finding, shown);
     }
     crash_points(html, page, shown);
-    if page.verdict != VerdictWord::Valid {
+    if page.verdict != VerdictKind::Valid {
         reproduce_command(html, page);
     }
     *html += &page.finding.map_or(String::new(), steps::table);
@@ -268,7 +268,7 @@ fn explanation(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], log_line
 /// Writes the last crash points that were hit before a violation, with their stacks.
 fn crash_points(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>]) {
     const MAX_HITS: usize = 5;
-    if page.verdict != VerdictWord::Violation {
+    if page.verdict != VerdictKind::Violation {
         return;
     }
     let proof = shown.iter().map(|shown| shown.line);
@@ -459,7 +459,7 @@ fn details(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: 
     );
     if let Some(run) = page.run {
         *html += "<section><h2>Plan</h2>";
-        if page.verdict == VerdictWord::Valid {
+        if page.verdict == VerdictKind::Valid {
             reproduce_command(html, page);
         }
         if let Ok(plan) = toml::to_string(&run.plan) {

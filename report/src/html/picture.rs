@@ -12,7 +12,7 @@ use crate::client_name;
 use rashomon_checker::history::Outcome;
 use rashomon_harness::figures;
 use rashomon_harness::results::{Coverage, OperationLine};
-use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
+use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
 
 /// Width for which the picture is laid out, in pixels.
 const WIDTH: f64 = 1180.0;

@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 
-use rashomon_checker::explain::{Other, Step};
+use rashomon_checker::explain::{Alternative, Step};
 use rashomon_checker::history::OpId;
 
 use super::markup::{clip, text};
@@ -66,7 +66,7 @@ impl StepRenderer<'_> {
     /// Renders the other operations that could have followed `step`, each with the reason why it
     /// fails.
     fn alternatives(&self, step: &Step, all: usize) -> String {
-        let other = |Other { operation, reaches }: &Other| {
+        let other = |Alternative { operation, reaches }: &Alternative| {
             let (class, why) = match reaches {
                 None => ("refused", format!("but the state is <code>{}</code>", text(&step.state))),
                 Some(reaches) => {

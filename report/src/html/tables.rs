@@ -10,9 +10,9 @@ use super::markup::{clip, text, word};
 use super::shown::Shown;
 use crate::{client_name, unclaimed};
 use rashomon_harness::figures::{count, instant, many, span};
-use rashomon_harness::guarantees::{Before, Kept, LINEARIZABLE, Row};
+use rashomon_harness::guarantees::{OrderConstraint, Status, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
-use rashomon_harness::run::chronicle::FaultSpan;
+use rashomon_harness::run::fault_log::FaultSpan;
 
 /// Maximum length of a label in a table, in characters.
 const MAX_LABEL_CHARS: usize = 200;
@@ -93,7 +93,7 @@ pub(super) fn guarantees(page: &Page<'_>) -> String {
         return String::new();
     }
     // Show the guarantees that are claimed or were not met, and collapse the rest.
-    let is_prominent = |row: &&Row| row.given || row.verdict == Kept::Violated;
+    let is_prominent = |row: &&Row| row.given || row.verdict == Status::Violated;
     let (prominent, others): (Vec<&Row>, Vec<&Row>) = rows().partition(is_prominent);
     let mut html = String::from("<section id=\"guarantees\"><h2>Guarantees</h2>");
     if !prominent.is_empty() {
@@ -138,16 +138,16 @@ fn guarantee_table(rows: &[&Row]) -> String {
 }
 
 /// Renders a cycle of ordering constraints, each with its reason.
-pub(super) fn cycle(cycle: &[Before]) -> String {
+pub(super) fn cycle(cycle: &[OrderConstraint]) -> String {
     if cycle.is_empty() {
         return String::new();
     }
     let mut html = String::from("<ol class=\"cycle\">");
-    for Before { from, to, reason } in cycle {
+    for OrderConstraint { from, to, reason } in cycle {
         let describe = |line: &OperationLine| {
             let label = clip(&line.label, MAX_LABEL_CHARS);
             let key = line.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
-            format!("{label}{key} ({}, line {})", client_name(line), line.told_line())
+            format!("{label}{key} ({}, line {})", client_name(line), line.display_line())
         };
         let _ = write!(
             html,
@@ -171,7 +171,7 @@ fn evidence(row: &Row) -> String {
         let node = line.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
         let label = clip(&line.label, MAX_LABEL_CHARS);
         let description =
-            format!("{}{node}: {label} (line {})", client_name(line), line.told_line());
+            format!("{}{node}: {label} (line {})", client_name(line), line.display_line());
         let _ = write!(html, "<li>{}</li>", text(description));
     }
     html + "</ul>" + &cycle(&row.cycle)

@@ -7,14 +7,14 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::Reason;
 use rashomon_checker::explain::Explanation;
 use rashomon_checker::history::{OpId, Outcome};
-use rashomon_harness::guarantees::{Before, Guarantees, Kept, LINEARIZABLE, Row};
+use rashomon_harness::guarantees::{OrderConstraint, Guarantees, Status, LINEARIZABLE, Row};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::{
-    Coverage, Finding, FunctionSummary, Latency, MessageFate, MessageLine, OperationLine, Results,
-    VerdictWord,
+    Coverage, Finding, FunctionSummary, Latency, DeliveryStatus, MessageLine, OperationLine, Results,
+    VerdictKind,
 };
 use rashomon_harness::run::Recovery;
-use rashomon_harness::run::chronicle::{FaultSpan, LeaderChange};
+use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_nemesis::FaultPlan;
 use serde_json::json;
 
@@ -106,7 +106,7 @@ fn operations(count: u32, seed: u64) -> Vec<OperationLine> {
     operations
 }
 
-fn results(verdict: VerdictWord, why: &str, operations: &[OperationLine]) -> Results {
+fn results(verdict: VerdictKind, why: &str, operations: &[OperationLine]) -> Results {
     let fault =
         |id, kind: &str, done: &str, sentence: &str, from, to, took_effect, observed: &str| {
             FaultSpan {
@@ -190,35 +190,35 @@ fn results(verdict: VerdictWord, why: &str, operations: &[OperationLine]) -> Res
 
 fn valid() -> (Results, Vec<OperationLine>) {
     let operations = operations(1_500, 1);
-    (results(VerdictWord::Valid, "1,500 operations are linearizable", &operations), operations)
+    (results(VerdictKind::Valid, "1,500 operations are linearizable", &operations), operations)
 }
 
 /// The store does not claim linearizability, but violates a guarantee that it does claim.
 #[test]
 fn guarantees_are_listed_with_their_counterexamples() {
     let (mut results, operations) = stale_read(HOSTILE);
-    results.verdict = VerdictWord::Violation;
+    results.verdict = VerdictKind::Violation;
     let row = |guarantee, given, verdict| Row {
-        tested: (verdict == Kept::Held).then_some(12),
-        why: (verdict != Kept::Held).then(|| HOSTILE.to_owned()),
+        tested: (verdict == Status::Held).then_some(12),
+        why: (verdict != Status::Held).then(|| HOSTILE.to_owned()),
         operations: match verdict {
-            Kept::Violated => operations[..2].to_vec(),
-            Kept::Held | Kept::Unknown => Vec::new(),
+            Status::Violated => operations[..2].to_vec(),
+            Status::Held | Status::Unknown => Vec::new(),
         },
         cycle: match verdict {
-            Kept::Violated => vec![Before {
+            Status::Violated => vec![OrderConstraint {
                 from: operations[0].clone(),
                 to: operations[1].clone(),
                 reason: Reason::ReadFrom,
             }],
-            Kept::Held | Kept::Unknown => Vec::new(),
+            Status::Held | Status::Unknown => Vec::new(),
         },
         ..Row::new(guarantee, given, verdict)
     };
     results.guarantees = vec![
-        row(LINEARIZABLE, false, Kept::Violated),
-        row("convergence", true, Kept::Held),
-        row("monotonic-reads", true, Kept::Violated),
+        row(LINEARIZABLE, false, Status::Violated),
+        row("convergence", true, Status::Held),
+        row("monotonic-reads", true, Status::Violated),
     ];
     let page = render(&results, &operations);
     for part in [
@@ -233,19 +233,19 @@ fn guarantees_are_listed_with_their_counterexamples() {
     // The stale read is allowed, so it is omitted where it could be mistaken for the violation.
     assert!(!page.contains("id=\"allowed\""));
     results.guarantees.pop();
-    results.verdict = VerdictWord::Valid;
+    results.verdict = VerdictKind::Valid;
     assert!(render(&results, &operations).contains("id=\"allowed\""));
 }
 
 #[test]
 fn an_allowed_anomaly_is_not_presented_as_a_failure() {
     let (mut results, operations) = stale_read("");
-    results.verdict = VerdictWord::Valid;
+    results.verdict = VerdictKind::Valid;
     results.why = "convergence held".into();
     results.messages.clear();
     results.guarantees = vec![
-        Row::new(LINEARIZABLE, false, Kept::Violated),
-        Row::new("convergence", true, Kept::Held),
+        Row::new(LINEARIZABLE, false, Status::Violated),
+        Row::new("convergence", true, Status::Held),
     ];
     let page = render(&results, &operations);
     let main = &page[page.find("<main>").unwrap()..page.find("</main>").unwrap()];
@@ -295,7 +295,7 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
         "key x7{text}: process 13 read 41 (line 748), but before that began, process 4 wrote 52 (line 549), and before that, \
          for the last time, process 1 wrote 41 (line 322). It could only have returned 52 or 57."
     );
-    let mut results = results(VerdictWord::Violation, &why, &operations);
+    let mut results = results(VerdictKind::Violation, &why, &operations);
     let proof = [(1, "newer"), (0, "made"), (3, "unplaced")]
         .map(|(place, role): (usize, &str)| json!({"operation": chosen[place], "role": role}));
     let explanation: Explanation = serde_json::from_value(json!({
@@ -328,8 +328,8 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
         text: format!("{body}{text}"),
     };
     results.messages = vec![
-        message(5_470, "n1", MessageFate::Arrived, "Vote"),
-        message(7_345, "n3", MessageFate::Cut, "Beat"),
+        message(5_470, "n1", DeliveryStatus::Arrived, "Vote"),
+        message(7_345, "n3", DeliveryStatus::Cut, "Beat"),
     ];
     results.plan.bug = Some(format!("stale-read{text}"));
     results.reproduce = results.plan.command();
@@ -472,7 +472,7 @@ fn a_large_counterexample_keeps_its_proof_and_latest_operations() {
 
 #[test]
 fn an_empty_history_can_be_rendered() {
-    let results = results(VerdictWord::Unknown, "no read succeeded, so nothing was tested", &[]);
+    let results = results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
     let page = render(&results, &[]);
     assert!(page.contains("UNKNOWN") && page.contains("nothing was tested"));
     assert!(!page.contains("class=\"picture\"") && !page.contains("class=\"plot\""));
@@ -483,8 +483,8 @@ fn an_empty_history_can_be_rendered() {
 fn pages_stay_within_their_size_limits() {
     let output_directory = std::env::var_os("RASHOMON_REPORT_PAGES").map(PathBuf::from);
     let many = operations(100_000, 3);
-    let large = results(VerdictWord::Valid, "100,000 operations are linearizable", &many);
-    let unknown = results(VerdictWord::Unknown, "no read succeeded, so nothing was tested", &[]);
+    let large = results(VerdictKind::Valid, "100,000 operations are linearizable", &many);
+    let unknown = results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
     let pages = [
         ("valid", valid(), 150_000),
         ("violation", stale_read(""), 150_000),

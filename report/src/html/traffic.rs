@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use rashomon_harness::figures::{count, instant, many, span};
-use rashomon_harness::guarantees::broken;
-use rashomon_harness::results::{OperationLine, VerdictWord};
+use rashomon_harness::guarantees::first_violated;
+use rashomon_harness::results::{OperationLine, VerdictKind};
 
 use super::diagram::{Delivery, Lane, Mark, Row, draw};
 use super::markup::{clip, text};
@@ -37,7 +37,7 @@ pub(super) fn section(page: &Page<'_>, shown: &[Shown<'_>], operations: &Operati
     if all.is_empty() && record.gaps.is_empty() {
         return String::new();
     }
-    let is_violation = page.verdict == VerdictWord::Violation;
+    let is_violation = page.verdict == VerdictKind::Violation;
     let evidence = if is_violation { evidence(page, shown, operations) } else { Vec::new() };
     let view = View { record: &record, page, evidence: &evidence };
     let mut html = view.introduction();
@@ -91,7 +91,7 @@ fn evidence<'a>(
         return shown.to_vec();
     }
     // `shown` may be a linearizability counterexample, which is not a violation for this store.
-    let lines = broken(page.guarantees).into_iter().flat_map(|row| &row.operations);
+    let lines = first_violated(page.guarantees).into_iter().flat_map(|row| &row.operations);
     at_lines(&lines.map(|it| it.line).collect(), operations)
 }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::{client_name, unclaimed};
 use rashomon_checker::explain::diagram::{self, Bar, Style};
 use rashomon_harness::figures::size;
-use rashomon_harness::guarantees::{Kept, LINEARIZABLE, Row};
-use rashomon_harness::results::{Coverage, Finding, OperationLine, Results, VerdictWord};
-use rashomon_harness::run::chronicle::{LeaderChange, MemoryUse};
+use rashomon_harness::guarantees::{Status, LINEARIZABLE, Row};
+use rashomon_harness::results::{Coverage, Finding, OperationLine, Results, VerdictKind};
+use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
 
 /// Maximum width of a diagram, in columns. If it would be wider, the operations are listed instead.
 const WIDTH: usize = 120;
@@ -60,12 +60,12 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
         field(out, "stopped", &format!("early, by {signal}"))?;
     }
     guarantees(out, results)?;
-    let shown = shown(results);
+    let shown = counterexample(results);
     if !shown.is_empty() {
         writeln!(out, "\n{}", shown.trim_end())?;
     }
     // Print the full explanation, because the verdict line abbreviates it.
-    if results.verdict == VerdictWord::Violation {
+    if results.verdict == VerdictKind::Violation {
         writeln!(out, "\n{}", results.why)?;
     }
     // The counterexample to an isolation level already names its anomaly.
@@ -100,7 +100,7 @@ fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
     let mut name = "guarantees";
     let explained = results.explained();
     let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
-    let is_listed = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Kept::Violated);
+    let is_listed = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Status::Violated);
     for row in rows().filter(is_listed) {
         // This row's explanation is printed after the table.
         let is_repeated = Some(row) == explained;
@@ -109,7 +109,7 @@ fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
         let remark = match &row.why {
             _ if is_repeated => format!("{status}, see below"),
             Some(why) => format!("{status}: {why}"),
-            None if row.verdict == Kept::Held => row.remark(),
+            None if row.verdict == Status::Held => row.summary(),
             None => status,
         };
         field(out, name, &format!("{:22} {remark}", row.guarantee))?;
@@ -193,7 +193,7 @@ fn coverage(out: &mut String, coverage: &Coverage, workload_time: Duration) -> f
 }
 
 /// Formats a linearizability counterexample: a diagram, and the results that would have been valid.
-pub fn proof(finding: &Finding) -> String {
+pub fn linearizability_counterexample(finding: &Finding) -> String {
     let bars: Vec<Bar> =
         finding.shown().into_iter().map(|line| bar(line, finding.is_stuck(line))).collect();
     let mut text = String::new();
@@ -215,15 +215,15 @@ pub fn proof(finding: &Finding) -> String {
 
 /// Formats the counterexample to a claimed guarantee, or else an anomaly that the store allows.
 /// Returns an empty string if there is neither.
-pub fn shown(results: &Results) -> String {
-    let broken = results.broken();
+pub fn counterexample(results: &Results) -> String {
+    let broken = results.first_violated();
     if let Some(row) = broken.filter(|row| row.guarantee != LINEARIZABLE) {
         return format!("{} is violated:\n{}", row.guarantee, evidence(row));
     }
     if let Some(finding) = &results.finding {
         return match results.guarantees_linearizable() {
-            true => proof(finding),
-            false => allowed_heading(LINEARIZABLE) + &proof(finding),
+            true => linearizability_counterexample(finding),
+            false => allowed_heading(LINEARIZABLE) + &linearizability_counterexample(finding),
         };
     }
     let row = results.guarantees.iter().find(|row| row.transactions.is_some());
@@ -278,7 +278,7 @@ fn list<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rashomon_harness::run::chronicle::FaultSpan;
+    use rashomon_harness::run::fault_log::FaultSpan;
 
     #[test]
     fn memory_shows_the_first_and_last_sample() {

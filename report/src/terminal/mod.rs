@@ -15,17 +15,20 @@ mod tests;
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use rashomon_harness::cause::Cause;
 use rashomon_harness::figures::{count, instant, many};
-use rashomon_harness::guarantees::{self, Kept, LINEARIZABLE, Row};
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::guarantees::{self, Status, LINEARIZABLE, Row};
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::name_final_readers;
 use rashomon_harness::shell::quote;
 
 use crate::stacks::last_hits;
 use crate::unclaimed;
 
-pub use details::{evidence, proof, shown};
+pub use details::{evidence, linearizability_counterexample, counterexample};
 pub use look::{Detail, Ink, Look};
 pub use rashomon_checker::text::one_line;
+
+#[doc(hidden)]
+pub use crate::deprecated::terminal::*;
 
 /// Escapes control characters and direction controls in a whole message. Newlines and tabs are kept.
 pub fn printable(text: &str) -> std::borrow::Cow<'_, str> {
@@ -58,11 +61,11 @@ pub fn render(results: &Results, look: &Look) -> String {
     text += &allowed_anomaly_note(results, look);
     let footer = footer(results, look);
     match (look.detail, results.verdict) {
-        (Detail::Normal, VerdictWord::Violation) => {
+        (Detail::Normal, VerdictKind::Violation) => {
             let room = TARGET_LINES.saturating_sub(line_count(&headline) + line_count(&footer));
             text += &counterexample_and_cause(results, look, room);
         }
-        _ => text.extend(results.cause.iter().map(|cause| told(cause, look))),
+        _ => text.extend(results.cause.iter().map(|cause| diagnosis(cause, look))),
     }
     text + &crash_points(results, look) + &footer
 }
@@ -70,7 +73,7 @@ pub fn render(results: &Results, look: &Look) -> String {
 /// Formats the `note` line of a valid run that does not meet a guarantee which its store does not
 /// claim. The example itself is printed only with `--verbose`.
 fn allowed_anomaly_note(results: &Results, look: &Look) -> String {
-    let Some(row) = results.explained().filter(|_| results.verdict == VerdictWord::Valid) else {
+    let Some(row) = results.explained().filter(|_| results.verdict == VerdictKind::Valid) else {
         return String::new();
     };
     let hint = if look.detail == Detail::Verbose { "" } else { " (see --verbose)" };
@@ -79,7 +82,7 @@ fn allowed_anomaly_note(results: &Results, look: &Look) -> String {
 
 /// Formats the last crash points that were hit before a violation, with their stacks.
 fn crash_points(results: &Results, look: &Look) -> String {
-    if results.verdict != VerdictWord::Violation {
+    if results.verdict != VerdictKind::Violation {
         return String::new();
     }
     let (hits, frames) = if look.detail == Detail::Verbose { (5, usize::MAX) } else { (2, 8) };
@@ -119,12 +122,12 @@ fn line_count(text: &str) -> usize {
 /// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
 fn footer(results: &Results, look: &Look) -> String {
     let mut text = findings(&results.findings(), look) + &other_violations(results, look);
-    for warning in results.warnings.iter().filter(|_| results.verdict == VerdictWord::Violation) {
+    for warning in results.warnings.iter().filter(|_| results.verdict == VerdictKind::Violation) {
         text += &look.field(Ink::Name, "documented", warning);
     }
     let (tested, faults) = (tested(results), faults(results));
     // Share one line, so that a violation's summary fits on one screen.
-    if results.verdict == VerdictWord::Violation {
+    if results.verdict == VerdictKind::Violation {
         text += &look.field(Ink::Faint, "tested", &format!("{tested}; faults: {faults}"));
     } else {
         text += &look.field(Ink::Faint, "tested", &tested);
@@ -150,7 +153,7 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
             .collect()
     };
     let decisive = findings.decisive();
-    let is_violation = findings.verdict() == VerdictWord::Violation;
+    let is_violation = findings.verdict() == VerdictKind::Violation;
     let is_listed = |finding: &&Finding| match finding.kind {
         _ if Some(*finding) == decisive => false,
         FindingKind::Invariant if finding.waived => true,
@@ -158,7 +161,7 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
         FindingKind::Guarantee | FindingKind::Undecided | FindingKind::Invariant => false,
         FindingKind::RunFailed => true,
         // A violation makes gaps in the evidence irrelevant.
-        kind if is_violation => kind.verdict() == VerdictWord::Violation,
+        kind if is_violation => kind.verdict() == VerdictKind::Violation,
         // These usually restate a finding of higher priority.
         FindingKind::AlwaysFailed | FindingKind::NotExercised => look.detail == Detail::Verbose,
         _ => true,
@@ -176,18 +179,18 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
 }
 
 /// Returns the colour of a verdict.
-fn ink(verdict: VerdictWord) -> Ink {
+fn ink(verdict: VerdictKind) -> Ink {
     match verdict {
-        VerdictWord::Valid => Ink::Good,
-        VerdictWord::Violation => Ink::Bad,
-        VerdictWord::Unknown => Ink::Open,
+        VerdictKind::Valid => Ink::Good,
+        VerdictKind::Violation => Ink::Bad,
+        VerdictKind::Unknown => Ink::Open,
     }
 }
 
 /// Returns the text of the verdict line.
 fn headline(results: &Results) -> String {
     let decisive = results.findings().decisive().map(|finding| finding.kind);
-    match (&results.finding, results.broken()) {
+    match (&results.finding, results.first_violated()) {
         _ if decisive.is_some_and(|kind| kind != FindingKind::Guarantee) => results.why.clone(),
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
             name_final_readers(&finding.explanation.brief())
@@ -198,7 +201,7 @@ fn headline(results: &Results) -> String {
 
 /// Draws the counterexample in about `room` lines, preferring the operations that prove its cause.
 fn picture(results: &Results, look: &Look, room: usize) -> String {
-    let Some(row) = results.broken() else { return String::new() };
+    let Some(row) = results.first_violated() else { return String::new() };
     if let Some(violation) = &row.transactions {
         return printable(&violation.to_string()).into_owned();
     }
@@ -223,12 +226,12 @@ fn picture(results: &Results, look: &Look, room: usize) -> String {
 }
 
 /// Formats a violation's diagnosis: the `why` and `look for` lines.
-pub fn told(cause: &Cause, look: &Look) -> String {
+pub fn diagnosis(cause: &Cause, look: &Look) -> String {
     why(cause, look) + &look_for(cause, look, usize::MAX)
 }
 
 fn why(cause: &Cause, look: &Look) -> String {
-    let why = one_line(cause.told());
+    let why = one_line(cause.explanation());
     if why.is_empty() { why } else { look.field(Ink::Name, "why", &why) }
 }
 
@@ -247,9 +250,9 @@ fn look_for(cause: &Cause, look: &Look, room: usize) -> String {
 /// Formats the `also` line: other claimed guarantees and other keys with violations.
 fn other_violations(results: &Results, look: &Look) -> String {
     const MAX_KEYS: usize = 5;
-    let Some(broken) = results.broken() else { return String::new() };
+    let Some(broken) = results.first_violated() else { return String::new() };
     let is_other = |row: &&Row| {
-        row.given && row.verdict == Kept::Violated && row.guarantee != broken.guarantee
+        row.given && row.verdict == Status::Violated && row.guarantee != broken.guarantee
     };
     let mut also: Vec<String> =
         results.guarantees.iter().filter(is_other).map(|row| row.guarantee.to_string()).collect();
@@ -302,7 +305,7 @@ fn operations(results: &Results) -> String {
     let outcomes: Vec<String> = outcomes
         .into_iter()
         .zip(["ok", "failed", "indeterminate"])
-        .filter(|(operations, _)| *operations > 0 && results.verdict != VerdictWord::Violation)
+        .filter(|(operations, _)| *operations > 0 && results.verdict != VerdictKind::Violation)
         .map(|(operations, outcome)| format!("{} {outcome}", count(operations)))
         .collect();
     let outcomes =
@@ -319,7 +322,7 @@ fn next_steps(results: &Results, look: &Look) -> String {
         return look.field(Ink::Name, "report", &report) + &look.command("again", &again);
     }
     match results.verdict {
-        VerdictWord::Valid => String::new(),
+        VerdictKind::Valid => String::new(),
         _ => look.command("again", &results.reproduce),
     }
 }

@@ -158,7 +158,7 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
     let mut results = results(STALE, "raft", "linearizable");
     for (from_ns, observed) in [(0, "stack: wal.<sync> < wal.Save"), (u64::MAX, "stack: too.late")]
     {
-        results.coverage.faults.push(rashomon_harness::run::chronicle::FaultSpan {
+        results.coverage.faults.push(rashomon_harness::run::fault_log::FaultSpan {
             id: 9,
             kind: "crash-point".into(),
             asked: String::new(),

@@ -69,7 +69,7 @@ fn collections_and_their_properties_are_defined() {
     assert_defined(Collection::NAMES);
     for name in Collection::NAMES {
         let collection: Collection = name.parse().expect("a known collection");
-        let properties = collection.judge(&empty).expect("no invalid operations");
+        let properties = collection.check(&empty).expect("no invalid operations");
         assert!(!properties.is_empty(), "{name} reports no properties");
         assert_defined(properties.iter().map(|property| property.name));
     }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::Moment;
+use rashomon_nemesis::TextDuration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{MICROSECOND, MILLISECOND};
@@ -61,7 +61,7 @@ impl FromStr for Latency {
         let error = || EnvironmentError::Latency(text.to_owned());
         let (least, most) = text.split_once("..").ok_or_else(error)?;
         let parse_value = |text: &str| -> Option<u64> {
-            let time: Moment = text.parse().ok()?;
+            let time: TextDuration = text.parse().ok()?;
             u64::try_from(time.0.as_nanos()).ok().filter(|time| time % MICROSECOND == 0)
         };
         let (least, most) =

@@ -16,7 +16,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Grudge, LinkFault, Node, Ways};
+use rashomon_nemesis::{Grudge, LinkFault, Node, Direction};
 use rashomon_stores::kv::{Command, Op, Value};
 use rashomon_stores::raft::log::{HardState, Payload, Record, Term};
 use rashomon_stores::raft::{Options, Raft};
@@ -394,11 +394,11 @@ impl Fixture {
         let mut grudge = Grudge::between(
             &nodes(&|server| !self.connected[server]),
             &nodes(&|_| true),
-            Ways::Both,
+            Direction::Both,
         );
         let (left, right) =
             (nodes(&|server| self.sides[server]), nodes(&|server| !self.sides[server]));
-        grudge.extend(&Grudge::between(&left, &right, Ways::Both));
+        grudge.extend(&Grudge::between(&left, &right, Direction::Both));
         self.world.heal();
         self.world.inject_link_fault(LinkFault::Cut, &grudge);
     }

@@ -52,7 +52,7 @@ fn correct_stores_have_no_violations() {
                 .expect("the run completes");
             let results = run.judged.results;
             assert!(
-                results.verdict == VerdictWord::Valid || results.untested,
+                results.verdict == VerdictKind::Valid || results.untested,
                 "{}: {}",
                 results.reproduce,
                 results.why
@@ -87,7 +87,7 @@ fn run_without_operations_is_untested() {
             let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the seed runs");
             let results = run.judged.results;
             // The bank workload still reads its accounts at the end.
-            let is_read = !run.judged.history.is_empty() && results.verdict == VerdictWord::Valid;
+            let is_read = !run.judged.history.is_empty() && results.verdict == VerdictKind::Valid;
             assert!(results.untested || is_read, "{}: {}", results.reproduce, results.why);
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::history::{Event, EventType, Process, Value};
-use rashomon_harness::guarantees::Kept;
+use rashomon_harness::guarantees::Status;
 use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
 use rashomon_stores::eventual::{Eventual, Note, Options, mutants};
 use rashomon_stores::replica::{NodeId, Replica};
@@ -193,7 +193,7 @@ fn settings_for(mutant: &Mutant) -> Settings {
 /// Returns the claimed guarantees that the history violates.
 fn violated_guarantees(run: &CheckedRun) -> Vec<&str> {
     let rows = run.judged.results.guarantees.iter();
-    let rows = rows.filter(|row| row.given && row.verdict == Kept::Violated);
+    let rows = rows.filter(|row| row.given && row.verdict == Status::Violated);
     rows.map(|row| &*row.guarantee).collect()
 }
 

@@ -15,7 +15,7 @@ use crate::scenario::InvalidScenario;
 use crate::verdict::{CheckedRun, run_scenario};
 use crate::world::{World, WorldEvent};
 use crate::{RecordOptions, Scenario, Stores};
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 
 /// Runs `seed` with scheduled kills and the given random faults, each with its mean interval in
 /// milliseconds.
@@ -55,7 +55,7 @@ fn random_faults_appear_in_the_history() {
 
 /// Requires a valid run, or one in which the faults let too few operations succeed.
 fn assert_no_violation(results: &rashomon_harness::results::Results) {
-    let is_ok = results.verdict == VerdictWord::Valid || results.untested;
+    let is_ok = results.verdict == VerdictKind::Valid || results.untested;
     assert!(is_ok, "seed {}: {}", results.plan.seed, results.why);
 }
 

@@ -1,7 +1,7 @@
 //! Tests that each isolation level holds under all faults, and that the anomalies it permits are
 //! detected.
 
-use rashomon_harness::guarantees::Kept;
+use rashomon_harness::guarantees::Status;
 
 use super::*;
 
@@ -14,11 +14,11 @@ fn violated_guarantees(store: &str, name: &str) -> BTreeSet<String> {
         let CheckedRun { scenario, recorded, judged, .. } =
             run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
         let results = &judged.results;
-        assert_ne!(results.verdict, VerdictWord::Violation, "{store}, {seed}: {}", results.why);
+        assert_ne!(results.verdict, VerdictKind::Violation, "{store}, {seed}: {}", results.why);
         let (plan, scope) = (scenario.plan(&profile), Scope::simulated(true));
         let judged = judge_events(&plan, &recorded.events, recorded.recovery, &scope);
         let rows = judged.expect("the history can be checked").results.guarantees;
-        let broken = rows.iter().filter(|row| row.verdict == Kept::Violated);
+        let broken = rows.iter().filter(|row| row.verdict == Status::Violated);
         violated_guarantees.extend(broken.map(|row| row.guarantee.to_string()));
     }
     violated_guarantees

@@ -116,7 +116,7 @@ mod tests {
     use std::process::Command;
     use std::{env, thread};
 
-    use rashomon_harness::results::VerdictWord;
+    use rashomon_harness::results::VerdictKind;
     use rashomon_stores::kv;
     use rashomon_stores::replica::{
         RecoverError, Request, RequestId, Role, Setup, Slot, Status, Time,
@@ -247,7 +247,7 @@ mod tests {
         let run = run_scenario(&Loop::Storm, scenario, RecordOptions::NOTHING)
             .expect("the run completes");
         let results = run.judged.results;
-        assert_eq!((results.verdict, results.untested), (VerdictWord::Unknown, false));
+        assert_eq!((results.verdict, results.untested), (VerdictKind::Unknown, false));
         assert!(results.why.contains("messages and timers were waiting"), "{}", results.why);
     }
 

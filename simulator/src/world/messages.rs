@@ -1,7 +1,7 @@
 //! Records the messages between nodes, including lost ones, so that a report can show what led to a
 //! violation.
 
-use rashomon_harness::results::{MessageFate, MessageLine};
+use rashomon_harness::results::{DeliveryStatus, MessageLine};
 use rashomon_stores::replica::{NodeId, Replica};
 
 use super::World;
@@ -32,7 +32,7 @@ impl<R: Replica, W> World<R, W> {
     pub(super) fn record_message(
         &mut self,
         link: (NodeId, NodeId),
-        fate: MessageFate,
+        fate: DeliveryStatus,
         message: &R::Message,
     ) {
         if self.event_log.is_some() || self.message_recorder.is_some() {
@@ -44,14 +44,14 @@ impl<R: Replica, W> World<R, W> {
     fn record_message_slow(
         &mut self,
         (from, to): (NodeId, NodeId),
-        fate: MessageFate,
+        fate: DeliveryStatus,
         message: &R::Message,
     ) {
         self.log(|| match fate {
-            MessageFate::Arrived => format!("{from} -> {to}  {message:?}"),
-            MessageFate::Lost => format!("{from} -> {to}  lost: {message:?}"),
-            MessageFate::Cut => format!("{from} -> {to}  lost in the cut: {message:?}"),
-            MessageFate::Held => format!("{from} -> {to}  held: {message:?}"),
+            DeliveryStatus::Arrived => format!("{from} -> {to}  {message:?}"),
+            DeliveryStatus::Lost => format!("{from} -> {to}  lost: {message:?}"),
+            DeliveryStatus::Cut => format!("{from} -> {to}  lost in the cut: {message:?}"),
+            DeliveryStatus::Held => format!("{from} -> {to}  held: {message:?}"),
         });
         let now = self.now();
         if let Some(MessageRecorder { interval, messages }) = &mut self.message_recorder

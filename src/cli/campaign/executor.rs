@@ -17,7 +17,7 @@ use rashomon_harness::campaign::{
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::{Entry, is_hunt};
 use rashomon_harness::plan::Plan as RunPlan;
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
@@ -256,7 +256,7 @@ impl<'a> Executor<'a> {
                 // Discard an interrupted run, unless it found a violation. Resuming the campaign
                 // repeats it.
                 Ok(Some(results))
-                    if *self.stop.borrow() && results.verdict != VerdictWord::Violation =>
+                    if *self.stop.borrow() && results.verdict != VerdictKind::Violation =>
                 {
                     let _ = remove();
                     return None;
@@ -303,7 +303,7 @@ impl<'a> Executor<'a> {
         };
         let saved = save(&judged, directory).map_err(Failure::from);
         match failure.map(Failure::from).or(saved.err()) {
-            Some(error) if judged.results.verdict != VerdictWord::Violation => {
+            Some(error) if judged.results.verdict != VerdictKind::Violation => {
                 Err((Ending::Infrastructure, error))
             }
             _ => Ok(Some(judged.results)),
@@ -330,7 +330,7 @@ fn simulate(cell: &Cell, settings: &Settings, seed: u64) -> Record {
 fn checked_record(cell: &Cell, results: &Results) -> Record {
     let record = Record::of(cell, results);
     let is_violation = record.ending == Ending::Violation;
-    let proof = if is_violation { terminal::shown(results) } else { String::new() };
+    let proof = if is_violation { terminal::counterexample(results) } else { String::new() };
     Record { proof, ..record }
 }
 

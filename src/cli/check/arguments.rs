@@ -9,7 +9,7 @@ use rashomon_checker::linearizability::{Engine, Limit, Options};
 use rashomon_checker::model::ModelProgram;
 use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
 use rashomon_checker::verdict::guarantees::Guarantees;
-use rashomon_checker::verdict::isolation::forbidding;
+use rashomon_checker::verdict::isolation::weakest_level_forbidding;
 use rashomon_checker::verdict::{ModelChoice, Spec};
 use rashomon_nemesis::parse_duration;
 
@@ -113,7 +113,7 @@ fn anomaly(text: &str) -> Result<Required, String> {
     match ElleLevel::forbidding(text) {
         Some(level) => Ok(Required::Elle(level)),
         None if text.is_empty() => Ok(Required::Nothing),
-        None => forbidding(text).map(Required::Level),
+        None => weakest_level_forbidding(text).map(Required::Level),
     }
 }
 

@@ -80,7 +80,7 @@ impl Run {
                 use Guarantee::{Convergence, NoLostWrites, NoValuesFromNowhere};
                 let convergence = (!self.has_one_client).then_some(Convergence);
                 let eventual = convergence.into_iter().chain([NoLostWrites, NoValuesFromNowhere]);
-                ("counter", Some(Guarantees::these(eventual, Clocks::PERFECT)))
+                ("counter", Some(Guarantees::only(eventual, Clocks::PERFECT)))
             }
             (_, Some(model), Some(level)) => match level.parse::<Level>() {
                 Ok(level) => (model, Some(Guarantees::isolated(level))),

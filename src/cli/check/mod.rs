@@ -19,7 +19,7 @@ use rashomon_checker::explain::ConflictGraph;
 use rashomon_checker::history::Outcome;
 use rashomon_checker::{History, Report};
 use rashomon_harness::campaign::Shard;
-use rashomon_harness::results::VerdictWord;
+use rashomon_harness::results::VerdictKind;
 use rashomon_harness::subject::{Subject, Transactions};
 use rashomon_report::cases::{self, Case, Suite};
 
@@ -204,7 +204,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
 fn skipped_case(skipped: &Skipped) -> Case {
     Case {
         name: skipped.file.clone(),
-        ending: cases::Ending::Skipped,
+        ending: cases::CaseOutcome::Skipped,
         why: skipped.reason.as_str().to_owned(),
         details: String::new(),
         operations: 0,
@@ -231,7 +231,7 @@ fn write_dot(report: &Report, path: &Path) -> Option<String> {
     let (Some(finding), Some(Subject::Object(model))) = (&report.counterexample, &report.subject)
     else {
         let why = match (&report.subject, report.verdict()) {
-            (Some(Subject::Transactions(_) | Subject::Collection(_)), VerdictWord::Violation) => {
+            (Some(Subject::Transactions(_) | Subject::Collection(_)), VerdictKind::Violation) => {
                 "it only draws violations on single objects; this one is described in full above"
             }
             _ => "no linearizability violation was found",

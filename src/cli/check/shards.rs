@@ -142,7 +142,7 @@ mod tests {
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
-    use rashomon_checker::VerdictWord;
+    use rashomon_checker::VerdictKind;
 
     use super::*;
     use crate::cli::{Command, parse};
@@ -177,7 +177,7 @@ mod tests {
 
     /// Returns the parts of a result that sharding must preserve. If several keys violate a
     /// guarantee, the reported key may differ.
-    fn comparable(Checked { report: checked, .. }: &Checked) -> (VerdictWord, [usize; 2], String) {
+    fn comparable(Checked { report: checked, .. }: &Checked) -> (VerdictKind, [usize; 2], String) {
         let rows =
             checked.guarantees.iter().map(|row| format!("{} {:?}", row.guarantee, row.verdict));
         let rows: Vec<String> = rows.collect();

@@ -10,10 +10,10 @@ use rashomon_checker::linearizability::Engine;
 use rashomon_checker::verdict::FindingKind;
 use rashomon_harness::figures::size;
 use rashomon_harness::guarantees::{self, LINEARIZABLE};
-use rashomon_harness::results::VerdictWord;
-use rashomon_report::cases::{Case, Ending};
+use rashomon_harness::results::VerdictKind;
+use rashomon_report::cases::{Case, CaseOutcome};
 use rashomon_report::terminal::{
-    Detail, Ink, Look, evidence, findings, one_line, printable, proof, told,
+    Detail, Ink, Look, evidence, findings, one_line, printable, linearizability_counterexample, diagnosis,
 };
 use serde::Serialize;
 
@@ -57,9 +57,9 @@ impl Entry {
             Entry::Checked(checked) => Case {
                 name: checked.report.file.clone(),
                 ending: match checked.report.verdict() {
-                    VerdictWord::Valid => Ending::Valid,
-                    VerdictWord::Violation => Ending::Violation,
-                    VerdictWord::Unknown => Ending::Unknown,
+                    VerdictKind::Valid => CaseOutcome::Valid,
+                    VerdictKind::Violation => CaseOutcome::Violation,
+                    VerdictKind::Unknown => CaseOutcome::Unknown,
                 },
                 why: checked.report.why().to_owned(),
                 details: violation_proof(&checked.report),
@@ -68,7 +68,7 @@ impl Entry {
             },
             Entry::Failed(failed) => Case {
                 name: failed.file.clone(),
-                ending: Ending::Error,
+                ending: CaseOutcome::Error,
                 why: failed.why.clone(),
                 details: String::new(),
                 operations: 0,
@@ -117,9 +117,9 @@ impl Document {
             summary.operations += checked.operations;
             summary.certified += usize::from(checked.certified == Some(true));
             match checked.verdict() {
-                VerdictWord::Valid => summary.valid += 1,
-                VerdictWord::Violation => summary.violations += 1,
-                VerdictWord::Unknown => summary.unknown += 1,
+                VerdictKind::Valid => summary.valid += 1,
+                VerdictKind::Violation => summary.violations += 1,
+                VerdictKind::Unknown => summary.unknown += 1,
             }
         }
         Document { schema: SCHEMA, histories, skipped, summary }
@@ -166,9 +166,9 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
     let measured = [engines, time, memory(checked)].into_iter().flatten();
     let measured: String = measured.map(|figure| format!(", {figure}")).collect();
     let ink = match checked.verdict() {
-        VerdictWord::Valid => Ink::Good,
-        VerdictWord::Violation => Ink::Bad,
-        VerdictWord::Unknown => Ink::Open,
+        VerdictKind::Valid => Ink::Good,
+        VerdictKind::Violation => Ink::Bad,
+        VerdictKind::Unknown => Ink::Open,
     };
     let headline = format!(
         "{}  {}{keys}, {}{measured}",
@@ -198,12 +198,12 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
     let names = rows.iter().map(|row| row.guarantee.len());
     let width = names.max().unwrap_or(0).max(22);
     for row in rows {
-        let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.remark());
+        let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.summary());
     }
     for line in violation_proof(checked).lines() {
         let _ = writeln!(text, "           {line}");
     }
-    let cause = cause.as_ref().map_or(String::new(), |cause| told(cause, look));
+    let cause = cause.as_ref().map_or(String::new(), |cause| diagnosis(cause, look));
     let hint = checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"));
     let findings = findings(checked.findings(), look);
     format!("{headline}{}{cause}{findings}{}", printable(&text), printable(&hint))
@@ -211,9 +211,9 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
 
 /// Formats the operations that prove a violation.
 fn violation_proof(checked: &Report) -> String {
-    match (&checked.counterexample, guarantees::broken(&checked.guarantees)) {
+    match (&checked.counterexample, guarantees::first_violated(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
-        (Some(finding), _) => proof(finding),
+        (Some(finding), _) => linearizability_counterexample(finding),
         (None, Some(row)) => evidence(row),
         (None, None) => String::new(),
     }
@@ -230,7 +230,7 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
         1 => "    1 key".to_owned(),
         keys => format!("{keys:>5} keys"),
     };
-    let broken = guarantees::broken(&checked.guarantees);
+    let broken = guarantees::first_violated(&checked.guarantees);
     let remark = match (&checked.counterexample, &checked.bound, checked.certified) {
         (None, ..) if broken.is_some() => {
             broken.map_or(String::new(), |row| format!("  {}", guarantees::sentence(row)))
@@ -240,7 +240,7 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
             format!("  {} at {}", explanation.cause, explanation.place)
         }
         (_, Some(bound), _) => format!("  undecided within {}", bound.resource),
-        _ if checked.verdict() != VerdictWord::Valid => format!("  {}", checked.why()),
+        _ if checked.verdict() != VerdictKind::Valid => format!("  {}", checked.why()),
         (_, _, Some(true)) => "  certified".to_owned(),
         _ => String::new(),
     };

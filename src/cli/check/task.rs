@@ -4,7 +4,7 @@ use std::io;
 
 use rashomon_checker::history::LoadError;
 use rashomon_checker::model::ModelError;
-use rashomon_checker::verdict::{self, JudgeError, Report, Spec};
+use rashomon_checker::verdict::{self, EvaluationError, Report, Spec};
 use rashomon_harness::cause::{Case, Cause};
 use rashomon_harness::judge::coverage;
 use rashomon_harness::plan::{Claims, PlanFileError};
@@ -62,7 +62,7 @@ impl CheckError {
         match self {
             CheckError::Check(verdict::CheckError::Rejected { .. }) => Exit::Bug,
             CheckError::Check(verdict::CheckError::Operations { error, .. })
-                if matches!(**error, JudgeError::Model(ModelError::Program(_))) =>
+                if matches!(**error, EvaluationError::Model(ModelError::Program(_))) =>
             {
                 Exit::Infrastructure
             }
@@ -117,7 +117,7 @@ impl<'a> Task<'a> {
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
         let mut report = report.map_err(|error| self.refine_error(error))?;
-        if report.verdict() == verdict::VerdictWord::Valid {
+        if report.verdict() == verdict::VerdictKind::Valid {
             report.warnings.extend(self.unrecorded_violation());
         }
         Ok(self.explain(report))
@@ -129,7 +129,7 @@ impl<'a> Task<'a> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
         let is_unrecorded =
-            results.verdict == verdict::VerdictWord::Violation && results.findings().is_empty();
+            results.verdict == verdict::VerdictKind::Violation && results.findings().is_empty();
         is_unrecorded.then(|| {
             format!("its run had a violation that the history does not show: {}", results.why)
         })
@@ -140,7 +140,7 @@ impl<'a> Task<'a> {
         for warning in &report.warnings {
             print_stderr!("warning: {}: {}", one_line(&report.file), one_line(warning));
         }
-        let is_violated = report.verdict() == verdict::VerdictWord::Violation;
+        let is_violated = report.verdict() == verdict::VerdictKind::Violation;
         let cause = (is_violated && !report.history.is_empty()).then(|| {
             Cause::of(&Case {
                 history: &report.history,

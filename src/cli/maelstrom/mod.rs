@@ -17,7 +17,7 @@ use rashomon_harness::plan::{Nemesis, Plan, Request, random_seed};
 use rashomon_harness::script::Script;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, parse_duration};
 use rashomon_systems::maelstrom::{
-    Latency, NODES_MAX, Protocol, RECOVERY_S, Setup, Spread, Topology, find, share,
+    Latency, NODES_MAX, Protocol, RECOVERY_S, Setup, LatencyDistribution, Topology, parse_name, parse_availability,
 };
 
 use super::live::{Output, execute_plan};
@@ -98,7 +98,7 @@ struct TestArguments {
     #[arg(long, value_name = "MS", default_value_t = 0)]
     latency: u32,
     /// Distribution of message latencies
-    #[arg(long, value_name = "NAME", default_value = "constant", value_parser = possible_values(&Spread::NAMES))]
+    #[arg(long, value_name = "NAME", default_value = "constant", value_parser = possible_values(&LatencyDistribution::NAMES))]
     latency_dist: String,
     /// Network topology sent to the nodes in the broadcast workload
     #[arg(long, default_value = "grid", value_parser = possible_values(&Topology::NAMES))]
@@ -156,7 +156,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
                 "--nemesis: one node has no links to other nodes, so there are no faults"
             );
         }
-        if let (0, Ok(workload)) = (index, find("workload", &Protocol::NAMES, &arguments.workload))
+        if let (0, Ok(workload)) = (index, parse_name("workload", &Protocol::NAMES, &arguments.workload))
         {
             for note in arguments.options.notes(workload) {
                 status!("--consistency-models: {note}");
@@ -255,14 +255,14 @@ fn setup(arguments: &TestArguments) -> Result<Setup, String> {
     }
     let latency = Latency {
         mean_ms: arguments.latency,
-        spread: find("distribution", &Spread::NAMES, &arguments.latency_dist)?,
+        spread: parse_name("distribution", &LatencyDistribution::NAMES, &arguments.latency_dist)?,
     };
     let mut setup = Setup {
-        workload: find("workload", &Protocol::NAMES, &arguments.workload)?,
+        workload: parse_name("workload", &Protocol::NAMES, &arguments.workload)?,
         bin,
         args: String::new(),
         latency,
-        topology: find("topology", &Topology::NAMES, &arguments.topology)?,
+        topology: parse_name("topology", &Topology::NAMES, &arguments.topology)?,
         availability: arguments.availability,
         recovery_s: arguments.recovery,
     };

@@ -31,7 +31,7 @@ use rashomon_report::terminal::{self, Detail};
 use rashomon_simulator::explore::{self, explore};
 use rashomon_simulator::replay::{Search, Stored};
 use rashomon_simulator::scenario::ScenarioFile;
-use rashomon_simulator::verdict::{Seed, SeedError, run_scenario};
+use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
 pub(super) use settings::SettingsArguments;
 use shards::Seeds;
@@ -242,7 +242,7 @@ fn run_one(
 
 /// Reports how `run` differs from the stored run. If the stored violation is gone, searches other
 /// seeds for it.
-fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError> {
+fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), SeedError> {
     let stored_by =
         stored.version().map_or(String::new(), |it| format!(", stored by rashomon {it},"));
     if let Some(line) = stored.first_difference(run) {
@@ -272,7 +272,7 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
     let started = Instant::now();
     let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let signals = Signals::listen_on_thread(stop.clone())?;
-    let options = explore::Manner {
+    let options = explore::ExploreOptions {
         jobs: arguments.jobs.map_or_else(cpus, usize::from),
         keep_going: arguments.keep_going,
         stop: &stop,
@@ -324,7 +324,7 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
 /// Saves `run` under `out`, if given. If `is_new`, the replay command is changed to use the saved
 /// scenario. A failure is printed and returned as an exit code, so that the verdict is still
 /// printed.
-fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
+fn save(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -> Exit {
     let Some(out) = out else { return Exit::Valid };
     if let Err(error) = run.add_messages(&Stores) {
         print_error(&error, None);

@@ -17,7 +17,7 @@ use crate::cli::test::rate;
 use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_simulator::Settings;
 use rashomon_simulator::choices::{ANY, Choices};
-use rashomon_simulator::environment::suiting;
+use rashomon_simulator::environment::supported_kinds;
 
 /// The settings from which each seed's scenario is generated.
 #[derive(Clone, Debug, Args)]
@@ -207,7 +207,7 @@ impl SettingsArguments {
             choices: choices.filter(|_| self.workload.0.is_none()),
             bug: self.bug.clone(),
             workload,
-            nemesis: suiting(self.nemesis.kinds.clone(), &profile)
+            nemesis: supported_kinds(self.nemesis.kinds.clone(), &profile)
                 .map_err(|error| format!("--nemesis: {error}"))?,
             profile,
             schedule: self.schedule.clone(),

@@ -23,7 +23,7 @@ use crate::output::{Output, SHRUNK};
 use rashomon_harness::results::Results;
 use rashomon_harness::shell::quote;
 use rashomon_report::terminal;
-use rashomon_simulator::explore::{Manner, explore};
+use rashomon_simulator::explore::{ExploreOptions, explore};
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shrink::{Shrunk, Size, shrink_until};
 use rashomon_simulator::{Scenario, Settings, Stores};
@@ -138,7 +138,7 @@ fn find_violation(
     stop: &AtomicBool,
 ) -> Fallible<Option<Scenario>> {
     let done = Arc::new(AtomicU64::new(0));
-    let options = Manner { jobs: cpus(), keep_going: false, stop, done: &done };
+    let options = ExploreOptions { jobs: cpus(), keep_going: false, stop, done: &done };
     let progress = Progress::begin(&seeds, done.clone());
     let explored = explore(settings, seeds, options);
     progress.end();
@@ -195,7 +195,7 @@ fn save_and_print(
         return Ok(Exit::Violation);
     }
     let mut out = String::new();
-    out += &terminal::shown(results);
+    out += &terminal::counterexample(results);
     out += "\n";
     out += "            faults  nodes  clients  operations  seconds\n";
     for (name, size) in [("from", from), ("to", to)] {

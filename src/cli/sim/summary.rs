@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::{look, print, print_results};
 use rashomon_harness::figures::many;
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_nemesis::verbs;
 use rashomon_report::terminal::{self, Detail, Ink, Look, printable};
 use rashomon_simulator::Scenario;
@@ -21,7 +21,7 @@ pub(super) const SCHEMA: u32 = 2;
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Summary {
     schema: u32,
-    pub(super) verdict: VerdictWord,
+    pub(super) verdict: VerdictKind,
     pub(super) coverage: Coverage,
     violations: Vec<u64>,
     unknown: Vec<(u64, String)>,
@@ -68,11 +68,11 @@ impl Summary {
 
 /// Returns the overall verdict. Seeds that tested nothing do not affect it, unless no seed is
 /// valid.
-fn verdict(coverage: &Coverage) -> VerdictWord {
+fn verdict(coverage: &Coverage) -> VerdictKind {
     match (coverage.violations, coverage.unknown, coverage.valid) {
-        (1.., _, _) => VerdictWord::Violation,
-        (_, 1.., _) | (_, _, 0) => VerdictWord::Unknown,
-        _ => VerdictWord::Valid,
+        (1.., _, _) => VerdictKind::Violation,
+        (_, 1.., _) | (_, _, 0) => VerdictKind::Unknown,
+        _ => VerdictKind::Valid,
     }
 }
 
@@ -104,7 +104,7 @@ fn text(summary: &Summary, look: &Look) -> String {
     // Writing to a string cannot fail.
     let _ = write_coverage(&mut text, &summary.coverage);
     let _ = write_seeds(&mut text, summary);
-    let shown = summary.first.as_deref().map(terminal::shown).unwrap_or_default();
+    let shown = summary.first.as_deref().map(terminal::counterexample).unwrap_or_default();
     if !shown.is_empty() {
         text += &format!("\n{shown}\n");
     }
@@ -207,11 +207,11 @@ fn verdict_line(summary: &Summary, look: &Look) -> String {
     let word = summary.verdict.as_str();
     let Some(results) = &summary.first else {
         return match summary.verdict {
-            VerdictWord::Unknown if summary.unknown.is_empty() => {
+            VerdictKind::Unknown if summary.unknown.is_empty() => {
                 let why = "nothing was tested: no fault took effect, or no read succeeded";
                 look.field(Ink::Open, word, why)
             }
-            VerdictWord::Unknown => look.field(Ink::Open, word, "some seeds could not be decided"),
+            VerdictKind::Unknown => look.field(Ink::Open, word, "some seeds could not be decided"),
             _ => look.field(Ink::Good, word, "no seed has a violation"),
         };
     };
@@ -221,7 +221,7 @@ fn verdict_line(summary: &Summary, look: &Look) -> String {
         return text;
     }
     if let Some(cause) = &results.cause {
-        text += &terminal::told(cause, look);
+        text += &terminal::diagnosis(cause, look);
     }
     text += &look.field(Ink::Name, "replay", &results.reproduce);
     text

@@ -131,7 +131,7 @@ impl LocalCluster {
             let launch = prepare(&core, plan, directory, program, node, &links)?;
             monitor.watch(node, launch.log.clone(), None);
             let process =
-                NodeProcess::start_under(node, launch, &leases).map_err(InjectError::from)?;
+                NodeProcess::start_with_journal(node, launch, &leases).map_err(InjectError::from)?;
             processes.push(process);
         }
         let unbound = vec![([127, 0, 0, 1], 0).into(); usize::from(plan.nodes)];
@@ -179,7 +179,7 @@ impl LocalCluster {
                 self.faults.injector.crashed()?.into_iter().find(|(crashed, _)| *crashed == node);
             let reason = match crashed {
                 // The node detected the injected damage to its data.
-                Some(_) if self.faults.injector.is_spoilt(node) => return Ok(false),
+                Some(_) if self.faults.injector.is_corrupted(node) => return Ok(false),
                 Some((_, status)) => format!("it ended with {status}"),
                 None if started.elapsed() > START_TIMEOUT => {
                     "it did not publish its address".into()
@@ -379,7 +379,7 @@ impl Cluster for LocalCluster {
     }
 
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        Box::pin(async { self.faults.took_effect(faults, &self.faults.injector.links().bites()) })
+        Box::pin(async { self.faults.took_effect(faults, &self.faults.injector.links().impacts()) })
     }
 
     fn processes(&self) -> Vec<(Node, u32)> {
@@ -442,7 +442,7 @@ impl Cluster for LocalCluster {
                 self.set_removed(node, true);
                 self.faults.poll();
                 self.faults.monitor.forget(node);
-                self.faults.injector.is_to_leave(node, true);
+                self.faults.injector.set_removed(node, true);
                 self.faults.injector.retire(node);
                 // Without this, the links to removed nodes would accumulate in a long run.
                 self.faults.injector.links_mut().remove(node);
@@ -541,7 +541,7 @@ impl ClientLinks {
             grudge.links().flat_map(|(from, to)| [(from, to), (to, from)]).collect::<Grudge>()
         };
         match action {
-            Action::Link(fault, grudge) => self.links.strike(*fault, &bidirectional(grudge)),
+            Action::Link(fault, grudge) => self.links.inject(*fault, &bidirectional(grudge)),
             Action::Heal => {
                 self.links.heal();
                 Ok(())

@@ -1,4 +1,4 @@
-//! The HTTP client of the built-in stores. The retry logic is in [`rashomon_harness::pursuit`].
+//! The HTTP client of the built-in stores. The retry logic is in [`rashomon_harness::retry`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Answer, Operation};
-use rashomon_harness::pursuit::{Attempt, Next, PAUSE, Pursuit};
+use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
 use rashomon_harness::system::{BoxFuture, Client};
 use rashomon_nemesis::Node;
 use rashomon_stores::kv::Context;
@@ -244,8 +244,8 @@ impl HttpClient {
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let nodes = self.addresses.count();
         let home = node(self.addresses.member_or_substitute(self.home));
-        let retry = Pursuit::new(home, node(nodes - 1).0, operation.is_read());
-        let mut retry = retry.repeating(self.repeats);
+        let retry = RetryState::new(home, node(nodes - 1).0, operation.is_read());
+        let mut retry = retry.retry_indeterminate_writes(self.repeats);
         if self.roams {
             self.home = (self.home + 1) % nodes;
         }
@@ -255,7 +255,7 @@ impl HttpClient {
                 Next::Ask => {}
                 Next::AskLater => {
                     retry.node = node(self.addresses.member_or_substitute(index(retry.node)));
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 Next::End(answer) => return answer,
             }

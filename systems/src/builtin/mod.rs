@@ -155,7 +155,7 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
 /// Returns the guarantees that Raft claims with `settings`. Transactions never read from followers.
 fn raft(settings: raft::Settings) -> Guarantees {
     let local = settings.reads == ReadMode::Local;
-    let keys = if local { Guarantees::lasting() } else { Guarantees::linearizable() };
+    let keys = if local { Guarantees::eventual() } else { Guarantees::linearizable() };
     let isolation = match settings.isolation {
         // Linearizability already implies strict serializability.
         None if !local => return keys,
@@ -169,7 +169,7 @@ fn raft(settings: raft::Settings) -> Guarantees {
 /// Returns the guarantees that the eventual store claims with `settings`. `docs/eventual.md` gives
 /// the reasons.
 fn eventual(settings: Settings, nodes: u16) -> Guarantees {
-    let mut others = Guarantees::lasting().others;
+    let mut others = Guarantees::eventual().others;
     let keeps_siblings = settings.conflicts == Conflicts::Siblings;
     // With overlapping quorums, a read sees every acknowledged write. That gives read-your-writes
     // only with siblings: under last-writer-wins, an earlier write of the same client may win.
@@ -190,7 +190,7 @@ fn eventual(settings: Settings, nodes: u16) -> Guarantees {
     // With siblings, no clock orders the writes: a write replaces only the values that its client
     // had seen.
     let clocks = if keeps_siblings { Clocks::Unknown } else { Clocks::Hybrid };
-    Guarantees::these(others, clocks)
+    Guarantees::only(others, clocks)
 }
 
 #[cfg(test)]

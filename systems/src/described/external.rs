@@ -12,7 +12,7 @@ use rashomon_checker::history::Value;
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled,
 };
@@ -115,7 +115,7 @@ impl<A: Api> ExternalCluster<A> {
         let mut effect = effect.or_else(|| self.traffic.effect(id));
         if effect.is_none() {
             effect = match &action {
-                Action::Link(fault, grudge) if fault.closes() => {
+                Action::Link(fault, grudge) if fault.blocks_all_messages() => {
                     let packets =
                         self.faults.dropped(&grudge.links().map(|(_, to)| to).collect()).await;
                     (packets > 0).then(|| format!("{packets} packets were dropped"))

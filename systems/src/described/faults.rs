@@ -238,7 +238,7 @@ impl Faults {
     /// Injects a fault and describes the result. Returns `None` if the file has no command for it.
     async fn inject(&mut self, action: &Action) -> Result<Option<String>, SystemError> {
         match action {
-            Action::Link(fault, grudge) if fault.closes() => self.cut(grudge).await,
+            Action::Link(fault, grudge) if fault.blocks_all_messages() => self.cut(grudge).await,
             Action::Shutdown(Shutdown::Kill, nodes) => {
                 self.shut_down(self.commands.kill.clone(), nodes, "killed").await
             }

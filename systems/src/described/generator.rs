@@ -128,15 +128,15 @@ impl ProgramGenerator {
         program.send(&json!({ "type": "next", "client": client }).to_string());
         let line = program.receive()?;
         let next: Option<Next> = serde_json::from_str(&line)
-            .map_err(|_| program.wrong_answer(&line, EXPECTED_RESPONSE))?;
-        program.expect_silence()?;
+            .map_err(|_| program.invalid_response(&line, EXPECTED_RESPONSE))?;
+        program.expect_no_output()?;
         let Some(Next { f, key, value }) = next else { return Ok(None) };
         if !self.workload.functions.contains(&&*f) {
             let expected = format!(
                 "an operation that the store file declares: {}",
                 self.workload.functions.join(", ")
             );
-            return Err(program.wrong_answer(&line, &expected));
+            return Err(program.invalid_response(&line, &expected));
         }
         Ok(Some(Operation { f: f.into(), key: Some(key).filter(|it| !it.is_nil()), value }))
     }

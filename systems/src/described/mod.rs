@@ -245,7 +245,7 @@ impl System for Described {
             let store = Store::new(&self.file, &self.directory, plan, directory)?;
             // Mistakes in the programs of a workload are reported before any node starts.
             if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
-                model.try_out().map_err(|error| SystemError::Missing(error.to_string()))?;
+                model.validate().map_err(|error| SystemError::Missing(error.to_string()))?;
             }
             let sample =
                 store.generator(plan).map(|it| smoke_test::custom::sample(plan, it)).transpose()?;

@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::workload::WorkloadName;
 
 /// Returns the outcome of a successful operation whose response contained `value`.

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_harness::workload::{Custom, WorkloadName};
 use rashomon_nemesis::Node;

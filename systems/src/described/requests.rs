@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, TRANSACTION};
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::Node;

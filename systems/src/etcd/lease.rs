@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use serde_json::json;
 
 use super::{Call, number};

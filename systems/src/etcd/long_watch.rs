@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};

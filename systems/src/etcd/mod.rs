@@ -32,7 +32,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Caveat;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -145,7 +145,7 @@ impl System for Etcd {
                     nodes,
                     Guarantees {
                         isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
-                        ..Guarantees::lasting()
+                        ..Guarantees::eventual()
                     },
                 ),
                 false => Guarantees::linearizable(),

@@ -21,7 +21,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Caveat;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -141,7 +141,7 @@ impl System for Galera {
             name: self.name(),
             guarantees: match reads_wait {
                 true => Guarantees::isolated(isolation),
-                false => Guarantees { isolation: Some(isolation), ..Guarantees::lasting() },
+                false => Guarantees { isolation: Some(isolation), ..Guarantees::eventual() },
             },
             has_leader: false,
             ..hosted::profile()

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Bite, Grudge, InjectError, LinkFault, Network, Node, Percent, Rate};
+use rashomon_nemesis::{LinkImpact, Grudge, InjectError, LinkFault, Network, Node, Percent, Rate};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
@@ -237,8 +237,8 @@ impl State {
         }
     }
 
-    fn impacts(&self) -> Vec<Bite> {
-        let impact = |(&(from, to), faults): (&(Node, Node), &LinkFaults)| Bite {
+    fn impacts(&self) -> Vec<LinkImpact> {
+        let impact = |(&(from, to), faults): (&(Node, Node), &LinkFaults)| LinkImpact {
             from,
             to,
             severed: 0,
@@ -397,7 +397,7 @@ impl Router {
     }
 
     /// Returns the number of bytes lost or delayed on each faulty link.
-    pub(super) fn impacts(&self) -> Vec<Bite> {
+    pub(super) fn impacts(&self) -> Vec<LinkImpact> {
         self.state().impacts()
     }
 }
@@ -413,7 +413,7 @@ impl Network for Router {
         Ok(())
     }
 
-    async fn heal(&mut self) -> Result<Vec<Bite>, InjectError> {
+    async fn heal(&mut self) -> Result<Vec<LinkImpact>, InjectError> {
         let mut state = self.state();
         let impacts = state.impacts();
         for message in std::mem::take(&mut state.links).into_values().flat_map(|it| it.held) {
@@ -429,7 +429,7 @@ impl Network for Router {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rashomon_nemesis::Ways;
+    use rashomon_nemesis::Direction;
     use serde_json::json;
 
     use super::*;
@@ -456,7 +456,7 @@ mod tests {
         let [from, to] = [1, 2].map(|number| router.name(Node(number)));
         let mut inbox = router.open(&to);
         let [one, two] = [1, 2].map(|number| BTreeSet::from([Node(number)]));
-        router.strike(LinkFault::Cut, &Grudge::between(&one, &two, Ways::One)).await.unwrap();
+        router.strike(LinkFault::Cut, &Grudge::between(&one, &two, Direction::One)).await.unwrap();
         router.send(&from, message("c1", &to)).unwrap();
         assert_eq!(inbox.try_recv().expect("the message has no latency").src, "c1");
         assert_eq!(router.server_messages(), 0);
@@ -468,7 +468,7 @@ mod tests {
         let mut inboxes = ["n0", "n1", "lin-kv"].map(|name| router.open(name));
         let (client, _responses) = router.open_client();
         let [one, zero] = [1, 3].map(|number| BTreeSet::from([Node(number)]));
-        let grudge = Grudge::between(&one, &zero, Ways::One);
+        let grudge = Grudge::between(&one, &zero, Direction::One);
         for (fault, is_delayed) in [(LinkFault::Cut, false), (LinkFault::Hold, true)] {
             router.strike(fault, &grudge).await.unwrap();
             router.send("n1", message("n1", "n0")).unwrap();
@@ -480,7 +480,7 @@ mod tests {
                 assert_eq!(inboxes[index].try_recv().is_ok(), arrives, "{from} to {to}");
             }
             let impacts = router.heal().await.unwrap();
-            assert!(impacts.iter().all(|it| it.bit() && it.from == Node(1)));
+            assert!(impacts.iter().all(|it| it.took_effect() && it.from == Node(1)));
             assert_eq!(inboxes[0].try_recv().is_ok(), is_delayed);
         }
         assert_eq!(router.send("n1", message("n1", "n7")), Err(Undeliverable::Unknown));

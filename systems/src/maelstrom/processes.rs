@@ -11,7 +11,7 @@ use std::time::Duration;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::{CleanupJournal, Holding, Identity, Node};
+use rashomon_nemesis::{CleanupJournal, Resource, Identity, Node};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Notify, mpsc};
@@ -213,7 +213,7 @@ impl Processes {
             let mut child = spawn(setup, name, &log, &journal)?;
             let group = ProcessGroup::of(&child);
             let identity = Identity::of(child.id().unwrap_or_default());
-            let entry = journal.take(Holding::Process { of: name.clone(), identity })?;
+            let entry = journal.record(Resource::Process { of: name.clone(), identity })?;
             let pipes = child.stdin.take().zip(child.stdout.take());
             let (input, output) = pipes.expect("both are piped");
             let relay = NodeRelay {

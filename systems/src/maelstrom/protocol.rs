@@ -106,7 +106,7 @@ impl Protocol {
         // Convergence is meaningless for a single node.
         let convergence = (nodes > 1).then_some(Guarantee::Convergence);
         let durability = [Guarantee::NoLostWrites, Guarantee::NoValuesFromNowhere];
-        Guarantees::these(convergence.into_iter().chain(durability), Clocks::PERFECT)
+        Guarantees::only(convergence.into_iter().chain(durability), Clocks::PERFECT)
     }
 
     /// Describes the first field of a successful response that Maelstrom's schema does not allow.

@@ -7,9 +7,9 @@ use rashomon_checker::Spec;
 use rashomon_checker::history::{EventType, History, Operation, Outcome, Value, read_file};
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::transactions::{Anomaly, Violation};
-use rashomon_checker::verdict::{FindingKind, ModelChoice, VerdictWord};
+use rashomon_checker::verdict::{FindingKind, ModelChoice, VerdictKind};
 use rashomon_harness::cause::{Cause, Statement, Suspect};
-use rashomon_harness::guarantees::{Kept, Row};
+use rashomon_harness::guarantees::{Status, Row};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -40,14 +40,14 @@ fn advice(protocol: Protocol, Judged { results, history }: &Judged) -> Option<Ad
             return Some(("that every node completes its final reads".into(), fix));
         }
         // A violated guarantee is reported even if another finding decides the verdict.
-        _ => results.broken()?,
+        _ => results.first_violated()?,
     };
     if let Some(violation) = &row.transactions {
         return transaction_advice(&row.guarantee, violation);
     }
     let proof: Vec<_> = results.proof().iter().map(|line| history.operation(line.id)).collect();
     let has_lost_writes = (results.guarantees.iter())
-        .any(|row| row.guarantee == "no-lost-writes" && row.verdict == Kept::Violated);
+        .any(|row| row.guarantee == "no-lost-writes" && row.verdict == Status::Violated);
     let (unchecked, fix) = match protocol {
         Protocol::LinKv => register_advice(results, &proof)?,
         Protocol::Kafka => log_advice(row, history, &proof)?,
@@ -76,7 +76,7 @@ fn register_advice(
     let spec = Spec::new().model(model).limits(Options::within(RECHECK_TIMEOUT));
     let report = spec.check(History::from_events(&events).ok()?).ok()?;
     let is_not_valid = |kind: FindingKind| {
-        kind == FindingKind::Undecided || kind.verdict() == VerdictWord::Violation
+        kind == FindingKind::Undecided || kind.verdict() == VerdictKind::Violation
     };
     (!report.findings().iter().any(|finding| is_not_valid(finding.kind))).then_some((
         "that a key is really missing when a read returns error 20 or null",

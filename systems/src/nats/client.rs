@@ -19,7 +19,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value as Json, json};

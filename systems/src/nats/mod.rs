@@ -151,7 +151,7 @@ impl System for Nats {
                 Guarantees {
                     // A transaction commits only if its reads are still current.
                     isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
-                    ..Guarantees::lasting()
+                    ..Guarantees::eventual()
                 },
             ),
             ..hosted::profile()

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use serde_json::Value as Json;

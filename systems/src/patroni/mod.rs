@@ -125,7 +125,7 @@ impl System for Patroni {
             faults: FaultKinds(
                 [FaultKind::Partition, FaultKind::Link, FaultKind::Kill, FaultKind::Restart].into(),
             ),
-            guarantees: Guarantees::these(guarantees, Clocks::PERFECT),
+            guarantees: Guarantees::only(guarantees, Clocks::PERFECT),
             ..hosted::profile()
         })
     }

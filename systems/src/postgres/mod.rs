@@ -17,7 +17,7 @@ use rashomon_checker::transactions::{Isolation, Level, Order};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};

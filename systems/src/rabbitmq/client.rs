@@ -22,7 +22,7 @@ use amqprs::{Ack, BasicProperties, Cancel, CloseChannel, FieldTable, Nack, Retur
 use async_trait::async_trait;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 

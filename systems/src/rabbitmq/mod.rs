@@ -140,7 +140,7 @@ impl System for RabbitMq {
         Ok(Profile {
             name: self.name(),
             functions: &["enqueue", "dequeue", "drain"],
-            guarantees: Guarantees::these(guaranteed, Clocks::PERFECT),
+            guarantees: Guarantees::only(guaranteed, Clocks::PERFECT),
             ..hosted::profile()
         })
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use redis::aio::MultiplexedConnection;

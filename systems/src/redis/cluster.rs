@@ -68,7 +68,7 @@ impl System for RedisCluster {
             name: self.name(),
             functions: FUNCTIONS,
             // Convergence cannot be observed, because only one node serves each key.
-            guarantees: Guarantees::these([Guarantee::NoValuesFromNowhere], Clocks::PERFECT),
+            guarantees: Guarantees::only([Guarantee::NoValuesFromNowhere], Clocks::PERFECT),
             has_leader: false,
             ..self.0.profile(nodes)?
         })

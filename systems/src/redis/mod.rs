@@ -134,7 +134,7 @@ impl System for Redis {
         }
         Ok(Profile {
             name: self.name(),
-            guarantees: guarantees_for_size(nodes, Guarantees::these(guarantees, Clocks::PERFECT)),
+            guarantees: guarantees_for_size(nodes, Guarantees::only(guarantees, Clocks::PERFECT)),
             ..hosted::profile()
         })
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 

@@ -127,7 +127,7 @@ impl System for ZooKeeper {
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        let mut guarantees = guarantees_for_size(nodes, Guarantees::lasting());
+        let mut guarantees = guarantees_for_size(nodes, Guarantees::eventual());
         // Sequential consistency implies the session guarantees, for any data type.
         guarantees.others.extend([
             Guarantee::ReadYourWrites,

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use flate2::Crc;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_simulator::environment::suiting;
+use rashomon_simulator::environment::supported_kinds;
 use rashomon_simulator::verdict::write_history;
 use rashomon_simulator::{Choices, RecordOptions, Scenario, Settings, Simulated, Stores};
 
@@ -28,7 +28,7 @@ fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
     let profile = Stores.profile(store, 5).expect("a built-in store");
     let all = "all".parse().expect("valid fault kinds");
     let settings = Settings {
-        nemesis: suiting(all, &profile).expect("the store supports some faults"),
+        nemesis: supported_kinds(all, &profile).expect("the store supports some faults"),
         profile,
         bug: None,
         workload: if is_any {

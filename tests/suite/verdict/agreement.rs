@@ -12,9 +12,9 @@ use rand_chacha::ChaCha8Rng;
 use rashomon::zoo;
 use rashomon_checker::history::Share;
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_checker::{Report, Spec, VerdictWord};
+use rashomon_checker::{Report, Spec, VerdictKind};
 use rashomon_harness::plan::Claims;
-use rashomon_harness::run::chronicle;
+use rashomon_harness::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::RecordOptions;
 use rashomon_simulator::verdict::{run_seed, write_history};
@@ -218,16 +218,16 @@ fn a_run_interrupted_at_any_point_gives_no_false_violation() {
             let mut prefix = events[..rng.random_range(20..events.len())].to_vec();
             let marker = rng.random_range(10..prefix.len());
             prefix.retain(|event| &*event.f != "final-reads");
-            prefix.insert(marker, chronicle::final_reads().event(0, prefix[marker].time.unwrap()));
+            prefix.insert(marker, fault_log::final_reads().event(0, prefix[marker].time.unwrap()));
             let kind = *[FindingKind::RunFailed, FindingKind::Interrupted].choose(rng).unwrap();
             let end = prefix.last().unwrap().time.unwrap();
-            prefix.push(chronicle::finding(&Finding::new(kind, "cut short")).event(0, end));
+            prefix.push(fault_log::finding(&Finding::new(kind, "cut short")).event(0, end));
             (0..).zip(&mut prefix).for_each(|(index, event)| event.index = index);
             let mut text = Vec::new();
             write_history(&prefix, &mut text).unwrap();
             fs::write(&history, text).unwrap();
             for report in library_reports(&history, 2) {
-                assert_eq!((report.verdict(), report.why()), (VerdictWord::Unknown, "cut short"));
+                assert_eq!((report.verdict(), report.why()), (VerdictKind::Unknown, "cut short"));
             }
         }
     }

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use rashomon::zoo;
-use rashomon_checker::verdict::stream::{ByKey, Found, Growing, Tail};
+use rashomon_checker::verdict::stream::{ByKey, StreamResult, Growing, Tail};
 use rashomon_harness::guarantees::Row;
 use rashomon_harness::judge::{Digest, Scope};
-use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::system::Unwatched;
-use rashomon_simulator::verdict::run_seed_of;
+use rashomon_simulator::system::StoresWithoutInvariants;
+use rashomon_simulator::verdict::run_system_seed;
 use rashomon_simulator::{RecordOptions, Settings, Simulated};
 use rashomon_stores::catalogue::Store;
 
@@ -24,7 +24,7 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
     let mutants = Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)));
     for (seed, (store, mutant)) in (1..).zip(mutants) {
         let settings = zoo::settings(store, mutant, Duration::from_secs(2));
-        let mut run = run_seed_of(&Unwatched, &settings, seed, RecordOptions::NOTHING)
+        let mut run = run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
             .expect("the simulation runs");
         // A core that panics leaves operations pending, which never happens in a live run.
         if run.recorded.breach.is_some() {
@@ -38,7 +38,7 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
         let mut growing =
             Growing::new(tail, model, guarantees, limits).expect("files can be created");
         let mut digest = Digest::new(20);
-        while let Some(events) = growing.more().expect("the history is readable") {
+        while let Some(events) = growing.poll().expect("the history is readable") {
             events.iter().for_each(|event| digest.add(event));
         }
         let found = growing.finish().expect("the history can be reread");
@@ -51,7 +51,7 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
         assert_same(&judged.results, &whole);
         verdicts.push((whole.plan.guarantees.linearizable, whole.verdict));
     }
-    for verdict in [VerdictWord::Valid, VerdictWord::Violation] {
+    for verdict in [VerdictKind::Valid, VerdictKind::Violation] {
         assert!(verdicts.contains(&(true, verdict)) && verdicts.contains(&(false, verdict)));
     }
 }
@@ -65,14 +65,14 @@ fn correct_stores_give_no_false_violation_for_any_batching_of_events() {
         for (seed, workload) in (1..).zip(["register", "delete", "append", "set", "counter"]) {
             let mutant = Store::default().mutants().next().expect("a planted bug");
             let settings = Settings {
-                profile: Unwatched.profile(store, 3).expect("a known store"),
+                profile: StoresWithoutInvariants.profile(store, 3).expect("a known store"),
                 nodes: 3,
                 bug: None,
                 workload: workload.parse().expect("a known workload"),
                 nemesis: "partition,kill".parse().expect("valid fault kinds"),
                 ..zoo::settings(Store::default(), mutant, Duration::from_secs(2))
             };
-            let run = run_seed_of(&Unwatched, &settings, seed, RecordOptions::NOTHING)
+            let run = run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
                 .expect("the simulation runs");
             let whole = run.judged.results;
             let model = whole.plan.online_model().expect("a model with independent keys");
@@ -82,11 +82,11 @@ fn correct_stores_give_no_false_violation_for_any_batching_of_events() {
             let (first, rest) = run.recorded.events.split_at(40);
             for events in first.chunks(1).chain(rest.chunks(50)) {
                 keys.add(events).expect("a valid history");
-                assert!(!keys.is_broken(), "{}", whole.reproduce);
+                assert!(!keys.has_violation(), "{}", whole.reproduce);
             }
             let found = keys.finish().expect("a valid history");
             assert!(
-                matches!(&found, Found::Rows(rows) if *rows == claimed_rows(&whole)),
+                matches!(&found, StreamResult::Rows(rows) if *rows == claimed_rows(&whole)),
                 "{}: {found:?}",
                 whole.reproduce
             );
@@ -101,10 +101,10 @@ fn claimed_rows(results: &Results) -> Vec<Row> {
 fn assert_same(online: &Results, whole: &Results) {
     let summary = |it: &Results| serde_json::json!([it.verdict, it.totals(), it.coverage]);
     assert_eq!(summary(online), summary(whole), "{}", whole.reproduce);
-    let key = |it: &Results| Some(it.broken()?.why.as_ref()?.split_once(':')?.0.to_owned());
-    match whole.broken() {
+    let key = |it: &Results| Some(it.first_violated()?.why.as_ref()?.split_once(':')?.0.to_owned());
+    match whole.first_violated() {
         // If several keys have a violation, any of them may be reported.
-        Some(_) if key(online) != key(whole) => assert!(online.broken().is_some()),
+        Some(_) if key(online) != key(whole) => assert!(online.first_violated().is_some()),
         Some(_) => assert_eq!(online.why, whole.why),
         None => assert_eq!(claimed_rows(online), claimed_rows(whole), "{}", whole.reproduce),
     }

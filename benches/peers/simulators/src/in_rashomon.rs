@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Subject};
-use rashomon_stores::invariants::RaftWitness;
+use rashomon_stores::invariants::RaftInvariants;
 use rashomon_stores::raft::{Options, Raft};
 
 use crate::{HEARTBEAT, NODES};
@@ -13,14 +13,14 @@ struct Heartbeats;
 
 impl Subject for Heartbeats {
     type Core = Raft;
-    type Witness = RaftWitness;
+    type Witness = RaftInvariants;
 
     fn options(&self) -> Options {
         Options { heartbeat: HEARTBEAT, ..Options::default() }
     }
 
-    fn witness(&self) -> RaftWitness {
-        RaftWitness::default()
+    fn witness(&self) -> RaftInvariants {
+        RaftInvariants::default()
     }
 }
 

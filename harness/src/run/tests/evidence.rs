@@ -1,7 +1,7 @@
 //! Tests that operations which succeed only after the final heal do not count towards a VALID
 //! verdict.
 
-use rashomon_checker::verdict::VerdictWord;
+use rashomon_checker::verdict::VerdictKind;
 
 use super::driver::Completion;
 use super::*;
@@ -31,10 +31,10 @@ fn kinds(findings: impl IntoIterator<Item = Finding>) -> Vec<FindingKind> {
 fn operations_that_succeed_after_the_final_heal_do_not_count() {
     let neither = [FindingKind::NoReads, FindingKind::NoWrites];
     for (schedule, down_until, verdict, missing) in [
-        ("at 0s kill n1", 1_000 * MS, VerdictWord::Valid, &[][..]),
-        ("at 0s kill n1", 2_200 * MS, VerdictWord::Unknown, &neither),
+        ("at 0s kill n1", 1_000 * MS, VerdictKind::Valid, &[][..]),
+        ("at 0s kill n1", 2_200 * MS, VerdictKind::Unknown, &neither),
         // The store is only slow.
-        ("", 2_200 * MS, VerdictWord::Valid, &[]),
+        ("", 2_200 * MS, VerdictKind::Valid, &[]),
     ] {
         let (plan, run) = record(schedule, down_until);
         let mut evidence = Evidence::default();

@@ -140,7 +140,7 @@ fn case() -> impl Strategy<Value = Case> {
             let faults = written.unwrap_or(random);
             let (linearizable, changes_members, hands_over) = capabilities;
             let guarantees =
-                if linearizable { Guarantees::linearizable() } else { Guarantees::lasting() };
+                if linearizable { Guarantees::linearizable() } else { Guarantees::eventual() };
             let time_limit_s = time.as_secs_f64();
             let plan =
                 Plan { faults, nodes, concurrency, time_limit_s, guarantees, seed, ..plan("") };

@@ -13,7 +13,7 @@ use rashomon_nemesis::Node;
 const END: u64 = 2_000 * MS;
 
 fn eventual(schedule: &str) -> Plan {
-    Plan { guarantees: Guarantees::lasting(), ..plan(schedule) }
+    Plan { guarantees: Guarantees::eventual(), ..plan(schedule) }
 }
 
 /// Nodes that converge at the first time given. Until then, their state changes with the period

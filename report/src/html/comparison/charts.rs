@@ -5,9 +5,9 @@ use std::fmt::Write;
 use crate::html::bands::band;
 use crate::html::markup::text;
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::standing::Standing;
+use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::span;
-use rashomon_harness::run::chronicle::FaultSpan;
+use rashomon_harness::run::fault_log::FaultSpan;
 
 pub(super) const WIDTH: f64 = 1180.0;
 const LEFT: f64 = 150.0;
@@ -27,7 +27,7 @@ impl Axis {
 }
 
 /// Draws one curve per store: for each age, the share of reads that were at least that stale.
-pub(super) fn staleness(page: &mut String, standings: &[Standing]) {
+pub(super) fn staleness(page: &mut String, standings: &[StoreSummary]) {
     let max_age = standings.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
     *page += "<section><h2>Staleness of reads</h2>";
     let Some(max_age) = max_age.filter(|max_age| *max_age > 0) else {
@@ -37,7 +37,7 @@ pub(super) fn staleness(page: &mut String, standings: &[Standing]) {
     const HEIGHT: f64 = 230.0;
     let (top, bottom) = (10.0, HEIGHT - 34.0);
     let axis = Axis { low: 5.0, high: ((max_age as f64).log10() + 0.05).max(6.5) };
-    let share = |standing: &Standing| {
+    let share = |standing: &StoreSummary| {
         standing.behind_ns.len() as f64 / (standing.age.reads as f64).max(1.0)
     };
     let highest = standings.iter().map(share).fold(0.0, f64::max) * 1.08;
@@ -82,7 +82,7 @@ pub(super) fn staleness(page: &mut String, standings: &[Standing]) {
 }
 
 /// Draws one store's staleness curve, which falls from left to right.
-fn curve(svg: &mut String, index: usize, standing: &Standing, axis: &Axis, y: &dyn Fn(f64) -> f64) {
+fn curve(svg: &mut String, index: usize, standing: &StoreSummary, axis: &Axis, y: &dyn Fn(f64) -> f64) {
     let mut behind = standing.behind_ns.clone();
     behind.sort_unstable();
     let all = (standing.age.reads as f64).max(1.0);
@@ -153,7 +153,7 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
     );
 
     /// Counts served and unserved requests in each time bucket.
-    fn buckets(standing: &Standing) -> Vec<[usize; 2]> {
+    fn buckets(standing: &StoreSummary) -> Vec<[usize; 2]> {
         let end = standing.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as u128 + 1;
         let mut counts = vec![[0; 2]; BUCKETS];
         for (at, answered) in &standing.pace.beats {
@@ -165,7 +165,7 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
 
     fn lane(
         svg: &mut String,
-        standing: &Standing,
+        standing: &StoreSummary,
         axis: &Axis,
         (top, max_count): (f64, usize),
         seconds: f64,

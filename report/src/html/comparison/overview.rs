@@ -4,8 +4,8 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::comparison::reading::percent;
-use rashomon_harness::comparison::standing::{Share, Standing};
+use rashomon_harness::comparison::tradeoff::percent;
+use rashomon_harness::comparison::summary::{RequestStats, StoreSummary};
 use rashomon_harness::figures::span;
 
 use super::charts::WIDTH;
@@ -25,8 +25,8 @@ const BAR_WIDTH: f64 = 290.0;
 const NAME_LENGTH: usize = 28;
 
 /// Appends the chart to `page`.
-pub(super) fn draw(page: &mut String, stores: &[Standing]) {
-    let mut rows: Vec<&Standing> = stores.iter().collect();
+pub(super) fn draw(page: &mut String, stores: &[StoreSummary]) {
+    let mut rows: Vec<&StoreSummary> = stores.iter().collect();
     rows.sort_by_key(|store| strongest(store).map_or(usize::MAX, |(index, _)| index));
     let height = HEADER_HEIGHT + ROW_HEIGHT * rows.len() as f64;
     // Writing to a string cannot fail.
@@ -69,7 +69,7 @@ pub(super) fn draw(page: &mut String, stores: &[Standing]) {
             text(clip(&store.name, NAME_LENGTH)),
         );
         let cost = &store.cost;
-        let served = |requests: &Share| (requests.availability.unwrap_or(0.0), percent(requests));
+        let served = |requests: &RequestStats| (requests.availability.unwrap_or(0.0), percent(requests));
         match has_sides {
             true => {
                 bars(page, AVAILABILITY_X, top, &[served(&cost.majority), served(&cost.minority)])

@@ -1,0 +1,52 @@
+//! Former names of renamed items. Each module here is re-exported where its items used to be.
+
+use crate::home::Entry;
+
+pub(crate) mod cases {
+    #[doc(hidden)]
+    #[deprecated(note = "use `CaseOutcome`")]
+    pub use crate::cases::CaseOutcome as Ending;
+}
+
+pub(crate) mod home {
+    #[doc(hidden)]
+    #[deprecated(note = "use `ViolationKind`")]
+    pub type Found = crate::home::ViolationKind;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `SeedRow`")]
+    pub type Seeds = crate::home::SeedRow;
+}
+
+pub(crate) mod terminal {
+    use rashomon_harness::cause::Cause;
+    use rashomon_harness::results::{Finding, Results};
+
+    use crate::terminal::{Look, counterexample, diagnosis, linearizability_counterexample};
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `diagnosis`")]
+    pub fn told(cause: &Cause, look: &Look) -> String {
+        diagnosis(cause, look)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `counterexample`")]
+    pub fn shown(results: &Results) -> String {
+        counterexample(results)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `linearizability_counterexample`")]
+    pub fn proof(finding: &Finding) -> String {
+        linearizability_counterexample(finding)
+    }
+}
+
+impl Entry {
+    #[doc(hidden)]
+    #[deprecated(note = "use `Entry::matches`")]
+    pub fn has(&self, words: &[String]) -> bool {
+        self.matches(words)
+    }
+}
