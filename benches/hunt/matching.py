@@ -14,6 +14,17 @@ FAULT_CLASSES = {
     "partition": {"cut", "hold"},
     "damage": {"flip", "truncate", "rollback"},
 }
+# The current spelling of each verb that earlier releases printed differently.
+CURRENT_VERBS = {
+    "strand": "half-open",
+    "unplug": "power-loss",
+    "throttle": "slow-cpu",
+    "leap": "clock-jump",
+    "drift": "clock-drift",
+    "strobe": "clock-strobe",
+    "fill": "full-disk",
+    "balk": "fsync-failure",
+}
 # Everything in a step before its action.
 TIMING = re.compile(r"(?:(?:at|every|from|until) \S+ )*(?:after \d+ operations |when leader changes (?:\+ \S+ )?)?")
 
@@ -42,7 +53,7 @@ def ingredients(steps: Iterable[str]) -> set[str]:
     for step in steps:
         action, is_aimed = action_of(step)
         verb, *arguments = action.split()
-        verb = "power-loss" if verb == "unplug" else verb
+        verb = CURRENT_VERBS.get(verb, verb)
         if is_aimed:
             found |= {"crash point", "fault"}
         if verb == "admin":

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use rashomon_harness::campaign::{Ending, Plan, Record, Signature, Summary, runs_of};
 use rashomon_harness::figures::count;
 use rashomon_harness::results::{Results, VerdictKind};
+use rashomon_nemesis::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
@@ -74,7 +75,7 @@ impl Entry {
     pub fn of(run: String, at: u64, results: &Results) -> Self {
         let plan = &results.plan;
         let mut faults: Vec<&str> =
-            results.coverage.faults.iter().map(|fault| &*fault.kind).collect();
+            results.coverage.faults.iter().map(|fault| verbs::current(&fault.kind)).collect();
         faults.sort_unstable();
         faults.dedup();
         Entry {

@@ -15,6 +15,7 @@ use rashomon_harness::cause::nodes::{Condition, affected_nodes};
 use rashomon_harness::results::{OperationLine, Results};
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_nemesis::verbs;
 
 /// The contents of the `#report` JSON block. Times are in ticks, as in the encoded operations.
 #[derive(Debug, Serialize)]
@@ -76,10 +77,10 @@ impl Data {
         let nodes = nodes(page, operations);
         let fault = |fault: &FaultSpan| FaultData {
             id: fault.id,
-            kind: plain(&fault.kind),
+            kind: plain(verbs::current(&fault.kind)),
             pattern: pattern(&fault.kind),
             words: plain(&fault.sentence),
-            done: plain(&fault.done),
+            done: plain(&verbs::to_current(&fault.done)),
             observed: plain(&fault.observed),
             bit: fault.took_effect,
             from: tick(Clock::Time, fault.from_ns),

@@ -12,6 +12,7 @@ use rashomon_harness::figures::{self, many};
 use rashomon_harness::results::{OperationLine, VerdictKind};
 use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
+use rashomon_nemesis::verbs;
 
 use super::markup::text;
 use super::{Operations, Page, percent_encode};
@@ -159,11 +160,12 @@ impl<'a> Logs<'a> {
     fn events(&self) -> Vec<(u64, &'static str, String)> {
         let mut events = Vec::new();
         for fault in &self.page.coverage.faults {
-            events.push((fault.from_ns, "fault", format!("{}: {}", fault.kind, fault.sentence)));
+            let label = format!("{}: {}", verbs::current(&fault.kind), fault.sentence);
+ events.push((fault.from_ns, "fault", label.clone()));
             events.extend(
                 fault
                     .to_ns
-                    .map(|to| (to, "fault", format!("end of {}: {}", fault.kind, fault.sentence))),
+                    .map(|to| (to, "fault", format!("end of {label}"))),
             );
         }
         let leaders = self.page.coverage.leaders.iter();

@@ -13,6 +13,7 @@ use rashomon_checker::history::Outcome;
 use rashomon_harness::figures;
 use rashomon_harness::results::{Coverage, OperationLine};
 use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_nemesis::verbs;
 
 /// Width for which the picture is laid out, in pixels.
 const WIDTH: f64 = 1180.0;
@@ -154,10 +155,11 @@ impl<'a> Picture<'a> {
             let y = row as f64 * ROW_HEIGHT;
             svg.push_str(&band(fault, from, y, to - from, bottom - y));
             let room = ((to - from - 8.0) / SMALL_CHAR_WIDTH).max(0.0) as usize;
-            let candidates = [&fault.sentence, &fault.done, &fault.kind];
+            let done = verbs::to_current(&fault.done);
+ let candidates = [&*fault.sentence, &*done, verbs::current(&fault.kind)];
             let fault_label = candidates.into_iter().find(|label| label.chars().count() <= room);
             let fault_label =
-                fault_label.map_or_else(|| clip(&fault.sentence, room), String::clone);
+                fault_label.map_or_else(|| clip(&fault.sentence, room), str::to_owned);
             let _ = write!(
                 svg,
                 r#"<text class="fault-name" x="{:.1}" y="{:.1}">{}<title>{}</title></text>"#,

@@ -13,6 +13,7 @@ use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{OrderConstraint, Status, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
 use rashomon_harness::run::fault_log::FaultSpan;
+use rashomon_nemesis::verbs;
 
 /// Maximum length of a label in a table, in characters.
 const MAX_LABEL_CHARS: usize = 200;
@@ -198,7 +199,7 @@ pub(super) fn faults(coverage: &Coverage) -> String {
             "<tr><td class=\"number\">{}</td><td class=\"number\">{to}</td><td>{} <code>{}</code></td><td>{took_effect}</td><td>{}</td><td>{}</td></tr>",
             instant(fault.from_ns),
             text(&fault.sentence),
-            text(&fault.done),
+            text(verbs::to_current(&fault.done)),
             text(&fault.observed),
             text(elected(fault, coverage)),
         );

@@ -9,6 +9,7 @@ use rashomon_harness::figures::size;
 use rashomon_harness::guarantees::{Status, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, Finding, OperationLine, Results, VerdictKind};
 use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
+use rashomon_nemesis::verbs;
 
 /// Maximum width of a diagram, in columns. If it would be wider, the operations are listed instead.
 const WIDTH: usize = 120;
@@ -125,9 +126,10 @@ const MAX_FAULTS_LISTED: usize = 20;
 pub(super) fn kinds(coverage: &Coverage) -> String {
     let mut kinds: Vec<(&str, usize)> = Vec::new();
     for fault in &coverage.faults {
-        match kinds.iter_mut().find(|(kind, _)| *kind == fault.kind) {
+        let verb = verbs::current(&fault.kind);
+        match kinds.iter_mut().find(|(kind, _)| *kind == verb) {
             Some((_, times)) => *times += 1,
-            None => kinds.push((&fault.kind, 1)),
+            None => kinds.push((verb, 1)),
         }
     }
     let describe = |(kind, times): &(&str, usize)| match times {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use rashomon_checker::explain::diagram::{self, Bar, Style};
 use rashomon_harness::figures::many;
 use rashomon_harness::results::{Coverage, OperationLine};
+use rashomon_nemesis::verbs;
 
 use super::{Ink, Look, printable};
 use crate::client_name;
@@ -148,7 +149,7 @@ fn context_rows(shown: &[(&OperationLine, bool)], coverage: &Coverage) -> Vec<Ro
         coverage.faults.iter().filter(|it| it.took_effect && was_active(it.from_ns, it.to_ns));
     let faults = faults.map(|it| {
         let description = if it.done.is_empty() { &it.kind } else { &it.done };
-        row(format!("fault {}", it.id), it.from_ns, it.to_ns, description.clone())
+        row(format!("fault {}", it.id), it.from_ns, it.to_ns, verbs::to_current(description))
     });
     let is_new = |ns: u64| first <= ns && ns <= last;
     let leaders = coverage.leaders.iter().filter(|leader| is_new(leader.time_ns));

@@ -8,6 +8,7 @@ use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::span;
 use rashomon_harness::run::fault_log::FaultSpan;
+use rashomon_nemesis::verbs;
 
 pub(super) const WIDTH: f64 = 1180.0;
 const LEFT: f64 = 150.0;
@@ -222,6 +223,6 @@ fn draw_fault(svg: &mut String, fault: &FaultSpan, axis: &Axis, bottom: f64) {
         svg,
         r#"<text class="tick" x="{:.1}" y="10">{}</text>"#,
         from + 3.0,
-        text(&fault.asked),
+        text(verbs::to_current(&fault.asked)),
     );
 }
