@@ -15,6 +15,7 @@ use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_stores::catalogue::Store;
 use rashomon_systems::builtin;
+use rashomon_systems::builtin::parse_store;
 
 use crate::{Scenario, Settings, Values};
 
@@ -47,7 +48,7 @@ impl Choices {
         concurrency: Option<u16>,
         rate: Option<f64>,
     ) -> Option<Self> {
-        let parsed: Store = store.parse().ok()?;
+        let parsed = parse_store(store).ok()?;
         let stores = if store.contains(':') { vec![parsed] } else { parsed.variants() };
         let sizes =
             given_or(nodes.or(parsed.is_single_node().then_some(1)), &[2, 3, 3, 3, 4, 5, 5, 5, 7]);

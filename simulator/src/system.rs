@@ -9,6 +9,7 @@ use rashomon_stores::replica::Replica;
 use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::witness::{InvariantChecker, NoInvariants};
 use rashomon_systems::builtin;
+use rashomon_systems::builtin::parse_store;
 
 use super::checkpoints::Checkpoints;
 use super::random_faults::RandomFault;
@@ -152,7 +153,7 @@ fn simulate(
     check_invariants: bool,
     checkpoints: Option<&mut Checkpoints>,
 ) -> Result<Recorded, SimError> {
-    let store: Store = scenario.store.parse()?;
+    let store = parse_store(&scenario.store)?;
     let profile = builtin::profile(store, scenario.nodes)?;
     let conditions = Conditions {
         nodes: scenario.nodes,

@@ -60,6 +60,10 @@ impl FromStr for Latency {
     fn from_str(text: &str) -> Result<Self, EnvironmentError> {
         let error = || EnvironmentError::Latency(text.to_owned());
         let (least, most) = text.split_once("..").ok_or_else(error)?;
+        // A unit on one side only is ambiguous: `1..2000ms` would start at one second.
+        if least.ends_with(char::is_alphabetic) != most.ends_with(char::is_alphabetic) {
+            return Err(error());
+        }
         let parse_value = |text: &str| -> Option<u64> {
             let time: TextDuration = text.parse().ok()?;
             u64::try_from(time.0.as_nanos()).ok().filter(|time| time % MICROSECOND == 0)

@@ -18,6 +18,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_simulator::Settings;
 use rashomon_simulator::choices::{ANY, Choices};
 use rashomon_simulator::environment::supported_kinds;
+use rashomon_systems::builtin::parse_store;
 
 /// The settings from which each seed's scenario is generated.
 #[derive(Clone, Debug, Args)]
@@ -66,7 +67,7 @@ pub(in crate::cli) struct SettingsArguments {
 
 /// Parses `--store`, and rejects stores that cannot be simulated.
 fn parse_simulated_store(text: &str) -> Result<String, String> {
-    text.parse().map(|_: Store| text.to_owned()).map_err(|error: UnknownName| {
+    parse_store(text).map(|_| text.to_owned()).map_err(|error: UnknownName| {
         match rashomon_systems::find(text) {
             Ok(system) => {
                 let names: Vec<&str> = Store::ALL.iter().map(|store| store.name()).collect();

@@ -23,10 +23,11 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
-use rashomon_nemesis::{FaultKind, FaultKinds};
+use rashomon_nemesis::{FaultKind, FaultKinds, parse_duration};
 use rashomon_stores::catalogue::Store;
 use rashomon_stores::eventual::{Conflicts, Settings};
 use rashomon_stores::raft::{self, ReadMode};
+use rashomon_stores::catalogue::UnknownName;
 
 use crate::SystemEntry;
 pub use cluster::address_file;
@@ -61,10 +62,33 @@ pub const EVENTUAL: SystemEntry = SystemEntry {
 };
 
 fn make(text: &str) -> Result<Arc<dyn System>, String> {
-    match text.parse::<Store>() {
+    match parse_store(text) {
         Ok(store) => Ok(Arc::new(Builtin(store))),
         Err(error) => Err(error.to_string()),
     }
+}
+
+/// Parses a built-in store and its settings. Unlike `Store`'s own parser, this accepts every form
+/// of [`parse_duration`] in `election=MIN..MAX`.
+///
+/// # Errors
+/// Fails if the store or one of its settings is unknown or invalid.
+pub fn parse_store(text: &str) -> Result<Store, UnknownName> {
+    text.parse().or_else(|error| {
+        with_election_in_milliseconds(text).and_then(|text| text.parse().ok()).ok_or(error)
+    })
+}
+
+/// Rewrites the `election` setting in milliseconds. Returns `None` if it is missing or invalid.
+fn with_election_in_milliseconds(text: &str) -> Option<String> {
+    let range = text.split([':', ',']).find_map(|setting| setting.strip_prefix("election="))?;
+    let (min, max) = range.split_once("..")?;
+    // A unit on one side only is ambiguous: `1..2000ms` would start at one second.
+    if min.ends_with(char::is_alphabetic) != max.ends_with(char::is_alphabetic) {
+        return None;
+    }
+    let (min, max) = (parse_duration(min).ok()?.as_millis(), parse_duration(max).ok()?.as_millis());
+    Some(text.replacen(range, &format!("{min}ms..{max}ms"), 1))
 }
 
 /// Maximum cluster size.
@@ -264,5 +288,13 @@ mod tests {
         let error = crate::find("rafts").err().expect("an unknown store").to_string();
         assert!(error.contains("raft, paxos, single, eventual"), "{error}");
         assert!(crate::find("raft:reads=never").is_err());
+    }
+
+    #[test]
+    fn election_timeouts_accept_plain_seconds() {
+        let name = |text: &str| parse_store(text).ok().map(|store| store.to_string());
+        assert!(name("raft:election=1..2").is_some());
+        assert_eq!(name("raft:election=1..2"), name("raft:election=1s..2s"));
+        assert_eq!(name("raft:election=1..2000ms"), None);
     }
 }

@@ -2,6 +2,7 @@
 //! directory.
 
 use rashomon_nemesis::Node;
+use rashomon_nemesis::parse_duration;
 
 use super::{CLIENT_PORT, MONITOR_PORT, ROUTE_PORT};
 use crate::api::Endpoints;
@@ -49,10 +50,14 @@ const OVERRIDDEN: [&str; 39] = [
     "websocket",
 ];
 
-/// Whether `text` is a NATS interval, such as `always`, `100ms`, `10s` or `2m`.
-pub(super) fn is_interval(text: &str) -> bool {
+/// Converts `always` or a duration to a NATS interval. Text that NATS accepts, such as `100ms` or
+/// `2m`, is returned unchanged.
+pub(super) fn interval(text: &str) -> Option<String> {
     let unit = text.trim_start_matches(|it: char| it.is_ascii_digit());
-    text == "always" || text.len() > unit.len() && ["ms", "s", "m", "h"].contains(&unit)
+    if text == "always" || text.len() > unit.len() && ["ms", "s", "m", "h"].contains(&unit) {
+        return Some(text.to_owned());
+    }
+    parse_duration(text).ok().map(|duration| format!("\"{}ns\"", duration.as_nanos()))
 }
 
 /// Returns the configuration file of `node`.
@@ -67,7 +72,7 @@ pub(super) fn for_node(
         endpoints.iter().map(|it| format!("\"nats://{}:{ROUTE_PORT}\"", it.address.ip())).collect();
     let routes = routes.join(", ");
     let mut text = without_overridden(user_config.unwrap_or_default());
-    if let Some(interval) = sync_interval {
+    if let Some(interval) = sync_interval.and_then(interval) {
         text += &format!("jetstream {{ sync_interval: {interval} }}\n");
     }
     text += &format!(
@@ -192,8 +197,11 @@ mod tests {
     }
 
     #[test]
-    fn only_nats_intervals_are_accepted() {
-        assert!(["always", "100ms", "10s", "2m"].into_iter().all(is_interval));
-        assert!(!["", "10", "s", "1.5s", "always }", "often"].into_iter().any(is_interval));
+    fn durations_are_converted_to_nats_intervals() {
+        for text in ["always", "100ms", "10s", "2m"] {
+            assert_eq!(interval(text).as_deref(), Some(text));
+        }
+        assert_eq!(interval("1.5").as_deref(), Some("\"1500000000ns\""));
+        assert!(["", "s", "always }", "often"].into_iter().all(|text| interval(text).is_none()));
     }
 }

@@ -101,7 +101,7 @@ impl FromStr for Nats {
                 Some(("reads", "direct")) => nats.leader_reads = false,
                 Some(("reads", "leader")) => nats.leader_reads = true,
                 Some(("replicas", text)) if count(text).is_some() => nats.replicas = count(text),
-                Some(("sync_interval", text)) if config::is_interval(text) => {
+                Some(("sync_interval", text)) if config::interval(text).is_some() => {
                     nats.sync_interval = Some(text.to_owned());
                 }
                 _ if nats.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
