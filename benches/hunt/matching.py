@@ -96,7 +96,7 @@ class Observation:
         elif parts := re.fullmatch(r"(.+) \(([^()]+)\)", anomaly):
             cause, guarantee = parts.groups()
         else:
-            cause = guarantee = anomaly.removesuffix(" broken")
+            cause = guarantee = anomaly.removesuffix(" violated").removesuffix(" broken")
         settings = setup.get("store", option(words, "--store")).partition(":")[2].split(",")
         settings = [it for it in settings if it and not it.startswith(("program=", "config="))]
         roam = ["--roam"] if setup.get("roam", "--roam" in words) else []

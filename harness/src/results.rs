@@ -136,27 +136,17 @@ impl Results {
         let operations = count(self.totals()[0]);
         let given: Vec<&str> =
             self.guarantees.iter().filter(|row| row.given).map(|row| &*row.guarantee).collect();
-        let held = match given.as_slice() {
-            [LINEARIZABLE] => return format!("{operations} operations are linearizable"),
-            [] => {
-                return format!(
-                    "{operations} operations, but the store claims no guarantee to check"
-                );
-            }
+        match given.as_slice() {
+            [LINEARIZABLE] => format!("{operations} operations are linearizable"),
+            [] => format!("{operations} operations, but the store claims no guarantee to check"),
             given => {
                 format!("{operations} operations satisfy every guarantee: {}", given.join(", "))
             }
-        };
-        match self.explained() {
-            Some(Row { guarantee, why: Some(why), .. }) => {
-                format!("{held}; not {guarantee}, as expected of this store: {why}")
-            }
-            _ => held,
         }
     }
 
-    /// Returns the guarantee that [`why`](Self::why) explains: the one that decides the verdict, or for a valid run
-    /// an example of what the system does not guarantee.
+    /// Returns the guarantee that decides the verdict or, for a valid run, an unclaimed guarantee
+    /// that has a counterexample.
     pub fn explained(&self) -> Option<&Row> {
         let mut rows = self.guarantees.iter().filter(|row| !row.is_finding());
         if let Some(decisive) = self.findings().decisive() {

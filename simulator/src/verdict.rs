@@ -127,10 +127,10 @@ fn check(
         results.waive(FindingKind::NoWrites);
     }
     if let Some(violation) = &recorded.breach {
+ let mut message = format!("{}: {}", labels::invariant(violation.invariant), violation.what);
         if let Some(cause) = &mut results.cause {
-            cause.add_invariant_violation(&violation.to_string(), likely_causes(violation));
+            cause.add_invariant_violation(&message, likely_causes(violation));
         }
-        let mut message = violation.to_string();
         if results.verdict != VerdictKind::Violation {
             message += "; no client observed an anomaly";
             results.cause = Cause::suspecting(match violation.invariant {

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use rashomon_stores::catalogue::{Mutant, BugSymptom};
+use rashomon_simulator::labels;
 
 use super::Report;
 
@@ -43,12 +44,12 @@ pub fn render(reports: &[Report], control_seeds: u64) -> String {
 
 fn row(report: &Report) -> [String; 8] {
     let operations = report.operations.map_or("-".to_owned(), |count| count.to_string());
-    let invariant = report.invariant.map(|(seed, name)| format!("{name}, seed {seed}"));
+    let invariant = report.invariant.map(|(seed, name)| format!("{}, seed {seed}", labels::invariant(name)));
     [
         report.mutant.name.to_owned(),
         report.seeds.to_string(),
         format!("{:.0} s", report.virtual_s),
-        report.shown.clone().unwrap_or_else(|| "-".into()),
+        report.shown.as_deref().map_or("-", labels::invariant).to_owned(),
         operations,
         invariant.unwrap_or_else(|| "-".into()),
         report.fate.as_str().to_owned(),

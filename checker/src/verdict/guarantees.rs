@@ -268,11 +268,15 @@ impl Row {
         }
     }
 
-    /// Returns the result as text. Appends `(not guaranteed)` if an unclaimed guarantee did not
-    /// hold.
+    /// Returns the result as text. Only a claimed guarantee is described as violated.
     pub fn outcome(&self) -> String {
-        let is_unclaimed = !self.given && self.verdict != Status::Held;
-        format!("{}{}", self.verdict.as_str(), if is_unclaimed { " (not guaranteed)" } else { "" })
+        match self.verdict {
+            Status::Held => "held",
+            Status::Violated if self.given => "violated",
+            Status::Violated => "not met (not claimed)",
+            Status::Unknown => "undecided",
+        }
+        .to_owned()
     }
 
     /// Returns a one-line summary, such as `held, tested 512 times`, or the result with its reason.

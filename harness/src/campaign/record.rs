@@ -102,7 +102,7 @@ impl fmt::Display for Signature {
         let cause = self.cause.replace('-', " ");
         if self.cause == self.guarantee {
             let is_finding = FindingKind::all().any(|kind| kind.as_str() == self.cause);
-            return write!(f, "{cause}{}", if is_finding { "" } else { " broken" });
+            return write!(f, "{cause}{}", if is_finding { "" } else { " violated" });
         }
         write!(f, "{cause} ({})", self.guarantee)
     }

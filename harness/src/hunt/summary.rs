@@ -155,7 +155,8 @@ impl Hunt {
                     schedule: entry.timeline().lines(),
                     command: entry.record.command.clone(),
                 };
-                let key = (&weakness.anomaly, &weakness.sources);
+                // Runs stored by earlier releases call a violated guarantee "broken".
+ let key = (weakness.anomaly.replace(" broken", " violated"), &weakness.sources);
                 weaknesses.entry(key).or_insert_with(first).seen += 1;
             }
         }

@@ -200,7 +200,11 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
     for row in rows {
         let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.summary());
     }
-    for line in violation_proof(checked).lines() {
+    let counterexample = match (checked.verdict(), look.detail) {
+        (VerdictKind::Valid, Detail::Verbose) => allowed_anomaly(checked),
+        _ => violation_proof(checked),
+    };
+    for line in counterexample.lines() {
         let _ = writeln!(text, "           {line}");
     }
     let cause = cause.as_ref().map_or(String::new(), |cause| diagnosis(cause, look));
@@ -209,8 +213,24 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
     format!("{headline}{}{cause}{findings}{}", printable(&text), printable(&hint))
 }
 
-/// Formats the operations that prove a violation.
+/// Formats the operations that prove a violation. Empty for a valid history.
 fn violation_proof(checked: &Report) -> String {
+    match checked.verdict() {
+        VerdictKind::Valid => String::new(),
+        VerdictKind::Violation | VerdictKind::Unknown => counterexample(checked),
+    }
+}
+
+/// Formats a valid history's counterexample to an unclaimed guarantee, if it has one.
+fn allowed_anomaly(checked: &Report) -> String {
+    match counterexample(checked) {
+        text if text.is_empty() => text,
+        text => format!("allowed anomaly (the guarantee is not claimed):\n{text}"),
+    }
+}
+
+/// Formats the report's counterexample, whether or not it decides the verdict.
+fn counterexample(checked: &Report) -> String {
     match (&checked.counterexample, guarantees::first_violated(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
         (Some(finding), _) => linearizability_counterexample(finding),
@@ -230,16 +250,16 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
         1 => "    1 key".to_owned(),
         keys => format!("{keys:>5} keys"),
     };
-    let broken = guarantees::first_violated(&checked.guarantees);
+    let violated = guarantees::first_violated(&checked.guarantees);
     let remark = match (&checked.counterexample, &checked.bound, checked.certified) {
-        (None, ..) if broken.is_some() => {
-            broken.map_or(String::new(), |row| format!("  {}", guarantees::sentence(row)))
+        (None, ..) if violated.is_some() => {
+            violated.map_or(String::new(), |row| format!("  {}", guarantees::sentence(row)))
         }
-        (Some(finding), ..) => {
+        (Some(finding), ..) if checked.verdict() != VerdictKind::Valid => {
             let explanation = &finding.explanation;
             format!("  {} at {}", explanation.cause, explanation.place)
         }
-        (_, Some(bound), _) => format!("  undecided within {}", bound.resource),
+        (_, Some(bound), _) if checked.verdict() != VerdictKind::Valid => format!("  undecided within {}", bound.resource),
         _ if checked.verdict() != VerdictKind::Valid => format!("  {}", checked.why()),
         (_, _, Some(true)) => "  certified".to_owned(),
         _ => String::new(),

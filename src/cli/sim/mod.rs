@@ -33,6 +33,7 @@ use rashomon_simulator::replay::{Search, Stored};
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
+use rashomon_simulator::labels;
 pub(super) use settings::SettingsArguments;
 use shards::Seeds;
 use summary::Summary;
@@ -254,10 +255,11 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
         None => {}
         Some(Search { violation, found: true, .. }) => {
             // The verdict names only the most severe finding, which may be a different one.
-            let breach = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
-            let breach = breach.map_or(String::new(), |it| format!(": {it}"));
+            let found = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
+            let details = found.map_or(String::new(), |it| format!(": {}", it.what));
+ let violation = labels::invariant(&violation);
             print_stderr!(
-                "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}{breach}",
+                "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}{details}",
                 run.seed
             );
         }

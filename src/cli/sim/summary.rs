@@ -13,6 +13,7 @@ use rashomon_nemesis::verbs;
 use rashomon_report::terminal::{self, Detail, Ink, Look, printable};
 use rashomon_simulator::Scenario;
 use rashomon_simulator::explore::{Coverage, Exploration};
+use rashomon_simulator::labels;
 
 /// Schema version of the `--json` output of `rashomon sim --seeds` and `rashomon shrink`.
 pub(super) const SCHEMA: u32 = 2;
@@ -124,8 +125,8 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
         _ => format!(", {untested} in which nothing was tested"),
     };
     writeln!(out, "{untested}")?;
-    for (guarantee, shown) in &coverage.not_guaranteed {
-        writeln!(out, "violated   {guarantee} in {shown} of {seeds} seeds (not guaranteed)")?;
+    for (guarantee, count) in &coverage.not_guaranteed {
+        writeln!(out, "not met    {guarantee} in {count} of {seeds} seeds (not claimed)")?;
     }
     let Coverage { operations, ok, fail, info, overlapping, .. } = coverage;
     writeln!(out, "operations {operations}: {ok} ok, {fail} failed, {info} indeterminate")?;
@@ -170,7 +171,7 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
 /// The JSON output lists all of them.
 fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> std::fmt::Result {
     const SHOWN: usize = 5;
-    let mut seen: Vec<(u64, &str)> = seen.iter().map(|(event, count)| (*count, &**event)).collect();
+    let mut seen: Vec<(u64, &str)> = seen.iter().map(|(event, count)| (*count, labels::counter(event))).collect();
     seen.sort_unstable();
     let never: Vec<&str> =
         seen.extract_if(.., |(count, _)| *count == 0).map(|(_, event)| event).collect();
