@@ -20,6 +20,24 @@ pub(super) fn brief(explanation: &Explanation) -> String {
     format!("{}, {reason}", formatter.subject())
 }
 
+impl Explanation {
+    /// Like [`Self::sentence`], for a key whose earlier operations were discarded. One of them may
+    /// have written the observed value, so this makes no claim about where the value came from.
+    pub(crate) fn sentence_after_cut(&self) -> String {
+        let formatter = Formatter { explanation: self };
+        match self.cause {
+            Cause::ValueFromNowhere | Cause::ValueFromTheFuture | Cause::ReadOfFailedWrite => {
+                format!(
+                    "{}, but the key could not have held that value at that point.{}",
+                    formatter.subject(),
+                    formatter.expected()
+                )
+            }
+            _ => self.sentence().to_owned(),
+        }
+    }
+}
+
 struct Formatter<'a> {
     explanation: &'a Explanation,
 }

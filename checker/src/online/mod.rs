@@ -201,6 +201,14 @@ impl Online {
         self.undecided.as_ref()
     }
 
+    /// Describes `violation`, taking into account that its key's settled prefix may be gone.
+    pub(crate) fn describe(&self, violation: &Violation) -> String {
+        match self.objects.get(&violation.key).is_some_and(|object| !object.values.is_empty()) {
+            true => violation.explanation.sentence_after_cut(),
+            false => violation.explanation.sentence().to_owned(),
+        }
+    }
+
     fn check_changed(&mut self, is_final: bool) -> Result<Option<Violation>, OnlineError> {
         self.unchecked_events = 0;
         for index in mem::take(&mut self.changed) {

@@ -185,3 +185,27 @@ fn unsupported_models_and_malformed_histories_are_errors() {
     assert_eq!(online.add(&invoke), Ok(None));
     assert!(matches!(online.add(&invoke), Err(OnlineError::Process { .. })));
 }
+
+#[test]
+fn a_stale_read_of_a_discarded_write_is_not_said_to_be_unwritten() {
+    let describe_read = |written: &[i64]| {
+        let model = "register".parse().expect("a known model");
+        let mut online = Online::new(model, Options::default()).expect("a register");
+        for value in written {
+            for mut event in cut::read(None, &Value::Int(*value)) {
+                (event.f, event.value) = ("write".into(), Value::Int(*value));
+                assert_eq!(online.add(&event), Ok(None));
+            }
+        }
+        assert_eq!(online.check(), Ok(None));
+        for event in cut::read(None, &Value::Int(1)) {
+            assert_eq!(online.add(&event), Ok(None));
+        }
+        let violation = online.finish().expect("a valid history").expect("a violation");
+        online.describe(&violation)
+    };
+    let stale = describe_read(&[1, 2]);
+    assert!(stale.contains("could not have held that value"), "{stale}");
+    let unwritten = describe_read(&[]);
+    assert!(unwritten.contains("never written"), "{unwritten}");
+}

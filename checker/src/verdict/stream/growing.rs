@@ -147,9 +147,8 @@ impl Growing {
     /// Returns a violation that no later events can undo, if one was found.
     pub fn violation(&self) -> Option<Finding> {
         match &self.checker {
-            Checker::Registers(_, violation, _) => violation.as_ref().map(|violation| {
-                let sentence = violation.explanation.sentence();
-                Finding::new(FindingKind::Guarantee, sentence).named(LINEARIZABLE)
+            Checker::Registers(online, violation, _) => violation.as_ref().map(|violation| {
+ Finding::new(FindingKind::Guarantee, online.describe(violation)).named(LINEARIZABLE)
             }),
             Checker::Keys(keys) => keys.violation().cloned(),
         }
