@@ -222,9 +222,9 @@ fn two_values_that_each_come_first() {
     assert_eq!(explanation.minimal.len(), 4);
     assert_eq!(
         explanation.sentence(),
-        "process 2 read 1 (line 8), but process 0 wrote 1 (line 3) and process 3 read 2 (line \
-         7) and process 1 wrote 2 (line 4), so each of the two values must have been written \
-         before the other. A linearizable store would have returned 2."
+        "process 2 read 1 (line 8), but no order of the two writes explains these operations: \
+         process 0 wrote 1 (line 3) and process 3 read 2 (line 7) and process 1 wrote 2 \
+         (line 4). A linearizable store would have returned 2."
     );
 }
 

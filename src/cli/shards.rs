@@ -104,5 +104,5 @@ pub(super) fn merge<W: PartialEq + std::fmt::Display, S>(
 /// Formats the list of missing shards.
 pub(super) fn describe_missing(missing: &[Shard]) -> String {
     let missing: Vec<String> = missing.iter().map(Shard::to_string).collect();
-    format!("not complete: shard {}", missing.join(", "))
+    format!("incomplete: shard {}", missing.join(", "))
 }

@@ -547,7 +547,7 @@ fn merged_shards_give_the_verdict_of_the_whole_history() {
     assert_eq!(shard("1/3"), Some(0));
     let partial = dir.rashomon(&["merge", "parts"]);
     assert_eq!(partial.code(), Some(3), "{}", partial.full_output());
-    assert!(partial.stderr.contains("not complete: shard 2/3, 3/3"), "{}", partial.full_output());
+    assert!(partial.stderr.contains("incomplete: shard 2/3, 3/3"), "{}", partial.full_output());
     assert_eq!([shard("2/3"), shard("3/3")], [Some(1), Some(0)]);
     let [whole, merged] =
         [&["check", "--json", "history.jsonl"][..], &["merge", "--json", "parts"]]

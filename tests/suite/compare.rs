@@ -209,7 +209,7 @@ fn invalid_arguments_are_explained_before_any_run_starts() {
     for (arguments, words) in [
         (&["compare"][..], "STORE"),
         (&["compare", "rafts"], "unknown store"),
-        (&["compare", "paxos:reads=local"], "unknown setting of the store paxos \"reads=local\""),
+        (&["compare", "paxos:reads=local"], "unknown paxos setting \"reads=local\""),
         (&["compare", "raft", "raft"], "named twice"),
         (&["compare", "raft", "--expect", "paxos=none"], "paxos is not compared"),
         (&["compare", "raft", "--expect", "raft=speed"], "`speed`"),

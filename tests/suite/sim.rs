@@ -255,7 +255,7 @@ fn merged_shards_match_an_unsharded_search() {
         sim(&dir, &[&seeds[..], &["--out=parts", "--shard", shard]].concat());
     }
     let partial = dir.rashomon(&["merge", "parts"]);
-    assert!(partial.stderr.contains("not complete: shard 2/3"), "{}", partial.full_output());
+    assert!(partial.stderr.contains("incomplete: shard 2/3"), "{}", partial.full_output());
     sim(&dir, &[&seeds[..], &["--out=parts", "--shard=2/3"]].concat());
     let merged = json(dir.rashomon(&["merge", "parts", "--json"]));
     for part in ["verdict", "coverage", "violations", "unknown", "replay"] {

@@ -69,6 +69,6 @@ fn a_snapshot_captures_every_node_and_channel_of_a_running_cluster() {
     run.finish();
     let after_exit = dir.rashomon(&["snapshot", "runs/latest"]);
     assert_eq!(after_exit.code(), Some(4), "{}", after_exit.full_output());
-    assert!(after_exit.stderr.contains("no node answers"), "{}", after_exit.full_output());
+    assert!(after_exit.stderr.contains("no node responds"), "{}", after_exit.full_output());
     assert_eq!(dir.rashomon(&["snapshot", "runs"]).code(), Some(2));
 }

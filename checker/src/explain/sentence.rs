@@ -99,8 +99,7 @@ impl Formatter<'_> {
                 let (this, other) = (self.clauses(Role::Saw), self.clauses(Role::Other));
                 let this = if this.is_empty() { String::new() } else { format!("{this} and ") };
                 format!(
-                    "but {this}{other}, so each of the two values must have been written \
-                     before the other"
+                    "but no order of the two writes explains these operations: {this}{other}"
                 )
             }
             Cause::TwoOwners => self.unpaired("released"),

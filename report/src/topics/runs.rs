@@ -182,6 +182,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "planted bug, bug, mutant":
         "A defect that is deliberately added to a built-in store and enabled with --bug. Planted \
          bugs measure whether, and how quickly, the tests detect known kinds of mistake."
+    "control":
+        "A harmless change to a built-in store, enabled with --bug like a planted bug. A violation \
+         in a run with a control is a false alarm."
     "zoo":
         "The catalogue of planted bugs. `rashomon zoo` searches for each of them in simulation."
 };

@@ -187,7 +187,7 @@ impl SettingsArguments {
         let (nodes, profile) = selected.nodes_and_profile(self.nodes)?;
         let workload = profile.workload(self.workload.0).map_err(|error| error.to_string())?;
         if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&self.time_limit) {
-            return Err("--time-limit must be from a second to an hour".into());
+            return Err("--time-limit must be between 1s and 1h".into());
         }
         if self.rate.is_some_and(|rate| rate * self.time_limit.as_secs_f64() > OPERATIONS_MAX) {
             return Err(format!(

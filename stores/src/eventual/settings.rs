@@ -105,7 +105,7 @@ impl FromStr for Settings {
     type Err = UnknownName;
 
     fn from_str(text: &str) -> Result<Self, UnknownName> {
-        const KIND: &str = "setting of the store eventual";
+        const KIND: &str = "eventual setting";
         let mut settings = Settings::DEFAULT;
         let mut seen = BTreeMap::new();
         for word in text.split(',') {
@@ -165,7 +165,7 @@ mod tests {
         for (first, second) in [("r=1", "r=2"), ("lww", "siblings"), ("sessions", "sessions")] {
             let error = format!("{first},w=2,{second}").parse::<Settings>().unwrap_err();
             let expected = format!(
-                "duplicate setting of the store eventual {second:?}; {first:?} is already given, \
+                "duplicate eventual setting {second:?}; {first:?} is already given, \
                  so remove one of them"
             );
             assert_eq!(error.to_string(), expected);

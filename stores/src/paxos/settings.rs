@@ -58,7 +58,7 @@ impl FromStr for Settings {
         for word in text.split(',') {
             let unknown = || {
                 let known = ["prepare=2", "accept=4 and so on", "compete, each once"];
-                UnknownName::new("setting of the store paxos", word, known.into_iter())
+                UnknownName::new("paxos setting", word, known.into_iter())
             };
             if word == "compete" && !settings.competes {
                 settings.competes = true;

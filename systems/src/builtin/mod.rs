@@ -47,7 +47,7 @@ pub const RAFT: SystemEntry = SystemEntry {
 pub const PAXOS: SystemEntry = SystemEntry {
     name: "paxos",
     summary: "CASPaxos: a register for every key, any node proposes, linearizable",
-    settings: "prepare=N, accept=N",
+    settings: "prepare=N, accept=N, compete",
     make,
 };
 /// The built-in single-node store.

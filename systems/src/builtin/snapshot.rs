@@ -33,7 +33,7 @@ pub enum SnapshotError {
     #[error("{} is not the directory of a run: no node has written an address below it", .0.display())]
     NoRun(PathBuf),
     /// No node responded.
-    #[error("no node answers; is the run still going on?")]
+    #[error("no node responds; check that the run is still in progress")]
     NobodyAnswers(#[source] Option<reqwest::Error>),
     /// Two addresses belong to the same node.
     #[error("{0} was named twice")]

@@ -121,7 +121,7 @@ impl System for Patroni {
         }
         Ok(Profile {
             name: self.name(),
-            // Pauses and clock faults would affect only the first process of a node.
+            // Pauses and clock faults are not supported for this store.
             faults: FaultKinds(
                 [FaultKind::Partition, FaultKind::Link, FaultKind::Kill, FaultKind::Restart].into(),
             ),

@@ -112,7 +112,7 @@ impl System for Postgres {
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         Ok(Profile {
             name: self.name(),
-            // A pause would stop only the postmaster, not the backends that serve clients.
+            // Pauses are not supported for this store.
             faults: FaultKinds([FaultKind::Kill, FaultKind::Restart].into()),
             guarantees: Guarantees::isolated(guaranteed_level(self.level)),
             has_leader: false,
