@@ -109,7 +109,7 @@ fn mutants_are_caught_from_the_client_history() {
         let mine: Vec<_> = pending().filter_map(caught).collect();
         mine.into_iter().chain(other.join().expect("every mutant is caught")).collect()
     });
-    // Most causes name the broken mechanism. docs/zoo.md lists the exceptions.
+    // Most causes name the broken mechanism.
     assert!(unnamed.len() * 4 <= quick.len(), "{} of {}: {unnamed:#?}", unnamed.len(), quick.len());
 }
 

@@ -171,7 +171,7 @@ fn options_that_etcd_does_not_support_are_rejected() {
     }
 }
 
-/// The schedule avoids pauses, after which etcd expires leases early (docs/findings/etcd.md).
+/// The schedule avoids pauses, after which etcd expires leases early (docs/databases/etcd.md).
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn locks_leases_and_watches_of_etcd_survive_a_node_crash() {

@@ -2,7 +2,7 @@
 
 use crate::support::TestDir;
 
-/// Partitions long enough to elect a new leader are not tested here; see docs/findings/nats.md.
+/// Partitions long enough to elect a new leader are not tested here; see docs/databases/nats.md.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nats_writes_survive_node_kills() {

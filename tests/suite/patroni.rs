@@ -12,7 +12,7 @@ fn fail_over(dir: &TestDir, store: &str, seed: &str) -> Option<CommandOutput> {
 }
 
 /// Returns `true` if the run hit an unrelated bug in Patroni 3.0.2, seen once in eighteen runs: two
-/// servers on the same timeline (docs/findings/patroni.md). Such a run shows nothing about data
+/// servers on the same timeline (docs/databases/patroni.md). Such a run shows nothing about data
 /// loss in a failover.
 fn has_two_leaders(run: &CommandOutput) -> bool {
     run.stdout.contains("did not recover")

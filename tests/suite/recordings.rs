@@ -5,7 +5,7 @@
 //! whose `index.tsv` has a row for each file: file, source, licence, format, model, expected
 //! verdict, and the origin of that verdict. Each file is checked with the model that its source
 //! names, and again with model detection, which must give the same verdict or an error.
-//! `docs/checker.md` explains the deliberate differences.
+//! `docs/alternatives.md` explains the deliberate differences.
 
 use std::path::{Path, PathBuf};
 

@@ -13,6 +13,12 @@
 //! A lease may last longer: etcd restarts all TTLs when the leader changes. A renewal replaces the
 //! TTL, even with a shorter one. If the result has a shorter TTL than the request, the shorter one
 //! applies.
+//!
+//! A lease is checked once an acknowledged `grant`, `renew` or `alive` proves that it exists, even
+//! if its `grant` is indeterminate or precedes the history. A client that grants a lease in several
+//! requests must therefore not acknowledge a renewal until `alive` would return `true`. The
+//! shortest TTL that the store returned in place of a longer one also limits indeterminate grants
+//! and renewals.
 
 use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
 use crate::history::{History, NEVER, Operation, Outcome, Value};

@@ -9,7 +9,29 @@
 //! ```
 //!
 //! Topics and partitions are keys. The transactions of Jepsen's `kafka` workload are accepted too.
-//! `docs/logs.md` lists the operations and defines each property.
+//! `docs/collections.md` lists the operations and defines each property.
+//!
+//! Each key is a separate log, and the key `4` equals the key `"4"`. An operation without keys in
+//! its value uses the event's key; an `assign` or `commit` then returns a single offset. If the
+//! event's key `a` differs from a key `1` in the value, the log is `a/1`. A send may also return
+//! `{"offset": 17}`; any other result acknowledges it without an offset. `debug-topic-partitions`
+//! is ignored.
+//!
+//! A *run* is a sequence of records that one process reads from one log, and that must be
+//! contiguous. After an `assign` that returns an offset, a new run starts at or before that offset.
+//! A `read` is a run of its own, and does not move the consumer.
+//!
+//! A *later* message has a higher offset or, if the acknowledgement has no offset, was sent after
+//! the acknowledgement. An indeterminate poll may have consumed a message if the poll had not ended
+//! when the send was invoked, and was invoked before the first read of a later message completed.
+//! `no-lost-messages` and `nothing-skipped` need the complete history; the other properties hold on
+//! every prefix of a correct one.
+//!
+//! Further differences from `jepsen.tests.kafka`: each send of an indeterminate transaction is
+//! indeterminate by itself, whereas Jepsen counts the transaction as committed once one message is
+//! read. `:rebalance-log` and `:seek-to-beginning?` are ignored, so a subscribed process may move
+//! between any two polls, and a consumer may rewind after any `assign`. The order of a process's
+//! sends is checked across an `assign` that omits the key.
 
 mod decode;
 mod grouping;

@@ -14,6 +14,9 @@
 //! empty `dequeue` after the last `enqueue`. An indeterminate `dequeue` may have removed any
 //! message, so a loss is certain only if more messages are missing than there are such dequeues. To
 //! check the order as well, use the `queue` model.
+//!
+//! A `dequeue` is empty if it returned `nil`, or failed with no error or with an error such as
+//! `empty` or `exhausted`.
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;

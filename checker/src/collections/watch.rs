@@ -21,6 +21,13 @@
 //! The properties are those that etcd guarantees ("Watch API guarantees" in its documentation):
 //! ordered, unique, atomic, reliable, resumable and bookmarkable. A change that one watch received
 //! must be received by every watch that covers its key and revision.
+//!
+//! `start_revision` is an alias of `revision`. Any other field in the request is an error, except
+//! `id`, `watch_id`, `node`, `timeout`, `prev_kv` and `progress_notify`. Without a start revision,
+//! a watch's range begins at its first event or just after its first progress notification,
+//! whichever is lower. The range ends at the highest revision in any message, because etcd sets no
+//! deadline for delivery. A `put` explains a change only if it did not fail, was invoked before the
+//! watch ended, and returned no other revision.
 
 mod sources;
 

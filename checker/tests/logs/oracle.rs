@@ -1,4 +1,4 @@
-//! The definitions of `docs/logs.md` by brute force: tries every log, and replays the clients against it.
+//! The definitions of `docs/collections.md` by brute force: tries every log, and replays the clients against it.
 
 use std::collections::BTreeMap;
 

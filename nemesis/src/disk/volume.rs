@@ -24,6 +24,9 @@ const BALLAST: &str = ".rashomon-ballast";
 
 /// An ext4 file system in an image file, mounted through a loop device. Dropping it heals all
 /// faults and unmounts it, but keeps the image file.
+///
+/// Creating a volume needs root and the tools `mkfs.ext4`, `mount` and `losetup`. Freezing it needs
+/// `fsfreeze`.
 #[derive(Debug)]
 pub struct Volume {
     at: PathBuf,

@@ -6,7 +6,7 @@
 //! queue delays them, a token bucket limits their rate, or a TCP reset rejects them. Each directed
 //! link has its own faults and counters.
 //!
-//! Jepsen does the same to whole machines with iptables and tc. docs/foreign.md describes what an
+//! Jepsen does the same to whole machines with iptables and tc. docs/databases.md describes what an
 //! unprivileged user can do inside a [`sandbox`]. Root needs no sandbox, and can call [`remove`] to
 //! clean up after a killed harness.
 

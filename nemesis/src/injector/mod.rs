@@ -67,10 +67,10 @@ pub enum InjectError {
     #[error(transparent)]
     Clock(#[from] ClockError),
     /// The node fault is not supported for external processes.
-    #[error("the fault `{}` is not supported for external systems: see docs/foreign.md for the supported faults", .0.name())]
+    #[error("the fault `{}` is not supported for external systems: see docs/databases.md for the supported faults", .0.name())]
     Deaf(NodeFault),
     /// Power loss is not supported, because the node's disk cannot discard unsynced data.
-    #[error("the fault `{}` is not supported here: see docs/foreign.md for the systems that support power loss", .0.name())]
+    #[error("the fault `{}` is not supported here: see docs/databases.md for the systems that support power loss", .0.name())]
     Unheard(Shutdown),
     /// The action is a membership change or leadership transfer, which the injector cannot execute.
     #[error("`{0}` is a membership or leadership change, not a process or link fault")]

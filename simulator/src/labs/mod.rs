@@ -15,6 +15,11 @@
 //! | `clerk`, `kv` | key-value clients, and the shared driver of the key-value tests |
 //! | `a2`, `b2`, ... | the tests, one file per lab |
 //! | `survey` | runs one test with many seeds |
+//!
+//! Besides the differences noted in `network` and `lab`: a message counts as its size plus 64
+//! bytes, and still arrives if its sender crashes. Servers compact their logs every ten entries
+//! rather than by size. Leaders send heartbeats every 100 ms. Clerks pause for up to 20 ms between
+//! operations, and wait 500 ms for a response. An undecided linearizability check fails the test.
 
 mod a2;
 mod a3;

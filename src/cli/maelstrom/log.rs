@@ -9,10 +9,12 @@ use crate::cli::system::SelectedStore;
 
 #[derive(Debug, Args)]
 pub(super) struct LogArguments {
-    /// Print each message when it is sent
+    /// Print each message when it is sent. If more than 8 MiB of output is waiting, lines are
+    /// skipped and counted
     #[arg(long, help_heading = "Output")]
     log_net_send: bool,
-    /// Print each message when it is delivered
+    /// Print each message when it is delivered. If more than 8 MiB of output is waiting, lines are
+    /// skipped and counted
     #[arg(long, help_heading = "Output")]
     log_net_recv: bool,
     /// Print the nodes' standard error. It is always saved in the run directory

@@ -66,7 +66,9 @@ struct TestArguments {
     /// Number of nodes, named n0, n1 and so on. Overrides --nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     node_count: Option<u16>,
-    /// Comma-separated node names. Default: n1 to n5
+    /// Comma-separated node names. Default: n1 to n5. The names c, c1 and so on are reserved for
+    /// clients. In plan.toml, faults number the nodes from n1 in this order; with --node-count, n0
+    /// is the last
     #[arg(long, value_name = "NAMES", value_delimiter = ',', action = ArgAction::Set)]
     nodes: Vec<String>,
     /// Name of one node. May be repeated
@@ -75,7 +77,8 @@ struct TestArguments {
     /// File with one node name per line
     #[arg(long, value_name = "FILE")]
     nodes_file: Option<PathBuf>,
-    /// Number of runs. Stops after the first run that is not valid
+    /// Number of runs. Stops after the first run that is not valid. The seed increases by one with
+    /// each run
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     test_count: u32,
     /// Duration of the workload, in seconds or with a unit, such as 2m

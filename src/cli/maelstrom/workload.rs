@@ -12,7 +12,8 @@ pub(super) struct WorkloadArguments {
     /// strict-serializable
     #[arg(long, value_name = "MODELS", value_parser = Required::parse)]
     consistency_models: Option<Required>,
-    /// Number of keys in use at any time, in transaction and log workloads
+    /// Number of keys in use at any time, in transaction and log workloads. Each key is chosen
+    /// twice as often as the previous one
     #[arg(long, value_name = "N", default_value_t = KeyOptions::default().key_count, value_parser = value_parser!(u32).range(1..))]
     key_count: u32,
     /// Maximum number of reads and writes in a transaction

@@ -6,7 +6,7 @@
 //! to all nodes and acknowledged once it is durable on `w` of them. Three mechanisms recover from
 //! lost messages, from fastest to most thorough: hinted handoff resends unacknowledged writes
 //! (§4.6), read repair updates stale replicas (§5), and anti-entropy compares digests of all data
-//! between pairs of nodes (§4.7). `docs/eventual.md` lists the store's guarantees.
+//! between pairs of nodes (§4.7). `docs/stores.md` lists the store's guarantees.
 //!
 //! | module | role |
 //! |---|---|
@@ -28,6 +28,11 @@
 //! when it receives a later time. A write's timestamp therefore exceeds all timestamps that its
 //! node has seen, and connected nodes agree on the age of a message. A message older than the grace
 //! period is ignored, because it might resurrect a garbage-collected key (see `tombstones`).
+//!
+//! **Simplifications.** There is no partitioning ring, and membership is fixed. States are sent
+//! whole, so each addition to a set costs as much as the whole set. Writes have no total order, so
+//! there is no session table: a retried write may count twice, and clients retry only after a
+//! definite failure.
 
 mod coordinate;
 mod exchange;

@@ -1,6 +1,10 @@
 //! The HTTP API for distributed snapshots: `GET /snapshot` returns the number of the latest
 //! snapshot, `POST /snapshot` starts one, and `GET /snapshot/{number}` returns the node's part as
 //! recorded so far. See [`crate::observe::snapshot`].
+//!
+//! `POST /snapshot` returns `{"snapshot": 3}`, and accepts the same body to choose the number. `GET
+//! /snapshot` reports 0 before the first snapshot. `GET /snapshot/{number}` returns 404 unless that
+//! is the node's latest snapshot.
 
 use std::time::Duration;
 

@@ -20,6 +20,9 @@
 //!
 //! Messages that the sender's host holds back until a write is durable (see
 //! [`crate::replica::Gate`]) are also part of the channel: [`Part::held`].
+//!
+//! A restarted node does not know what its previous incarnation received, so messages on its links
+//! are counted only after a first snapshot has waited for the timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

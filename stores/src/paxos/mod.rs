@@ -28,6 +28,10 @@
 //! **Ballots** must never be reused, even after a crash, because two states with the same ballot
 //! could both be chosen. Counters are reserved on disk in blocks, and a restarted node resumes
 //! after its last reserved block.
+//!
+//! **Limits.** Every accept carries the key's whole state, including the sessions of up to 256
+//! clients, and a membership change re-proposes the keys one by one. The store suits small values
+//! and thousands of keys, not millions.
 
 pub mod acceptor;
 mod change;

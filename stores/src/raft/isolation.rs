@@ -18,6 +18,9 @@
 //!
 //! Writes and conditions are evaluated when the transaction is applied, against the values at that
 //! time. So are reads of keys that the transaction itself has written.
+//!
+//! A read-only transaction is not logged and never conflicts. Transactions never read from
+//! followers, even with local reads, so every level also respects real-time order.
 
 use std::fmt;
 use std::str::FromStr;

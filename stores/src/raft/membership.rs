@@ -14,6 +14,10 @@
 //! that is unaware of its removal causes no elections (§4.2.3), because of pre-vote and because
 //! nodes with a leader ignore candidates. Nodes also vote for non-members, since the candidate may
 //! have a configuration that the voter has not yet received.
+//!
+//! Pre-vote and check quorum must therefore stay enabled in a cluster whose members change. A
+//! server that has lost its disk must be removed and added under an unused ID, because it could
+//! otherwise vote twice in one term.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -10,6 +10,8 @@
 //! Only one read round is in flight at a time; reads that arrive meanwhile share the next one.
 //!
 //! With [`ReadMode::Lease`], a leader with a valid lease skips the round (§6.4.1, see `contact`).
+//!
+//! All nodes of a cluster must use the same read mode.
 
 use std::fmt;
 use std::str::FromStr;

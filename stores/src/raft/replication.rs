@@ -1,5 +1,8 @@
 //! Log replication, commitment and applying entries (§3.5, §3.6.2). The leader pipelines entries to
 //! followers and writes to its own disk in parallel (§10.2).
+//!
+//! A step never waits for the disk. Writes that accumulate during one fsync are committed together
+//! by the next (group commit).
 
 use super::contact::Contact;
 use super::log::{Entry, Index, Payload, Term};

@@ -190,8 +190,8 @@ fn raft(settings: raft::Settings) -> Guarantees {
     Guarantees { isolation: Some(Level::new(isolation, Order::RealTime)), ..keys }
 }
 
-/// Returns the guarantees that the eventual store claims with `settings`. `docs/eventual.md` gives
-/// the reasons.
+/// Returns the guarantees that the eventual store claims with `settings`. `docs/stores.md` lists
+/// them.
 fn eventual(settings: Settings, nodes: u16) -> Guarantees {
     let mut others = Guarantees::eventual().others;
     let keeps_siblings = settings.conflicts == Conflicts::Siblings;

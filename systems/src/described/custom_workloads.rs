@@ -83,10 +83,12 @@ pub(super) struct Workload {
     /// The operations to choose from at random, if there is no `program`.
     #[serde(default)]
     pub(super) operations: Vec<WeightedOperation>,
-    /// The number of keys in use at a time; 0 for operations without keys.
+    /// The number of keys in use at a time; 0 for operations without keys. Default: 4.
     pub(super) keys: Option<u16>,
-    /// The number of operations after which a key is replaced by a fresh one.
+    /// The number of operations after which a key is replaced by a fresh one. Default: 200. Short
+    /// histories are faster to check.
     pub(super) operations_per_key: Option<u32>,
+    /// A read, or `drain`, that is sent for every key after all faults are healed.
     final_read: Option<String>,
 }
 
@@ -95,6 +97,7 @@ pub(super) struct Workload {
 #[serde(deny_unknown_fields)]
 pub(super) struct WeightedOperation {
     pub(super) f: String,
+    /// The operation's relative frequency. Default: 1.
     #[serde(default = "default_weight")]
     pub(super) weight: u16,
     /// The operation's argument, whose strings may be [`PLACEHOLDERS`].

@@ -39,19 +39,29 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 #[serde(deny_unknown_fields)]
 pub(super) struct FaultCommands {
     /// A command prefix that runs a command on the node's machine. If set, all other commands run
-    /// through it.
+    /// through it. It is tried before the run. `ControlMaster auto` and `ControlPersist 60` in
+    /// `~/.ssh/config` make commands faster.
     ssh: Option<Template<NodeScope>>,
     /// Prints the node's process ids.
     pid: Option<Template<NodeScope>>,
+    /// Kills the node, for `--nemesis kill`. Requires `start`.
     kill: Option<Template<NodeScope>>,
+    /// Stops the node gracefully, for `--nemesis restart`. Requires `start`.
     stop: Option<Template<NodeScope>>,
+    /// Starts the node again.
     start: Option<Template<NodeScope>>,
+    /// Pauses the node. Requires `resume`.
     pause: Option<Template<NodeScope>>,
+    /// Resumes the node.
     resume: Option<Template<NodeScope>>,
+    /// Drops the packets that `{from}` sends to `{host}`. Requires `heal`. Set it if nodes reach
+    /// each other at other addresses than those in `nodes`.
     cut: Option<Template<LinkScope>>,
+    /// Undoes every `cut` at the node.
     heal: Option<Template<NodeScope>>,
     /// Prints the number of packets that `cut` has dropped at the node.
     dropped: Option<Template<NodeScope>>,
+    /// Prints the node's log, which is saved in the run's `nodes/` directory.
     logs: Option<Template<NodeScope>>,
 }
 

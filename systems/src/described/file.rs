@@ -34,15 +34,16 @@ const SQL_FUNCTIONS: [&str; 9] =
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
-    /// The `[settings]` table. Its values are substituted into the text before parsing, so it is
-    /// unused here.
+    /// Settings with their default values. `{NAME}` anywhere in the file is replaced by the value,
+    /// and `--store store.toml:NAME=VALUE` overrides it.
     #[serde(default, rename = "settings")]
     _settings: BTreeMap<String, toml::Value>,
-    /// The store's name in reports.
+    /// The store's name in reports and in the names of runs. Default: the file's path.
     pub(super) name: Option<String>,
     /// The command that starts a node.
     pub(super) start: Option<Template<NodeScope>>,
-    /// The command that prepares a node's data before its first start.
+    /// A command that prepares a node's data before its first start. It runs before each start
+    /// until it has succeeded once.
     pub(super) init: Option<Template<NodeScope>>,
     /// Groups of nodes with their own commands, in start order.
     #[serde(default)]
@@ -54,13 +55,15 @@ pub(super) struct File {
     /// Whether nodes have host names that resolve.
     #[serde(default)]
     pub(super) host_names: bool,
-    /// Steps to run after each restart of a node.
+    /// Steps to run after each restart of a node. Each is retried until it succeeds.
     #[serde(default)]
     pub(super) after_restart: Vec<Step>,
     /// The URL of a node, if clients speak SQL.
     pub(super) sql: Option<Template<MemberScope>>,
+    /// The isolation level that SQL clients request. Default: `serializable`.
     pub(super) isolation: Option<Isolation>,
-    /// Timeout of one client operation.
+    /// Timeout of one client operation, in milliseconds. Default: 1000. `--operation-timeout`
+    /// overrides it.
     pub(super) operation_timeout_ms: Option<u64>,
     #[serde(default)]
     pub(super) operations: BTreeMap<String, Spanned<CustomOperation>>,
@@ -71,7 +74,8 @@ pub(super) struct File {
     /// Whether started nodes are unable to write outside the run.
     #[serde(default)]
     pub(super) confine: bool,
-    /// Directories of which each confined node gets a private, initially empty instance.
+    /// Directories of which each confined node gets a private, initially empty instance. They need
+    /// not exist, and may be relative to the store file.
     #[serde(default)]
     pub(super) private_directories: Vec<PathBuf>,
     /// The addresses of external nodes, which are already running.
@@ -83,35 +87,46 @@ pub(super) struct File {
     /// The port on which started nodes serve clients.
     #[serde(default = "default_port")]
     pub(super) port: u16,
-    /// The format of one node in `{nodes}` and `{peers}`.
+    /// The format of one node in `{nodes}` and `{peers}`. Default: `{address}`.
     #[serde(default = "default_member")]
     pub(super) member: Template<MemberScope>,
-    /// The separator between nodes in `{nodes}` and `{peers}`.
+    /// The separator between nodes in `{nodes}` and `{peers}`. Default: a comma. With a space, each
+    /// node is a separate argument.
     #[serde(default = "default_separator")]
     separator: String,
-    /// The client program, if clients do not use the requests below.
+    /// The client program, if clients do not use the requests below. Each client runs its own
+    /// instance. Input lines also have the fields of Maelstrom's `lin-kv` (`type`, `from`, `to`,
+    /// `msg_id`), and its responses (`read_ok`, `error` with a `code`) are accepted.
     pub(super) client: Option<Template<NodeScope>>,
     /// The guarantees that the store claims, and is checked against.
     #[serde(default = "Guarantees::linearizable")]
     pub(super) guarantees: Guarantees,
-    /// A request that succeeds once a node is ready.
+    /// A request that returns a 2xx status once a node is ready. Default: a node is ready when it
+    /// accepts connections.
     pub(super) ready: Option<RequestLine<MemberScope>>,
     /// Steps to run once all nodes are ready.
     #[serde(default)]
     pub(super) setup: Vec<Step>,
-    /// Steps that change the membership or the leader.
+    /// Steps that change the membership or the leader. `{nodes}` lists the members after the
+    /// change. Requests go to the leader, or to any member if there is none. Failed steps are
+    /// retried for six seconds.
     #[serde(default)]
     pub(super) members: MemberSteps,
-    /// Administrative actions, by name.
+    /// Administrative actions, by name (lower-case letters, digits and hyphens). The steps have no
+    /// `for`, and apply to the node that the schedule names. They run once, in order, until one
+    /// fails, for at most 10 s in total.
     #[serde(default)]
     pub(super) admin: BTreeMap<String, Vec<Step>>,
-    /// Time after which an unreachable leader has certainly been replaced.
+    /// Time after which an unreachable leader has certainly been replaced. Default: 3000.
     #[serde(default = "default_election_time_ms")]
     pub(super) election_time_ms: u32,
     /// Headers of every request.
     #[serde(default)]
     pub(super) headers: BTreeMap<String, String>,
-    /// Whether a write that is retried with the same `{id}` takes effect at most once.
+    /// Whether a write that is retried with the same `{id}` takes effect at most once. If true, an
+    /// indeterminate write is resent with the same `{id}` and `{version}`. If the retry fails, the
+    /// write stays indeterminate. For external nodes, `{id}` and `msg_id` start at a random number
+    /// below 2^30, so that runs do not share IDs.
     #[serde(default)]
     pub(super) retries_safe: bool,
     /// Responses, to any operation, which mean that it definitely failed.
@@ -121,21 +136,35 @@ pub(super) struct File {
     /// another.
     #[serde(default)]
     pub(super) elsewhere: Vec<Condition>,
-    /// Patterns of log lines that are reported as findings.
+    /// Regular expressions for lines of a node's standard output and error. A match is a violation,
+    /// reported once per node and pattern. If a node writes more than 4 MiB between two searches,
+    /// normally 100 ms apart, the older part is skipped. Lines written while a node is being
+    /// stopped are not searched. Unsupported with `nodes`.
     #[serde(default)]
     pub(super) log_patterns: Vec<Pattern>,
-    /// Exits that are not reported as crashes.
+    /// Exits that are not reported as crashes. If `start` exits while the node's port stays open,
+    /// the node has crashed only when the port closes. An external node has crashed if a request
+    /// fails and its port then refuses three connections in a row; only `during` applies to such
+    /// nodes.
     #[serde(default)]
     pub(super) expected_exits: Vec<ExpectedExit>,
     /// The query that determines whether a node is the leader.
     pub(super) leader: Option<Leader>,
+    /// The HTTP request for the `read` operation.
     read: Option<Request>,
+    /// The HTTP request for the `write` operation.
     write: Option<Request>,
+    /// The HTTP request that deletes a key. Default: `[write]` with the value `null`.
     delete: Option<Request>,
+    /// The HTTP request for the `cas` operation.
     cas: Option<Request>,
+    /// The HTTP request for the `append` operation.
     append: Option<Request>,
+    /// The HTTP request for the `add` operation.
     add: Option<Request>,
+    /// The HTTP request for the `increment` operation.
     increment: Option<Request>,
+    /// The HTTP request for the `txn` operation.
     txn: Option<Request>,
 }
 
@@ -143,11 +172,18 @@ pub(super) struct File {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Request {
+    /// The method and target, as in `GET /kv/{key}`. Keys, values and versions in the target are
+    /// percent-encoded.
     pub(super) request: RequestLine<OperationScope>,
+    /// The request body. With the workload option `value-size`, the JSON value is padded with
+    /// spaces.
     pub(super) body: Option<Template<OperationScope>>,
+    /// Headers of this request, as in `{ If-Match = "{version}" }`.
     #[serde(default)]
     pub(super) headers: Headers,
-    /// The location of the value in the response.
+    /// The location of the value in the response: a JSON Pointer such as `/data/value` or
+    /// `/kvs/0/value|base64`, or `header NAME`. Default: the whole body. The result of a custom
+    /// write with an empty response is its argument.
     #[serde(default)]
     pub(super) value: Pointer,
     /// The location of the version in the response.

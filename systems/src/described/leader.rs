@@ -31,11 +31,14 @@ const REUSE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Leader {
     request: Option<RequestLine<MemberScope>>,
     body: Option<Template<MemberScope>>,
+    /// A command that prints the response. It times out after 3 s, and a slow command is run less
+    /// often.
     pub(super) run: Option<Template<MemberScope>>,
+    /// A query whose first value, which must be text, is the response.
     pub(super) sql: Option<String>,
     /// An operation of the client program.
     pub(super) operation: Option<String>,
-    /// The role whose nodes elect a leader.
+    /// The role whose nodes elect a leader. Default: all nodes are queried.
     pub(super) role: Option<String>,
     /// The condition that the leader's response satisfies.
     is: Condition,

@@ -16,15 +16,24 @@ pub(super) const NODES_MAX: u32 = 32;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Role {
+    /// The role's name. `{role:NAME}` lists its nodes; append `|address`, `|host`, `|hostname`,
+    /// `|node`, `|number` or `|port` to choose the format.
     pub(super) name: String,
+    /// The number of nodes. Default: 1.
     #[serde(default = "default_count", deserialize_with = "count")]
     pub(super) count: u16,
     pub(super) start: Template<NodeScope>,
+    /// Overrides the top-level field for this role.
     pub(super) init: Option<Template<NodeScope>>,
+    /// Overrides the top-level field for this role.
     pub(super) port: Option<u16>,
+    /// Overrides the top-level field for this role.
     pub(super) ready: Option<RequestLine<MemberScope>>,
+    /// Overrides the top-level field for this role.
     pub(super) member: Option<Template<MemberScope>>,
+    /// Overrides the top-level field for this role.
     pub(super) image: Option<String>,
+    /// Overrides the top-level field for this role.
     pub(super) run_as_root: Option<bool>,
     /// Whether clients talk to this role's nodes. If no role sets this, they talk to the last role.
     #[serde(default)]
@@ -35,6 +44,7 @@ pub(super) struct Role {
     /// Steps to run after this role has started and before the next one starts.
     #[serde(default)]
     pub(super) setup: Vec<Step>,
+    /// Overrides the top-level field for this role.
     pub(super) after_restart: Option<Vec<Step>>,
 }
 

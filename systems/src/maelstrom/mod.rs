@@ -16,6 +16,13 @@
 //! | `observations` | acknowledged writes, and how long they took to propagate |
 //! | `successes` | rules on how many operations must succeed |
 //! | `stricter` | advice on violations that Maelstrom does not check for |
+//!
+//! As in Maelstrom, `lww-kv` has two replicas that never merge and ignores `create_if_not_exists`,
+//! and services do not respond to unknown requests. Bodies pass between nodes byte for byte. `null`
+//! counts as an empty list, and a negative committed offset as 0. Messages to a node are held until
+//! it has written its first message, for at most five seconds. A request forwarded with a client's
+//! name in `src` counts as a client message: it has no latency and crosses partitions. A single
+//! node runs without faults and is not checked for convergence.
 
 mod client;
 mod command;

@@ -80,11 +80,15 @@ impl Rules {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ExpectedExit {
+    /// The process exited with this status.
     pub(crate) status: Option<u8>,
+    /// The process was terminated by this signal, such as `SIGABRT`.
     #[serde(default, deserialize_with = "signal")]
     pub(crate) signal: Option<i32>,
+    /// This fault affects the node, or did in the last 10 s: `partition` (any link fault), `pause`
+    /// (also a slow CPU), `clock`, `full-disk`, `low-memory`, `damaged-files` or `membership`.
     pub(crate) during: Option<Circumstance>,
-    /// A pattern that a line near the end of the log must match.
+    /// A line in the last 32 KiB of the node's log matches this regular expression.
     pub(crate) log: Option<Pattern>,
 }
 

@@ -148,7 +148,7 @@ fn compare(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn 
                 format!("{}{ratio}, {:.1} MB", seconds(cost.seconds), cost.bytes as f64 / 1e6)
             }));
         }
-        writeln!(rows, "| {operations} | {} |", cells.join(" | "))?;
+        writeln!(rows, "| {} | {} |", thousands(operations), cells.join(" | "))?;
     }
     Ok(rows)
 }
@@ -298,4 +298,13 @@ fn memory_status(name: &str) -> Result<u64, Box<dyn Error>> {
     let line =
         status.lines().find_map(|line| line.strip_prefix(name)).ok_or("memory field not found")?;
     Ok(line.trim().trim_end_matches("kB").trim().parse::<u64>()? << 10)
+}
+
+/// Formats `number` with a comma between groups of three digits.
+fn thousands(number: impl std::fmt::Display) -> String {
+    let mut text = number.to_string();
+    for index in (1..text.len()).rev().skip(2).step_by(3) {
+        text.insert(index, ',');
+    }
+    text
 }

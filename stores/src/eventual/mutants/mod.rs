@@ -1,7 +1,7 @@
 //! Planted bugs and controls of the eventual store.
 //!
 //! The store does not claim linearizability, so a non-linearizable history does not indicate a bug.
-//! Its guarantees are listed in `docs/eventual.md`: replicas converge; an acknowledged write is
+//! Its guarantees are listed in `docs/stores.md`: replicas converge; an acknowledged write is
 //! superseded only by a write that saw it (or, under last-writer-wins, by a later one); sessions
 //! never lose sight of versions that they have seen; overlapping quorums read the latest writes;
 //! and deleted keys stay deleted.

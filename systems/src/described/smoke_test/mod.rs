@@ -3,6 +3,9 @@
 //!
 //! Behaviour that could be a bug in the store is not an error here. If a compare-and-set with a
 //! wrong expected value reports success and really takes effect, the run will report it.
+//!
+//! The smoke test uses the key `rehearsal`, moves 1 between two accounts and back, and drains the
+//! queue. Only `cas` may always fail.
 
 mod collections;
 pub(super) mod custom;
