@@ -20,6 +20,9 @@ use crate::run::run_dir::RunDir;
 #[doc(hidden)]
 pub use crate::deprecated::renamed::results::*;
 
+/// Start of the entry in [`Results::figures`] that says where the nodes' data was saved.
+pub const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
+
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Results {

@@ -115,7 +115,9 @@ fn entries(category: Category) -> Vec<(String, String)> {
             let describe = |(name, operations): (&str, &[&str])| pair(name, &operations.join(", "));
             let transactions =
                 super::check::transaction_models().map(|name| pair(name, "transactions"));
-            objects.chain(collections).map(describe).chain(transactions).collect()
+            let visibility = ["comments", "sequential"]
+                .map(|name| pair(name, "the order in which writes become visible"));
+            objects.chain(collections).map(describe).chain(transactions).chain(visibility).collect()
         }
     }
 }

@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use rashomon_nemesis::Node;
+use crate::results::NODE_DATA_NOTE;
 
 use super::run_dir::RunDir;
 
@@ -35,7 +36,7 @@ impl NodeData {
                 }
             }
         }
-        (!self.0.is_empty()).then(|| format!("the nodes' data is kept in nodes/*/data{problems}"))
+        (!self.0.is_empty()).then(|| format!("{NODE_DATA_NOTE}{problems}"))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{client_name, unclaimed};
 use rashomon_checker::explain::diagram::{self, Bar, Style};
 use rashomon_harness::figures::size;
 use rashomon_harness::guarantees::{Status, LINEARIZABLE, Row};
-use rashomon_harness::results::{Coverage, Finding, OperationLine, Results, VerdictKind};
+use rashomon_harness::results::{Coverage, NODE_DATA_NOTE, Finding, OperationLine, Results, VerdictKind};
 use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
 use rashomon_nemesis::verbs;
 
@@ -55,7 +55,7 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
         field(out, "documented", warning)?;
     }
     for (index, figure) in results.figures.iter().enumerate() {
-        field(out, if index == 0 { "measured" } else { "" }, figure)?;
+        field(out, figure_label(index, figure), figure)?;
     }
     if let Some(signal) = &results.stopped_by {
         field(out, "stopped", &format!("early, by {signal}"))?;
@@ -121,6 +121,15 @@ fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
 
 /// Maximum number of faults that are listed individually.
 const MAX_FAULTS_LISTED: usize = 20;
+
+/// Returns the label of the entry at `index` in [`Results::figures`].
+pub(super) fn figure_label(index: usize, figure: &str) -> &'static str {
+    match index {
+        _ if figure.starts_with(NODE_DATA_NOTE) => "data",
+        0 => "measured",
+        _ => "",
+    }
+}
 
 /// Formats the kinds of fault that were injected: `cut 2 times, kill`.
 pub(super) fn kinds(coverage: &Coverage) -> String {

@@ -135,7 +135,7 @@ fn footer(results: &Results, look: &Look) -> String {
     }
     for (index, figure) in results.figures.iter().enumerate() {
         if look.detail == Detail::Normal {
-            text += &look.field(Ink::Name, if index == 0 { "measured" } else { "" }, figure);
+            text += &look.field(Ink::Name, details::figure_label(index, figure), figure);
         }
     }
     text + &next_steps(results, look)
