@@ -26,8 +26,8 @@ pub fn simulate(
     candidates: &[Candidate],
     place: Option<&Path>,
 ) -> Result<Vec<StoreSummary>, Failure> {
-    let (standings, unsaved) = simulate_all(shared, candidates, place)?;
-    unsaved.into_iter().next().map_or(Ok(standings), Err)
+    let (summaries, unsaved) = simulate_all(shared, candidates, place)?;
+    unsaved.into_iter().next().map_or(Ok(summaries), Err)
 }
 
 /// Like [`simulate`], but returns errors from saving together with the results, so that they cannot
@@ -37,7 +37,7 @@ pub(crate) fn simulate_all(
     candidates: &[Candidate],
     place: Option<&Path>,
 ) -> Result<(Vec<StoreSummary>, Vec<Failure>), Failure> {
-    let (mut standings, mut unsaved) = (Vec::new(), Vec::new());
+    let (mut summaries, mut unsaved) = (Vec::new(), Vec::new());
     let threads = thread::available_parallelism().map_or(1, usize::from);
     for candidate in candidates {
         let run = |seed: u64| {
@@ -65,9 +65,9 @@ pub(crate) fn simulate_all(
         {
             return Err(error);
         }
-        standings.push(summary.finished(shared));
+        summaries.push(summary.finished(shared));
     }
-    Ok((standings, unsaved))
+    Ok((summaries, unsaved))
 }
 
 fn save(run: &mut CheckedRun, directory: &Path) -> Result<(), Failure> {

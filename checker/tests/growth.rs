@@ -16,13 +16,13 @@ use rashomon_checker::linearizability::{self, Limit};
 use rashomon_checker::transactions::{self, Answer, Isolation, Options, Report};
 use rashomon_checker::verdict::ModelChoice;
 
-use script::{Plant, Script};
+use script::{HistoryBuilder, Placement};
 use workloads::Anomaly;
 
 /// Checks 1,000 register transactions with 500 bytes of memory each, and verifies the witnesses for
 /// prefix consistency and stronger levels.
-fn check(plant: Plant, anomaly: Anomaly, crashes: bool, up_to: Isolation) -> Report {
-    let mut script = Script::new(1_000, plant);
+fn check(plant: Placement, anomaly: Anomaly, crashes: bool, up_to: Isolation) -> Report {
+    let mut script = HistoryBuilder::new(1_000, plant);
     script.crashes = crashes;
     workloads::store(&mut script, false, anomaly);
     let history = transactions::read_bytes(script.finish().as_bytes(), "history").unwrap();
@@ -40,7 +40,7 @@ fn answer(report: &Report, level: &str) -> Answer {
 
 #[test]
 fn stale_reads_leave_plain_serializability_decided() {
-    for (plant, crashes) in [(Plant::Many, true), (Plant::ManyOld, false)] {
+    for (plant, crashes) in [(Placement::Many, true), (Placement::ManyOld, false)] {
         let stale = Anomaly::StaleRead { in_session: true };
         let report = check(plant, stale, crashes, Isolation::Serializable);
         assert_eq!(answer(&report, "serializable"), Answer::Valid, "{report}");
@@ -51,7 +51,7 @@ fn stale_reads_leave_plain_serializability_decided() {
 #[test]
 fn plain_causal_consistency_needs_no_vector_clocks() {
     let violation = Anomaly::Transactions(&["w x 1", "r x 1, w y 1", "r y 1, r x"]);
-    let report = check(Plant::Late, violation, false, Isolation::Causal);
+    let report = check(Placement::Late, violation, false, Isolation::Causal);
     assert_eq!(answer(&report, "strict-read-uncommitted"), Answer::Valid);
     assert_eq!(answer(&report, "read-atomic"), Answer::Valid);
     let violation = report.violation("causal".parse().unwrap()).unwrap();
@@ -63,7 +63,7 @@ fn plain_causal_consistency_needs_no_vector_clocks() {
 
 #[test]
 fn a_late_violation_of_a_lock_has_a_short_counterexample() {
-    let mut script = Script::new(2_000, Plant::Late);
+    let mut script = HistoryBuilder::new(2_000, Placement::Late);
     models::lock(&mut script);
     let history = script.finish();
     for model in ["mutex", "owner-lock"] {
@@ -79,7 +79,7 @@ fn a_late_violation_of_a_lock_has_a_short_counterexample() {
 
 #[test]
 fn a_late_stale_read_among_crashes_has_a_short_counterexample() {
-    let mut script = Script::new(8_000, Plant::Late);
+    let mut script = HistoryBuilder::new(8_000, Placement::Late);
     script.crashes = true;
     models::register(&mut script, true);
     let limits = linearizability::Options {

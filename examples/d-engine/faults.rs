@@ -10,8 +10,8 @@ use d_engine::{
 };
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::Attempt;
 use rashomon_harness::results::VerdictKind;
+use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;

@@ -12,7 +12,7 @@ use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Snapshots
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::observe::mutants::Bug;
 use rashomon_stores::replica::NodeId;
-use rashomon_stores::witness::{InvariantViolation, InvariantChecker};
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
 
 use super::core::{INITIAL_BALANCE, Message, Tokens};
 
@@ -92,16 +92,16 @@ impl InvariantChecker<Tokens> for Auditor {
     fn cut(&mut self, cut: &Cut<Tokens, Message>) -> Result<(), InvariantViolation> {
         let expected = cut.parts.len() as u64 * INITIAL_BALANCE;
         let number = cut.snapshot;
-        let breach = |message: String| Err(InvariantViolation::new("conservation", message));
+        let violation = |message: String| Err(InvariantViolation::new("conservation", message));
         let ledgers = Auditor::total_from_ledgers(cut);
         if ledgers != expected {
-            return breach(format!(
+            return violation(format!(
                 "snapshot {number} has {ledgers} tokens in balances and pending transfers, not {expected}"
             ));
         }
         let (channels, in_flight) = Auditor::total_from_channels(cut);
         if self.fault_free && channels != expected {
-            return breach(format!(
+            return violation(format!(
                 "snapshot {number} has {channels} tokens in balances and channels, not {expected}"
             ));
         }
@@ -130,7 +130,7 @@ impl Subject for Bank {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Audit {
     /// Description of the invariant violation, if any.
-    pub(crate) breach: Option<String>,
+    pub(crate) violation: Option<String>,
     /// Event counters of the run, by name.
     pub(crate) seen: Vec<(&'static str, u64)>,
 }
@@ -163,8 +163,8 @@ pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
     let snapshots = Some(Snapshots { every: Duration::from_millis(400), bug });
     let options = RecordOptions { snapshots, ..RecordOptions::NOTHING };
     let recorded = Bank { fault_free }.simulate(&scenario, options)?;
-    let breach = recorded.breach.map(|breach| breach.to_string());
-    Ok(Audit { breach, seen: recorded.sightings })
+    let violation = recorded.breach.map(|it| it.to_string());
+    Ok(Audit { violation, seen: recorded.sightings })
 }
 
 /// Simulates `seeds` on all CPUs. Returns the violations in seed order, and the summed counters.
@@ -183,7 +183,7 @@ pub(crate) fn audit_all(
                 return Ok(audits);
             }
             let audit = audit(seed, bug)?;
-            if stop_at_first && audit.breach.is_some() {
+            if stop_at_first && audit.violation.is_some() {
                 end.fetch_min(seed, Ordering::Relaxed);
             }
             audits.push((seed, audit));
@@ -198,7 +198,7 @@ pub(crate) fn audit_all(
     });
     for audits in results {
         for (seed, audit) in audits? {
-            violations.extend(audit.breach.map(|breach| (seed, breach)));
+            violations.extend(audit.violation.map(|violation| (seed, violation)));
             for (name, count) in audit.seen {
                 match sum.seen.iter_mut().find(|(known, _)| *known == name) {
                     Some((_, sum)) => *sum += count,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::cause::Cause;
 use crate::figures::count;
 use crate::format1;
-use crate::guarantees::{self, Status, LINEARIZABLE, Row};
+use crate::guarantees::{self, LINEARIZABLE, Row, Status};
 use crate::plan::Plan;
 use crate::run::Recovery;
 use crate::run::fault_log::{FaultSpan, LeaderChange, MemoryUse};

@@ -7,7 +7,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use rashomon_harness::campaign::{
-    Cell, Counts, InconclusiveRuns, Ending, Kind, Past, Record, Row, Shard, Summary, Trend,
+    Cell, Counts, Ending, InconclusiveRuns, Kind, Past, Record, Row, Shard, Summary, Trend,
 };
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
@@ -93,8 +93,8 @@ pub fn table(cells: &[Row]) -> String {
 pub fn text(summary: &Summary, place: &str) -> String {
     let mut out = format!("\n{}\n{LEGEND}", table(&summary.cells));
     // Writing to a string cannot fail.
-    for doubt in &summary.doubts {
-        let _ = write!(out, "\n{}", self::doubt(doubt));
+    for inconclusive in &summary.doubts {
+        let _ = write!(out, "\n{}", self::inconclusive(inconclusive));
     }
     for past in &summary.past {
         let _ = write!(out, "\n{}", self::past(past));
@@ -183,21 +183,21 @@ fn kind(kind: &Kind, place: &str) -> String {
 }
 
 /// Returns the heading for a group of runs without a verdict.
-pub(crate) fn undecided_title(doubt: &InconclusiveRuns) -> String {
-    let outcome = match doubt.ending {
+pub(crate) fn undecided_title(inconclusive: &InconclusiveRuns) -> String {
+    let outcome = match inconclusive.ending {
         Ending::Infrastructure => "could not be set up",
         Ending::Bug => "hit a bug in rashomon",
         _ => "without a verdict",
     };
-    format!("{}: {} {outcome}", doubt.system, many(doubt.runs as usize, "run"))
+    format!("{}: {} {outcome}", inconclusive.system, many(inconclusive.runs as usize, "run"))
 }
 
-fn doubt(doubt: &InconclusiveRuns) -> String {
-    let first = &doubt.first;
+fn inconclusive(inconclusive: &InconclusiveRuns) -> String {
+    let first = &inconclusive.first;
     let why = short(&first.why);
     format!(
         "{}\n{:11}{}, seed {}: {why}\n{:11}{}\n",
-        undecided_title(doubt),
+        undecided_title(inconclusive),
         "first",
         first.workload,
         first.seed,
@@ -242,8 +242,8 @@ pub fn markdown(summary: &Summary) -> String {
         let _ =
             write!(out, "\n- **violation{trend}**: {}\n{}", cell(&title), fenced("why", &details));
     }
-    for doubt in &summary.doubts {
-        let _ = write!(out, "\n- {}", cell(&self::doubt(doubt)));
+    for inconclusive in &summary.doubts {
+        let _ = write!(out, "\n- {}", cell(&self::inconclusive(inconclusive)));
     }
     for past in &summary.past {
         let _ = write!(out, "\n- {}", cell(&self::past(past)));

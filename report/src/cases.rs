@@ -224,7 +224,8 @@ mod tests {
         ];
         let mut cases = cases().to_vec();
         cases.extend(
-            [CaseOutcome::Error, CaseOutcome::Skipped].map(|ending| Case { ending, ..cases[1].clone() }),
+            [CaseOutcome::Error, CaseOutcome::Skipped]
+                .map(|ending| Case { ending, ..cases[1].clone() }),
         );
         let xml =
             junit(&[Suite { name: "<a>", cases: &cases }, Suite { name: "empty", cases: &[] }]);

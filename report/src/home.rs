@@ -297,7 +297,8 @@ mod tests {
         let text = table(&[&one, &other], 1_240);
         let line = "4 min  violation  raft with stale-read  register     7       2,407  stale read (linearizable)  a";
         assert_eq!(text.lines().nth(1), Some(line), "{text}");
-        let has = |words: &str| one.matches(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        let has =
+            |words: &str| one.matches(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
         assert!(has("Violation raft 7") && !has("valid paxos"));
     }
 }

@@ -3,7 +3,7 @@
 //! A counterexample to such a guarantee is behaviour that the store allows. It never affects the
 //! verdict, so it must not read like a failure: the guarantee is "not met", never "violated".
 
-use rashomon_harness::guarantees::{Status, LINEARIZABLE, Row};
+use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
 use rashomon_harness::results::VerdictKind;
 
 /// Returns the result of checking a guarantee, in one or two words.

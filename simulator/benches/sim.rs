@@ -76,8 +76,9 @@ impl Simulated for EventCounter {
 /// checkpoints.
 fn measure_shrinking(bug: &str) {
     let settings = Settings { bug: Some(bug.to_owned()), ..settings("raft") };
-    let runs = SEEDS
-        .filter_map(|seed| run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING).ok());
+    let runs = SEEDS.filter_map(|seed| {
+        run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING).ok()
+    });
     for run in runs.filter(|run| Symptom::of(run).is_some()).take(2) {
         let [slow, fast] = [false, true].map(|has_checkpoints| {
             let (system, started) =

@@ -120,7 +120,9 @@ impl Client {
         let ClientOptions { retries_safe, is_sessionless, values, .. } = self.options;
         let session = Session { client: self.session.clone(), sequence: self.sequence };
         let retry = RetryState::new(self.home, self.nodes, spec.is_read());
-        let retry = retry.with_max_node(NODES_MAX).retry_indeterminate_writes(retries_safe && !is_sessionless);
+        let retry = retry
+            .with_max_node(NODES_MAX)
+            .retry_indeterminate_writes(retries_safe && !is_sessionless);
         let request = request(&spec, (!is_sessionless).then_some(session));
         let mut request = request.expect("the store supports the workload's operations");
         values.encode(&mut request);

@@ -137,7 +137,7 @@ pub(super) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, String> {
 fn toggle_guarded() {
     // Only this thread writes the counter, so a load and a store suffice.
     THREAD_STATE.with(|state| {
-        state.transitions.store(state.transitions.load(Ordering::Relaxed) + 1, Ordering::Relaxed)
+        state.transitions.store(state.transitions.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     });
     GUARDED.set(!GUARDED.get());
 }

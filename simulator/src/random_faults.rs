@@ -210,7 +210,8 @@ impl FromStr for RandomFault {
 
 fn parse_interval(text: &str) -> Result<u64, ParseRandomFaultError> {
     const MAX_INTERVAL: u64 = 3_600_000 * MILLISECOND;
-    let time = text.parse::<TextDuration>().ok().and_then(|time| u64::try_from(time.0.as_nanos()).ok());
+    let time =
+        text.parse::<TextDuration>().ok().and_then(|time| u64::try_from(time.0.as_nanos()).ok());
     time.filter(|time| (MILLISECOND..=MAX_INTERVAL).contains(time))
         .ok_or_else(|| ParseRandomFaultError::Time(text.to_owned()))
 }

@@ -158,7 +158,11 @@ fn is_violation(run: &CheckedRun) -> bool {
 /// clients also saw an anomaly.
 fn has_violation(run: &CheckedRun, violation: &str) -> bool {
     Symptom::of(run).is_some_and(|symptom| symptom.to_string() == violation)
-        || run.recorded.breach.as_ref().is_some_and(|breach| breach.invariant == violation)
+        || run
+            .recorded
+            .breach
+            .as_ref()
+            .is_some_and(|invariant_violation| invariant_violation.invariant == violation)
 }
 
 /// Returns the kind of violation in stored results, in the text form of a [`Symptom`].

@@ -13,7 +13,7 @@ use rashomon_harness::retry::{Next, RETRY_DELAY};
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::recorder::Entry;
 use rashomon_harness::run::{
-    self as harness, Alarm, Effect, Input, Verbosity, Query, Recovery, Worker, fault_log,
+    self as harness, Alarm, Effect, Input, Query, Recovery, Verbosity, Worker, fault_log,
     nanoseconds,
 };
 use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
@@ -525,7 +525,8 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         for FaultEvent { node, fault, change } in std::mem::take(&mut self.world.fault_events) {
             match change {
                 FaultChange::Started(sentence) => {
-                    let id = self.run.record_random_fault(now, fault.name(), Node(node.0), &sentence);
+                    let id =
+                        self.run.record_random_fault(now, fault.name(), Node(node.0), &sentence);
                     self.random_faults.push((node, fault, id));
                     while let Some(Effect::Record(entry)) = self.run.next_effect() {
                         self.record(entry);

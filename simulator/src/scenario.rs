@@ -19,7 +19,7 @@ use rashomon_harness::script::Script;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, TextDuration, Schedule, UnknownNode};
+use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, Schedule, TextDuration, UnknownNode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::environment::{Environment, draw_kinds, scheduled};

@@ -64,7 +64,7 @@ impl Symptom {
         if results.recovery.missing.is_some() {
             return Some(Symptom::Stuck);
         }
-        run.recorded.breach.as_ref().map(|breach| Symptom::Breach(breach.invariant))
+        run.recorded.breach.as_ref().map(|violated| Symptom::Breach(violated.invariant))
     }
 }
 

@@ -4,7 +4,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::{Profile, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds};
-use rashomon_stores::catalogue::{Store, UnknownName};
+use rashomon_stores::catalogue::UnknownName;
 use rashomon_stores::replica::Replica;
 use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::witness::{InvariantChecker, NoInvariants};

@@ -102,7 +102,7 @@ impl Values {
         match output {
             _ if self.is_plain() => {}
             Output::Value(value) | Output::Cas { current: value, .. } => {
-                *value = self.decode_value(value)
+                *value = self.decode_value(value);
             }
             Output::Reads(values) | Output::Siblings(values) => {
                 values.iter_mut().for_each(|value| *value = self.decode_value(value));

@@ -15,6 +15,7 @@ use rashomon_harness::results::{MessageLine, VerdictKind};
 use rashomon_harness::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 
+use super::labels;
 use super::scenario::ScenarioFile;
 use super::suspects::likely_causes;
 use super::system::{SimError, Simulated, Stores};
@@ -122,12 +123,14 @@ fn check(
     let results = &mut judged.results;
     // A shrunk scenario has only a few operations, all of which a correct store may reject, so it
     // relies on the final reads and the invariants. It must pass once the bug is fixed.
-    if results.untested && (judged.history.working_operations().count() as u64) < Outcomes::MIN_ATTEMPTS {
+    if results.untested
+        && (judged.history.working_operations().count() as u64) < Outcomes::MIN_ATTEMPTS
+    {
         results.waive(FindingKind::NoReads);
         results.waive(FindingKind::NoWrites);
     }
     if let Some(violation) = &recorded.breach {
- let mut message = format!("{}: {}", labels::invariant(violation.invariant), violation.what);
+        let mut message = format!("{}: {}", labels::invariant(violation.invariant), violation.what);
         if let Some(cause) = &mut results.cause {
             cause.add_invariant_violation(&message, likely_causes(violation));
         }

@@ -197,21 +197,21 @@ fn compare(
     let directory =
         directory.map_err(|error| format!("cannot create a directory in {out}: {error}"))?;
     let place = directory.path();
-    let manner = if arguments.sim { Mode::Sim } else { Mode::Live };
-    let (standings, mut exit) = match manner {
+    let mode = if arguments.sim { Mode::Sim } else { Mode::Live };
+    let (summaries, mut exit) = match mode {
         Mode::Sim => {
             let simulated = simulate_all(&shared, candidates, Some(place));
-            let (standings, unsaved) = simulated.map_err(|error| error.to_string())?;
+            let (summaries, unsaved) = simulated.map_err(|error| error.to_string())?;
             unsaved.iter().for_each(|error| print_error(&**error, None));
-            (standings, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
+            (summaries, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
         }
         Mode::Live => live(arguments, &shared, candidates, place)?,
     };
-    if standings.is_empty() {
+    if summaries.is_empty() {
         return Ok(exit);
     }
     let reproduce = command(arguments, &shared);
-    let comparison = Comparison::new(manner, shared, reproduce, standings);
+    let comparison = Comparison::new(mode, shared, reproduce, summaries);
     let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
     let look = look();
     let mut text = text(&comparison, &look);
@@ -244,7 +244,7 @@ fn live(
 ) -> Result<(Vec<StoreSummary>, Exit), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (signals, stop) = runtime.block_on(async { Signals::listen() });
-    let (mut standings, mut worst) = (Vec::new(), Exit::Valid);
+    let (mut summaries, mut worst) = (Vec::new(), Exit::Valid);
     for (store, candidate) in arguments.stores.iter().zip(candidates) {
         let mut summary = StoreSummary::new(candidate, shared.workload);
         for seed in shared.seeds().take_while(|_| !*stop.borrow()) {
@@ -263,10 +263,10 @@ fn live(
             summary.add(MeasuredRun::new(finished.judged));
         }
         if !summary.runs.is_empty() {
-            standings.push(summary.finished(shared));
+            summaries.push(summary.finished(shared));
         }
     }
-    Ok((standings, signals.exit().map_or(worst, |signal| signal.worst(worst))))
+    Ok((summaries, signals.exit().map_or(worst, |signal| signal.worst(worst))))
 }
 
 /// Returns the command that repeats the comparison.

@@ -84,7 +84,7 @@ pub(super) fn run(arguments: &DoctorArguments) -> Exit {
 
 fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
     heal::after_killed_doctors(|actions| {
-        write_stderr(&format!("left by an earlier run: {actions}"))
+        write_stderr(&format!("left by an earlier run: {actions}"));
     });
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {

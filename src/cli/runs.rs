@@ -37,7 +37,8 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
         return no_runs(&arguments.out);
     }
     let runs = readable_runs(&arguments.out);
-    let matching: Vec<&Entry> = runs.iter().filter(|entry| entry.matches(&arguments.words)).collect();
+    let matching: Vec<&Entry> =
+        runs.iter().filter(|entry| entry.matches(&arguments.words)).collect();
     if arguments.json {
         print_json(&matching);
         return Exit::Valid;

@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_nemesis::parse_duration;
-use rashomon_stores::node::{PartBody, InFlightMessage};
+use rashomon_stores::node::{InFlightMessage, PartBody};
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use serde::Serialize;
 
 use super::{print_error, print_json, print_text};
 use crate::exit::Exit;
-use rashomon_systems::builtin::snapshot::{SnapshotError, addresses, converged, missing_members, take};
+use rashomon_systems::builtin::snapshot::{
+    SnapshotError, addresses, converged, missing_members, take,
+};
 
 /// Take a consistent snapshot of a running cluster's nodes and in-flight messages
 #[derive(Debug, Args)]

@@ -16,7 +16,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::cause::Cause;
-use rashomon_harness::guarantees::{Status, Row};
+use rashomon_harness::guarantees::{Row, Status};
 use rashomon_harness::results::VerdictKind;
 use rashomon_nemesis::ParseError;
 use rashomon_simulator::choices::{ANY, Choices};
@@ -24,7 +24,7 @@ use rashomon_simulator::environment::supported_kinds;
 use rashomon_simulator::system::{Simulated, Stores, StoresWithoutInvariants};
 use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings};
-use rashomon_stores::catalogue::{Mutant, BugSymptom, Store};
+use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
 use rashomon_systems::builtin;
 use serde::Serialize;
 
@@ -246,7 +246,11 @@ type SeedResult = Result<(u64, Option<Detection>), SeedError>;
 /// Runs `seed` without invariants, and checks the client history for a violation of `guarantee`, or
 /// of any claimed guarantee if `None`.
 fn find_anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> SeedResult {
-    let run = run_scenario(&StoresWithoutInvariants, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
+    let run = run_scenario(
+        &StoresWithoutInvariants,
+        Scenario::generate(seed, settings),
+        RecordOptions::NOTHING,
+    )?;
     Ok((run.recorded.virtual_ns, seen_by_clients(&run, guarantee)))
 }
 
@@ -266,7 +270,9 @@ pub fn is_visible_to_clients(run: &CheckedRun, guarantee: Option<&str>) -> bool 
 fn seen_by_clients(run: &CheckedRun, guarantee: Option<&str>) -> Option<Detection> {
     let results = &run.judged.results;
     let is_match = |row: &&Row| {
-        row.given && row.verdict == Status::Violated && guarantee.is_none_or(|it| it == row.guarantee)
+        row.given
+            && row.verdict == Status::Violated
+            && guarantee.is_none_or(|it| it == row.guarantee)
     };
     let row = results.guarantees.iter().find(is_match)?;
     let shown = results.cause_of(row);
@@ -279,9 +285,9 @@ fn find_invariant_violation(settings: &Settings, seed: u64) -> SeedResult {
     let scenario = Scenario::generate(seed, settings);
     let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING);
     let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
-    let detection = recorded.breach.map(|breach| Detection {
-        shown: breach.invariant.to_owned(),
-        sentence: breach.to_string(),
+    let detection = recorded.breach.map(|violated| Detection {
+        shown: violated.invariant.to_owned(),
+        sentence: violated.to_string(),
         operations: None,
     });
     Ok((recorded.virtual_ns, detection))
@@ -317,7 +323,7 @@ fn first_invariant_violation(
     let try_seed = |seed| {
         let recorded = Stores.simulate(&Scenario::generate(seed, settings), RecordOptions::NOTHING);
         let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
-        Ok((recorded.virtual_ns, recorded.breach.map(|breach| breach.invariant)))
+        Ok((recorded.virtual_ns, recorded.breach.map(|violated| violated.invariant)))
     };
     Ok(lowest_seed(Bounds { last, ..bounds }, try_seed)?.caught)
 }

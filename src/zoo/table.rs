@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use rashomon_stores::catalogue::{Mutant, BugSymptom};
 use rashomon_simulator::labels;
+use rashomon_stores::catalogue::{BugSymptom, Mutant};
 
 use super::Report;
 
@@ -44,7 +44,8 @@ pub fn render(reports: &[Report], control_seeds: u64) -> String {
 
 fn row(report: &Report) -> [String; 8] {
     let operations = report.operations.map_or("-".to_owned(), |count| count.to_string());
-    let invariant = report.invariant.map(|(seed, name)| format!("{}, seed {seed}", labels::invariant(name)));
+    let invariant =
+        report.invariant.map(|(seed, name)| format!("{}, seed {seed}", labels::invariant(name)));
     [
         report.mutant.name.to_owned(),
         report.seeds.to_string(),

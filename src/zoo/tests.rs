@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use rashomon_harness::cause::suspects;
-use rashomon_harness::guarantees::{first_violated, first_certain_violation};
+use rashomon_harness::guarantees::{first_certain_violation, first_violated};
 use rashomon_harness::judge::{Scope, judge_events};
 use rashomon_simulator::verdict::run_seed;
 
@@ -90,7 +90,7 @@ const RARE: &[&str] = &[
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn mutants_are_caught_from_the_client_history() {
     assert!(RARE.iter().all(|name| !entry(name).is_control()));
-    let is_shown = |shows| matches!(shows, Shows::Anomaly(_) | Shows::Broken(_));
+    let is_shown = |shows| matches!(shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_));
     let shown = entries().filter(|(_, mutant)| is_shown(mutant.shows));
     let quick: Vec<_> = shown.filter(|(_, mutant)| !RARE.contains(&mutant.name)).collect();
     // Finds one mutant. Returns its name and reported cause if that cause misses the mechanism.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
 use rashomon_nemesis::{
-    Action, LinkImpact, InjectError, Injector, KeptFaults, Network, Node, Outcome, Part, Shutdown,
+    Action, InjectError, Injector, KeptFaults, LinkImpact, Network, Node, Outcome, Part, Shutdown,
 };
 
 use crate::monitor::{Circumstance, Monitor};
@@ -180,7 +180,9 @@ impl<W: Network> Faults<W> {
                 // faults always count.
                 let may_keep_running = !W::HEARD && node_fault.part() == Part::Disk;
                 let was_affected = |node| {
-                    !node_fault.exhausts_resource() || may_keep_running || outcome.restarted.contains(node)
+                    !node_fault.exhausts_resource()
+                        || may_keep_running
+                        || outcome.restarted.contains(node)
                 };
                 (effect.ailing.iter().any(was_affected), format!("{effect}; {outcome}"))
             }

@@ -223,7 +223,7 @@ fn only_claimed_guarantees_cause_violations() {
         "{}",
         run.full_output()
     );
-    assert!(run.stdout.contains("violated   linearizable in "), "{}", run.full_output());
+    assert!(run.stdout.contains("not met    linearizable in "), "{}", run.full_output());
     let one = sim(&dir, &[&store[..], &["--seed", "1", "--verbose"]].concat());
     assert!(
         one.stdout.contains("is not linearizable, which the store does not claim"),

@@ -49,9 +49,11 @@ fn a_seed_reproduces_its_snapshots() {
     for seed in [3, 4] {
         let runs = [0, 1].map(|_| audit::audit(seed, None).expect("the simulation runs"));
         assert_eq!(runs[0].seen, runs[1].seen);
-        assert!(runs[0].breach.is_none() && audit::is_fault_free(seed) == (seed == 4));
+        assert!(runs[0].violation.is_none() && audit::is_fault_free(seed) == (seed == 4));
     }
     let violations =
         [0, 1].map(|_| audit::audit(4, Some(Bug::ChannelForgotten)).expect("the simulation runs"));
-    assert!(violations[0].breach.is_some() && violations[0].breach == violations[1].breach);
+    assert!(
+        violations[0].violation.is_some() && violations[0].violation == violations[1].violation
+    );
 }

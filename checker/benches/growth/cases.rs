@@ -9,7 +9,7 @@ use rashomon_checker::verdict::guarantees::Guarantees;
 
 use crate::guarantees::{self, Bug, FLIP, STORE_BUFFER, THIN_AIR, TWO_ORDERS};
 use crate::models::{self, Next};
-use crate::script::{Placement, HistoryBuilder};
+use crate::script::{HistoryBuilder, Placement};
 use crate::transactions::{self, Anomaly};
 use crate::txn_store;
 
@@ -29,9 +29,16 @@ type Workload = Rc<dyn Fn(&mut HistoryBuilder)>;
 /// Placements for workloads whose valid history another case covers.
 const VIOLATIONS: &[Placement] = &[Placement::Early, Placement::Late, Placement::Many];
 /// All placements except stale reads of values from the start of the history.
-const WITHOUT_OLD: &[Placement] = &[Placement::Valid, Placement::Early, Placement::Late, Placement::Many];
-const ALL: &[Placement] =
-    &[Placement::Valid, Placement::Early, Placement::Late, Placement::Many, Placement::LateOld, Placement::ManyOld];
+const WITHOUT_OLD: &[Placement] =
+    &[Placement::Valid, Placement::Early, Placement::Late, Placement::Many];
+const ALL: &[Placement] = &[
+    Placement::Valid,
+    Placement::Early,
+    Placement::Late,
+    Placement::Many,
+    Placement::LateOld,
+    Placement::ManyOld,
+];
 
 pub(crate) fn all() -> Vec<Case> {
     let mut cases = Cases(Vec::new());

@@ -1,6 +1,6 @@
 //! Workloads for the guarantees that are weaker than linearizability.
 
-use crate::script::{Op, Placement, HistoryBuilder, list, nullable};
+use crate::script::{HistoryBuilder, Op, Placement, list, nullable};
 
 const KEYS: usize = 5;
 

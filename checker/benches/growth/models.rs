@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::script::{Op, HistoryBuilder, list, nullable};
+use crate::script::{HistoryBuilder, Op, list, nullable};
 
 /// Generates reads and writes of two registers. With `repeats`, values come from a set of five and
 /// some writes are `cas`.

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::script::{Op, HistoryBuilder, list, nullable};
+use crate::script::{HistoryBuilder, Op, list, nullable};
 
 /// The anomaly to plant in a strictly serializable store.
 #[derive(Clone, Copy)]

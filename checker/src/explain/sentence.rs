@@ -98,9 +98,7 @@ impl Formatter<'_> {
             Cause::OrderCycle => {
                 let (this, other) = (self.clauses(Role::Saw), self.clauses(Role::Other));
                 let this = if this.is_empty() { String::new() } else { format!("{this} and ") };
-                format!(
-                    "but no order of the two writes explains these operations: {this}{other}"
-                )
+                format!("but no order of the two writes explains these operations: {this}{other}")
             }
             Cause::TwoOwners => self.unpaired("released"),
             Cause::NotHeld => self.unpaired("acquired"),

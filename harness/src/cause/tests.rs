@@ -6,7 +6,7 @@ use rashomon_checker::linearizability::{Options, Verdict, check};
 use rashomon_nemesis::{Action, FileFault, Shutdown};
 
 use super::*;
-use crate::guarantees::{Guarantees, GuaranteeCheck};
+use crate::guarantees::{GuaranteeCheck, Guarantees};
 use crate::isolation;
 use crate::judge::coverage;
 

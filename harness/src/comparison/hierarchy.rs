@@ -6,7 +6,7 @@ use rashomon_checker::consistency::{Anomaly, Guarantee};
 use rashomon_checker::transactions;
 use serde::{Deserialize, Serialize};
 
-use crate::guarantees::{OrderConstraint, Guarantees, Status, LINEARIZABLE, Row};
+use crate::guarantees::{Guarantees, LINEARIZABLE, OrderConstraint, Row, Status};
 use crate::isolation;
 use crate::results::{Coverage, Finding, OperationLine, Results};
 use crate::subject::Subject;

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::plan::Mode;
 use super::summary::{RequestStats, StoreSummary};
 use crate::figures::{count, many, span};
-use crate::guarantees::{Status, LINEARIZABLE};
+use crate::guarantees::{LINEARIZABLE, Status};
 
 /// The property that a store favoured in the measured runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

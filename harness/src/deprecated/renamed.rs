@@ -9,7 +9,7 @@ use crate::cause::Cause;
 use crate::comparison::hierarchy::{GuaranteeSummary, Hierarchy};
 use crate::comparison::plan::SharedPlan;
 use crate::comparison::tradeoff::Tradeoff;
-use crate::guarantees::{Status, Row};
+use crate::guarantees::{Row, Status};
 use crate::results::Results;
 use crate::retry::RetryState;
 use crate::run::{Run, Verbosity};
@@ -258,12 +258,12 @@ impl Run {
 
     #[deprecated(note = "use `Run::set_progress_timeout`")]
     pub fn set_patience(&mut self, timeout: Duration) {
-        self.set_progress_timeout(timeout)
+        self.set_progress_timeout(timeout);
     }
 
     #[deprecated(note = "use `Run::set_verbosity`")]
     pub fn set_loudness(&mut self, verbosity: Verbosity) {
-        self.set_verbosity(verbosity)
+        self.set_verbosity(verbosity);
     }
 }
 
@@ -284,7 +284,7 @@ impl Cause {
 
     #[deprecated(note = "use `Cause::add_invariant_violation`")]
     pub fn add_inside(&mut self, what: &str, suspects: &[&str]) {
-        self.add_invariant_violation(what, suspects)
+        self.add_invariant_violation(what, suspects);
     }
 }
 

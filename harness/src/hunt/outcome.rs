@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::patterns::{FLIP, TRUNCATE};
 use super::trial::{Step, Timeline};
 use crate::campaign::{Ending, Record, Signature};
-use crate::guarantees::{Status, Row};
+use crate::guarantees::{Row, Status};
 use crate::judge::Caveat;
 use crate::results::{Results, VerdictKind};
 use crate::run::fault_log::FaultSpan;

@@ -144,7 +144,7 @@ impl Finding {
 impl Hunt {
     /// Summarises the hunt. `campaign` is the campaign summary of the same records.
     pub fn summary(&self, campaign: &campaign::Summary) -> Summary {
-        let mut weaknesses: BTreeMap<(&String, &Vec<String>), WeaknessSeen> = BTreeMap::new();
+        let mut weaknesses: BTreeMap<(String, &Vec<String>), WeaknessSeen> = BTreeMap::new();
         for entry in self.entries() {
             for weakness in &entry.note.outcome.weaknesses {
                 let first = || WeaknessSeen {
@@ -156,7 +156,7 @@ impl Hunt {
                     command: entry.record.command.clone(),
                 };
                 // Runs stored by earlier releases call a violated guarantee "broken".
- let key = (weakness.anomaly.replace(" broken", " violated"), &weakness.sources);
+                let key = (weakness.anomaly.replace(" broken", " violated"), &weakness.sources);
                 weaknesses.entry(key).or_insert_with(first).seen += 1;
             }
         }

@@ -6,7 +6,7 @@ use std::{fs, io};
 use rashomon_checker::explain::Cause;
 use rashomon_checker::transactions::Anomaly;
 use rashomon_checker::verdict::FindingKind;
-use rashomon_checker::verdict::guarantees::{Status, LINEARIZABLE, Row};
+use rashomon_checker::verdict::guarantees::{LINEARIZABLE, Row, Status};
 use rashomon_nemesis::{Action, Shutdown};
 use serde::{Deserialize, Serialize};
 

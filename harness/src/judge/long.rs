@@ -13,7 +13,7 @@ use rashomon_checker::verdict::{Findings, Report};
 
 use super::coverage::{coverage, fault_intervals, overlap};
 use super::evidence::Evidence;
-use super::{End, StreamResult, EvaluationError, Judged, Scope, conclude};
+use super::{End, EvaluationError, Judged, Scope, StreamResult, conclude};
 use crate::figures::count;
 use crate::operation::is_read;
 use crate::plan::Plan;

@@ -373,7 +373,7 @@ impl Driver {
     fn ask(&mut self, query: Query, run: &Run) {
         match query {
             Query::Watch | Query::Strike => {
-                self.ask_for_leader(query, run.unobserved_link_faults().collect())
+                self.ask_for_leader(query, run.unobserved_link_faults().collect());
             }
             Query::Members { order, age, .. } => {
                 let no_members = Input::Members { order, age, members: Vec::new() };

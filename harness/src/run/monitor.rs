@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 
-use rashomon_checker::verdict::stream::{StreamResult, INTERVAL};
+use rashomon_checker::verdict::stream::{INTERVAL, StreamResult};
 use rashomon_checker::verdict::{Finding, Findings};
 
 use super::Recovery;

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use rashomon_nemesis::Node;
 use crate::results::NODE_DATA_NOTE;
+use rashomon_nemesis::Node;
 
 use super::run_dir::RunDir;
 
@@ -32,7 +32,7 @@ impl NodeData {
                     );
                 }
                 Err(error) => {
-                    problems += &format!("; the copy of {node}'s data is incomplete: {error}")
+                    problems += &format!("; the copy of {node}'s data is incomplete: {error}");
                 }
             }
         }

@@ -262,7 +262,7 @@ impl Run {
                 }
             }
             (Stage::Leading(reader), Event::Ordered | Event::PauseOver) => {
-                self.on_leader_transfer(reader)
+                self.on_leader_transfer(reader);
             }
             (Stage::Reading { reader, index, is_waiting: false }, Event::Ended(outcome)) => {
                 self.on_read_result(reader, index, outcome);

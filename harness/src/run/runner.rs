@@ -80,7 +80,9 @@ impl RunnerError {
     pub fn is_bug(&self, plan: &Plan) -> bool {
         match self {
             RunnerError::Check(
-                EvaluationError::Model(_) | EvaluationError::Collection(_) | EvaluationError::Transactions(_),
+                EvaluationError::Model(_)
+                | EvaluationError::Collection(_)
+                | EvaluationError::Transactions(_),
             ) => plan.workload.custom().is_none(),
             error => matches!(error, RunnerError::Check(_)),
         }

@@ -86,7 +86,7 @@ impl Links {
 
     #[deprecated(note = "use `Links::close`")]
     pub async fn shut(self) {
-        self.close().await
+        self.close().await;
     }
 }
 
@@ -109,7 +109,7 @@ impl Hosts {
 
     #[deprecated(note = "use `Hosts::attach_disk`")]
     pub fn equip(&mut self, node: Node, volume: Volume) {
-        self.attach_disk(node, volume)
+        self.attach_disk(node, volume);
     }
 
     #[deprecated(note = "use `Hosts::open_with_journal`")]
@@ -162,7 +162,7 @@ impl<W: Network> Injector<W> {
 
     #[deprecated(note = "use `Injector::set_removed`")]
     pub fn is_to_leave(&mut self, node: Node, leaves: bool) {
-        self.set_removed(node, leaves)
+        self.set_removed(node, leaves);
     }
 }
 

@@ -270,7 +270,7 @@ impl<W: Network> Injector<W> {
             Action::Link(link_fault, grudge) => self.network.strike(*link_fault, grudge).await?,
             Action::Heal => outcome.healed = self.network.heal().await?,
             Action::Shutdown(shutdown, nodes) => {
-                outcome.ended = self.shut_down(*shutdown, nodes).await?
+                outcome.ended = self.shut_down(*shutdown, nodes).await?;
             }
             Action::Restart(nodes) => {
                 for node in nodes {

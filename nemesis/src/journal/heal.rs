@@ -170,7 +170,7 @@ fn clean_up(
         match holding {
             Resource::Mount { at, image } => record(disk::release(at, image), actions, failures),
             Resource::Hosts { name, switch } => {
-                record(remove_hosts(name, *switch), actions, failures)
+                record(remove_hosts(name, *switch), actions, failures);
             }
             Resource::Process { .. } => {}
         }

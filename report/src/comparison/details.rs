@@ -4,8 +4,8 @@ use std::fmt::Write;
 
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::tradeoff::{percent, writes};
 use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
+use rashomon_harness::comparison::tradeoff::{percent, writes};
 use rashomon_harness::figures::span;
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Latency;
@@ -54,7 +54,8 @@ pub(super) fn text(comparison: &Comparison) -> String {
 /// Returns the guarantees that have the same status in all stores, grouped by that status.
 fn shared_results(stores: &[StoreSummary]) -> Vec<(&'static str, Vec<&str>)> {
     let [first, _, ..] = stores else { return Vec::new() };
-    let words = [(Status::Held, "held"), (Status::Violated, "not met"), (Status::Unknown, "undecided")];
+    let words =
+        [(Status::Held, "held"), (Status::Violated, "not met"), (Status::Unknown, "undecided")];
     let names = |status: Status| {
         let guarantees = first.ladder.0.iter().enumerate();
         let shared = guarantees.filter(|(index, _)| common_status(stores, *index) == Some(status));

@@ -4,10 +4,10 @@ mod details;
 mod summary;
 
 use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::hierarchy::{Interval, GuaranteeSummary};
-use rashomon_harness::comparison::plan::{SharedPlan, Mode};
-use rashomon_harness::comparison::tradeoff::Choice;
+use rashomon_harness::comparison::hierarchy::{GuaranteeSummary, Interval};
+use rashomon_harness::comparison::plan::{Mode, SharedPlan};
 use rashomon_harness::comparison::summary::StoreSummary;
+use rashomon_harness::comparison::tradeoff::Choice;
 use rashomon_harness::figures::{many, span};
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::{Latency, VerdictKind};
@@ -77,9 +77,9 @@ pub(crate) fn settings(plan: &SharedPlan) -> String {
 }
 
 /// Summarises a comparison in one sentence: `raft stayed linearizable; eventual stayed available`.
-pub fn headline(standings: &[StoreSummary]) -> String {
+pub fn headline(summaries: &[StoreSummary]) -> String {
     let sentence = |(clause, names): &(String, Vec<&str>)| format!("{} {clause}", list(names));
-    grouped(standings, |store| Some(clause(store)))
+    grouped(summaries, |store| Some(clause(store)))
         .iter()
         .map(sentence)
         .collect::<Vec<_>>()

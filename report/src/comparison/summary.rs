@@ -3,8 +3,8 @@
 use rashomon_checker::text::printable;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::comparison::tradeoff::{Choice, percent};
 use rashomon_harness::comparison::summary::StoreSummary;
+use rashomon_harness::comparison::tradeoff::{Choice, percent};
 use rashomon_harness::figures::span;
 use rashomon_harness::guarantees::Status;
 

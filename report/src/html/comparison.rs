@@ -9,8 +9,8 @@ use super::{bands, begin, cycle, picture, sign, tables};
 use crate::comparison::{differing, failure_word, headline, interval, settings, title, worst};
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::{Example, GuaranteeSummary};
-use rashomon_harness::comparison::tradeoff::{Choice, percent, writes};
 use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
+use rashomon_harness::comparison::tradeoff::{Choice, percent, writes};
 use rashomon_harness::figures::{count, span};
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::{Latency, VerdictKind};
@@ -43,8 +43,8 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
 }
 
 /// Returns the worst verdict of any store.
-pub fn verdict(standings: &[StoreSummary]) -> VerdictKind {
-    let any = |word| standings.iter().any(|standing| standing.verdict == word);
+pub fn verdict(summaries: &[StoreSummary]) -> VerdictKind {
+    let any = |word| summaries.iter().any(|store_summary| store_summary.verdict == word);
     match () {
         () if any(VerdictKind::Violation) => VerdictKind::Violation,
         () if any(VerdictKind::Unknown) => VerdictKind::Unknown,
@@ -80,44 +80,44 @@ fn sentences(page: &mut String, comparison: &Comparison) {
 }
 
 /// Lists the stores whose verdict is not VALID.
-fn failures(page: &mut String, standings: &[StoreSummary]) {
-    let bad = standings.iter().filter(|it| it.verdict != VerdictKind::Valid);
-    for standing in bad {
-        let word = standing.verdict.as_str();
+fn failures(page: &mut String, summaries: &[StoreSummary]) {
+    let bad = summaries.iter().filter(|it| it.verdict != VerdictKind::Valid);
+    for store_summary in bad {
+        let word = store_summary.verdict.as_str();
         let _ = write!(
             page,
             "<p class=\"why\">{word}: {}: {}</p>",
-            text(&standing.name),
-            text(&standing.why)
+            text(&store_summary.name),
+            text(&store_summary.why)
         );
     }
 }
 
 /// Opens a table that has one column per store.
-fn heading(page: &mut String, standings: &[StoreSummary], first: &str) {
+fn heading(page: &mut String, summaries: &[StoreSummary], first: &str) {
     let _ =
         write!(page, "<div class=\"scroll\"><table class=\"stores\"><thead><tr><th>{first}</th>");
-    for (place, standing) in standings.iter().enumerate() {
-        let _ = write!(page, "<th class=\"s{place}\">{}</th>", text(&standing.name));
+    for (place, store_summary) in summaries.iter().enumerate() {
+        let _ = write!(page, "<th class=\"s{place}\">{}</th>", text(&store_summary.name));
     }
     *page += "</tr></thead><tbody>";
 }
 
-fn guarantees(page: &mut String, standings: &[StoreSummary]) {
+fn guarantees(page: &mut String, summaries: &[StoreSummary]) {
     *page += "<section><h2>Guarantees</h2>";
-    let all = standings.first().map_or(0, |standing| standing.ladder.0.len());
-    let differ = differing(standings);
+    let all = summaries.first().map_or(0, |store_summary| store_summary.ladder.0.len());
+    let differ = differing(summaries);
     let identical: Vec<usize> = (0..all).filter(|row| !differ.contains(row)).collect();
     if differ.is_empty() {
         *page += "<p>Every guarantee has the same result in all stores.</p>";
     } else {
-        guarantee_table(page, standings, &differ);
+        guarantee_table(page, summaries, &differ);
     }
     if !identical.is_empty() {
         let others = rashomon_harness::figures::many(identical.len(), "guarantee");
         let _ =
             write!(page, "<details><summary>{others} with the same result in all stores</summary>");
-        guarantee_table(page, standings, &identical);
+        guarantee_table(page, summaries, &identical);
         *page += "</details>";
     }
     *page += "<p class=\"note\"><b>●</b> The store claims this guarantee, so the test fails if \
@@ -127,55 +127,68 @@ fn guarantees(page: &mut String, standings: &[StoreSummary]) {
 }
 
 /// Writes a table of the guarantees whose indices are `rows`.
-fn guarantee_table(page: &mut String, standings: &[StoreSummary], rows: &[usize]) {
-    heading(page, standings, "Guarantee");
+fn guarantee_table(page: &mut String, summaries: &[StoreSummary], rows: &[usize]) {
+    heading(page, summaries, "Guarantee");
     for &row in rows {
-        let name = &standings[0].ladder.0[row].name;
+        let name = &summaries[0].ladder.0[row].name;
         let _ = write!(page, "<tr><td>{}</td>", word(name, name));
-        for (column, standing) in standings.iter().enumerate() {
-            cell(page, &standing.ladder.0[row], (column, row));
+        for (column, store_summary) in summaries.iter().enumerate() {
+            cell(page, &store_summary.ladder.0[row], (column, row));
         }
         *page += "</tr>";
     }
     *page += "</tbody></table></div>";
 }
 
-fn cell(page: &mut String, rung: &GuaranteeSummary, (column, row): (usize, usize)) {
-    let mark = if rung.given { " <b title=\"claimed by the store\">●</b>" } else { "" };
-    let all = rung.held + rung.violated + rung.unknown;
-    let rate =
-        rung.broken_rate.filter(|_| all >= MIN_RUNS_FOR_RATE).map_or(String::new(), |rate| {
+fn cell(page: &mut String, guarantee_summary: &GuaranteeSummary, (column, row): (usize, usize)) {
+    let mark =
+        if guarantee_summary.given { " <b title=\"claimed by the store\">●</b>" } else { "" };
+    let all = guarantee_summary.held + guarantee_summary.violated + guarantee_summary.unknown;
+    let rate = guarantee_summary
+        .broken_rate
+        .filter(|_| all >= MIN_RUNS_FOR_RATE)
+        .map_or(String::new(), |rate| {
             format!("<br><small>failure rate {}</small>", interval(rate))
         });
-    let (class, words) = match rung.status() {
-        Status::Held => ("held", format!("held in {}/{all}", rung.held)),
+    let (class, words) = match guarantee_summary.status() {
+        Status::Held => ("held", format!("held in {}/{all}", guarantee_summary.held)),
         Status::Unknown => ("unsure", "undecided".to_owned()),
         Status::Violated => {
-            let class = if rung.given { "broken promised" } else { "broken" };
-            let words = format!("{} in {}/{all}", failure_word(rung), rung.violated);
+            let class = if guarantee_summary.given { "broken promised" } else { "broken" };
+            let words = format!(
+                "{} in {}/{all}",
+                failure_word(guarantee_summary),
+                guarantee_summary.violated
+            );
             (class, format!("<a href=\"#example-{column}-{row}\">{words}</a>"))
         }
     };
-    let doubt =
-        rung.doubt.as_ref().map_or(String::new(), |doubt| format!(" title=\"{}\"", text(doubt)));
+    let doubt = guarantee_summary
+        .doubt
+        .as_ref()
+        .map_or(String::new(), |doubt| format!(" title=\"{}\"", text(doubt)));
     let _ = write!(page, "<td class=\"{class}\"{doubt}>{words}{mark}{rate}</td>");
 }
 
-fn cost(page: &mut String, standings: &[StoreSummary]) {
+fn cost(page: &mut String, summaries: &[StoreSummary]) {
     *page += "<section><h2>Availability, latency and staleness</h2>";
-    heading(page, standings, "");
+    heading(page, summaries, "");
     let mut row = |name: &str, figure: &dyn Fn(&StoreSummary) -> String| {
         let _ = write!(page, "<tr><td>{name}</td>");
-        for standing in standings {
-            let _ = write!(page, "<td>{}</td>", figure(standing));
+        for store_summary in summaries {
+            let _ = write!(page, "<td>{}</td>", figure(store_summary));
         }
         *page += "</tr>";
     };
     for (when, of) in PHASES {
-        row(&format!("Availability {when}"), &|standing| availability(of(&standing.cost)));
+        row(&format!("Availability {when}"), &|store_summary| {
+            availability(of(&store_summary.cost))
+        });
     }
     for (when, of) in PHASES {
-        row(&format!("Latency {when}"), &|standing| quantiles(of(&standing.cost).latency));
+        row(&format!("Latency {when}"), &|store_summary| {
+            quantiles(of(&store_summary.cost).latency)
+        });
     }
     row("Responses per second", &|it| format!("{:.0}", it.cost.answers_per_s));
     row("Requests not sent (all clients busy)", &|it| {
@@ -241,20 +254,22 @@ fn choice(choice: Choice) -> &'static str {
 }
 
 fn examples(page: &mut String, comparison: &Comparison) {
-    for (column, standing) in comparison.standings.iter().enumerate() {
-        let guarantees = standing.ladder.0.iter().enumerate();
-        let shown = guarantees.filter_map(|(row, rung)| Some((row, rung, rung.example.as_ref()?)));
+    for (column, store_summary) in comparison.standings.iter().enumerate() {
+        let guarantees = store_summary.ladder.0.iter().enumerate();
+        let shown = guarantees.filter_map(|(row, guarantee_summary)| {
+            Some((row, guarantee_summary, guarantee_summary.example.as_ref()?))
+        });
         let mut shown: Vec<_> = shown.collect();
         // Show one example first: of a claimed guarantee if possible, else of the strongest one.
-        shown.sort_by_key(|(row, rung, _)| (!rung.given, *row));
-        for (place, (row, rung, example)) in shown.iter().enumerate() {
+        shown.sort_by_key(|(row, guarantee_summary, _)| (!guarantee_summary.given, *row));
+        for (place, (row, guarantee_summary, example)) in shown.iter().enumerate() {
             if place == 1 {
                 let others =
                     rashomon_harness::figures::many(shown.len() - 1, "more counterexample");
-                let name = text(&standing.name);
+                let name = text(&store_summary.name);
                 let _ = write!(page, "<details><summary>{others} for {name}</summary>");
             }
-            self::example(page, (column, *row), standing, rung, example);
+            self::example(page, (column, *row), store_summary, guarantee_summary, example);
         }
         if shown.len() > 1 {
             *page += "</details>";
@@ -265,8 +280,8 @@ fn examples(page: &mut String, comparison: &Comparison) {
 fn example(
     page: &mut String,
     (column, row): (usize, usize),
-    standing: &StoreSummary,
-    rung: &GuaranteeSummary,
+    store_summary: &StoreSummary,
+    guarantee_summary: &GuaranteeSummary,
     example: &Example,
 ) {
     let plain = |line| Shown { line, role: None, culprit: false };
@@ -274,7 +289,7 @@ fn example(
         Some(finding) => shown::of_finding(finding),
         None => example.operations.iter().map(plain).collect(),
     };
-    let claim = if rung.given { "which it claims" } else { "which it does not claim" };
+    let claim = if guarantee_summary.given { "which it claims" } else { "which it does not claim" };
     let figure = match &example.transactions {
         Some(violation) => cycle::figure(violation),
         None => format!(
@@ -287,8 +302,8 @@ fn example(
         page,
         "<section id=\"example-{column}-{row}\"><h2>{}: counterexample to {}, {claim}</h2><p>{} <small>{}seed {}</small></p>{figure}\
          <details><summary>The operations in a table</summary><div class=\"scroll\">{}</div></details></section>",
-        text(&standing.name),
-        text(&rung.name),
+        text(&store_summary.name),
+        text(&guarantee_summary.name),
         text(&example.why),
         example.anomaly.map_or(String::new(), |name| format!("{}, ", name.as_str())),
         example.seed,
@@ -308,13 +323,13 @@ fn plan(page: &mut String, comparison: &Comparison, place: &Path) {
     let (_, schedule) = plan.generate(plan.seed);
     let _ = write!(page, "<pre>{}</pre>", text(schedule));
     *page += "<div class=\"scroll\"><table><thead><tr><th>Run</th><th>Verdict</th><th>Reason</th></tr></thead><tbody>";
-    for standing in &comparison.standings {
-        for run in standing
+    for store_summary in &comparison.standings {
+        for run in store_summary
             .runs
             .iter()
             .filter(|run| run.directory.is_some() || run.verdict != VerdictKind::Valid)
         {
-            let name = format!("{}, seed {}", standing.name, run.seed);
+            let name = format!("{}, seed {}", store_summary.name, run.seed);
             let below = run.directory.as_deref().and_then(|path| path.strip_prefix(place).ok());
             let name = match below {
                 Some(path) => {

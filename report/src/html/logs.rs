@@ -161,12 +161,8 @@ impl<'a> Logs<'a> {
         let mut events = Vec::new();
         for fault in &self.page.coverage.faults {
             let label = format!("{}: {}", verbs::current(&fault.kind), fault.sentence);
- events.push((fault.from_ns, "fault", label.clone()));
-            events.extend(
-                fault
-                    .to_ns
-                    .map(|to| (to, "fault", format!("end of {label}"))),
-            );
+            events.push((fault.from_ns, "fault", label.clone()));
+            events.extend(fault.to_ns.map(|to| (to, "fault", format!("end of {label}"))));
         }
         let leaders = self.page.coverage.leaders.iter();
         events.extend(

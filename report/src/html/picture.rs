@@ -156,7 +156,7 @@ impl<'a> Picture<'a> {
             svg.push_str(&band(fault, from, y, to - from, bottom - y));
             let room = ((to - from - 8.0) / SMALL_CHAR_WIDTH).max(0.0) as usize;
             let done = verbs::to_current(&fault.done);
- let candidates = [&*fault.sentence, &*done, verbs::current(&fault.kind)];
+            let candidates = [&*fault.sentence, &*done, verbs::current(&fault.kind)];
             let fault_label = candidates.into_iter().find(|label| label.chars().count() <= room);
             let fault_label =
                 fault_label.map_or_else(|| clip(&fault.sentence, room), str::to_owned);

@@ -10,7 +10,7 @@ use super::markup::{clip, text, word};
 use super::shown::Shown;
 use crate::{client_name, unclaimed};
 use rashomon_harness::figures::{count, instant, many, span};
-use rashomon_harness::guarantees::{OrderConstraint, Status, LINEARIZABLE, Row};
+use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
 use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
 use rashomon_harness::run::fault_log::FaultSpan;
 use rashomon_nemesis::verbs;

@@ -7,11 +7,11 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::Reason;
 use rashomon_checker::explain::Explanation;
 use rashomon_checker::history::{OpId, Outcome};
-use rashomon_harness::guarantees::{OrderConstraint, Guarantees, Status, LINEARIZABLE, Row};
+use rashomon_harness::guarantees::{Guarantees, LINEARIZABLE, OrderConstraint, Row, Status};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::{
-    Coverage, Finding, FunctionSummary, Latency, DeliveryStatus, MessageLine, OperationLine, Results,
-    VerdictKind,
+    Coverage, DeliveryStatus, Finding, FunctionSummary, Latency, MessageLine, OperationLine,
+    Results, VerdictKind,
 };
 use rashomon_harness::run::Recovery;
 use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};

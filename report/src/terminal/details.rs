@@ -6,8 +6,10 @@ use std::time::Duration;
 use crate::{client_name, unclaimed};
 use rashomon_checker::explain::diagram::{self, Bar, Style};
 use rashomon_harness::figures::size;
-use rashomon_harness::guarantees::{Status, LINEARIZABLE, Row};
-use rashomon_harness::results::{Coverage, NODE_DATA_NOTE, Finding, OperationLine, Results, VerdictKind};
+use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
+use rashomon_harness::results::{
+    Coverage, Finding, NODE_DATA_NOTE, OperationLine, Results, VerdictKind,
+};
 use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
 use rashomon_nemesis::verbs;
 
@@ -101,7 +103,8 @@ fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
     let mut name = "guarantees";
     let explained = results.explained();
     let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
-    let is_listed = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Status::Violated);
+    let is_listed =
+        |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Status::Violated);
     for row in rows().filter(is_listed) {
         // This row's explanation is printed after the table.
         let is_repeated = Some(row) == explained;

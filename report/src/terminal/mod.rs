@@ -15,7 +15,7 @@ mod tests;
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use rashomon_harness::cause::Cause;
 use rashomon_harness::figures::{count, instant, many};
-use rashomon_harness::guarantees::{self, Status, LINEARIZABLE, Row};
+use rashomon_harness::guarantees::{self, LINEARIZABLE, Row, Status};
 use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::name_final_readers;
 use rashomon_harness::shell::quote;
@@ -23,7 +23,7 @@ use rashomon_harness::shell::quote;
 use crate::stacks::last_hits;
 use crate::unclaimed;
 
-pub use details::{evidence, linearizability_counterexample, counterexample};
+pub use details::{counterexample, evidence, linearizability_counterexample};
 pub use look::{Detail, Ink, Look};
 pub use rashomon_checker::text::one_line;
 

@@ -16,7 +16,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Grudge, LinkFault, Node, Direction};
+use rashomon_nemesis::{Direction, Grudge, LinkFault, Node};
 use rashomon_stores::kv::{Command, Op, Value};
 use rashomon_stores::raft::log::{HardState, Payload, Record, Term};
 use rashomon_stores::raft::{Options, Raft};

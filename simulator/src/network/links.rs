@@ -128,7 +128,7 @@ impl Degradation {
     fn inject(&mut self, fault: LinkFault, now: u64) {
         match fault {
             LinkFault::Slow(by) => {
-                self.delay = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4)
+                self.delay = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4);
             }
             LinkFault::Lose(chance) => self.loss = Some(chance),
             LinkFault::Limit(rate) => self.limit = Some(rate),

@@ -148,7 +148,7 @@ impl<R: Replica, W> World<R, W> {
             return;
         }
         self.observe_running(to, |observer, now, view| {
-            observer.marker_received(now, from, marker, view)
+            observer.marker_received(now, from, marker, view);
         });
     }
 }

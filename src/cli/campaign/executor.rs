@@ -56,7 +56,7 @@ impl Limits {
     pub(super) fn of(arguments: &CampaignArguments) -> Self {
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         // The nodes and clients of a live run use more than one CPU.
-        let default_jobs = match arguments.manner() {
+        let default_jobs = match arguments.mode() {
             Mode::Sim => cpus,
             Mode::Live => (cpus / 2).max(1),
         };
@@ -317,8 +317,8 @@ fn simulate(cell: &Cell, settings: &Settings, seed: u64) -> Record {
             let mut record = checked_record(cell, &run.judged.results);
             // One bug can cause many client-visible anomalies, so group by the first invariant
             // violation, which is closer to the cause.
-            if let Some(breach) = &run.recorded.breach {
-                record.kind = Some(Signature::invariant(breach.invariant));
+            if let Some(invariant_violation) = &run.recorded.breach {
+                record.kind = Some(Signature::invariant(invariant_violation.invariant));
             }
             record
         }

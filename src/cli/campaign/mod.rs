@@ -190,7 +190,7 @@ impl CampaignArguments {
         self.sim || self.seeds.is_some() || self.size.schedule.is_some() || lists != [0; 4]
     }
 
-    fn manner(&self) -> Mode {
+    fn mode(&self) -> Mode {
         if self.sim { Mode::Sim } else { Mode::Live }
     }
 }
@@ -327,7 +327,7 @@ fn plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
     let seeds = arguments.seeds.clone().unwrap_or(1..=10);
     Plan {
         schema: Plan::SCHEMA,
-        manner: arguments.manner(),
+        manner: arguments.mode(),
         parts: jobs.iter().map(|job| job.part.clone()).collect(),
         first: *seeds.start(),
         last: *seeds.end(),

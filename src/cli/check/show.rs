@@ -13,7 +13,8 @@ use rashomon_harness::guarantees::{self, LINEARIZABLE};
 use rashomon_harness::results::VerdictKind;
 use rashomon_report::cases::{Case, CaseOutcome};
 use rashomon_report::terminal::{
-    Detail, Ink, Look, evidence, findings, one_line, printable, linearizability_counterexample, diagnosis,
+    Detail, Ink, Look, diagnosis, evidence, findings, linearizability_counterexample, one_line,
+    printable,
 };
 use serde::Serialize;
 
@@ -259,7 +260,9 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
             let explanation = &finding.explanation;
             format!("  {} at {}", explanation.cause, explanation.place)
         }
-        (_, Some(bound), _) if checked.verdict() != VerdictKind::Valid => format!("  undecided within {}", bound.resource),
+        (_, Some(bound), _) if checked.verdict() != VerdictKind::Valid => {
+            format!("  undecided within {}", bound.resource)
+        }
         _ if checked.verdict() != VerdictKind::Valid => format!("  {}", checked.why()),
         (_, _, Some(true)) => "  certified".to_owned(),
         _ => String::new(),

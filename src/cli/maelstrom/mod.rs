@@ -17,7 +17,8 @@ use rashomon_harness::plan::{Nemesis, Plan, Request, random_seed};
 use rashomon_harness::script::Script;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, parse_duration};
 use rashomon_systems::maelstrom::{
-    Latency, NODES_MAX, Protocol, RECOVERY_S, Setup, LatencyDistribution, Topology, parse_name, parse_availability,
+    Latency, LatencyDistribution, NODES_MAX, Protocol, RECOVERY_S, Setup, Topology,
+    parse_availability, parse_name,
 };
 
 use super::live::{Output, execute_plan};
@@ -107,7 +108,7 @@ struct TestArguments {
     #[arg(long, default_value = "grid", value_parser = possible_values(&Topology::NAMES))]
     topology: String,
     /// Fraction of operations that must succeed: `total`, or a number from 0 to 1
-    #[arg(long, value_name = "FRACTION", value_parser = share)]
+    #[arg(long, value_name = "FRACTION", value_parser = parse_availability)]
     availability: Option<f64>,
     #[command(flatten)]
     options: WorkloadArguments,
@@ -159,7 +160,8 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
                 "--nemesis: one node has no links to other nodes, so there are no faults"
             );
         }
-        if let (0, Ok(workload)) = (index, parse_name("workload", &Protocol::NAMES, &arguments.workload))
+        if let (0, Ok(workload)) =
+            (index, parse_name("workload", &Protocol::NAMES, &arguments.workload))
         {
             for note in arguments.options.notes(workload) {
                 status!("--consistency-models: {note}");

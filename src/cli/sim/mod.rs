@@ -29,11 +29,11 @@ use crate::output::Output;
 use progress::Progress;
 use rashomon_report::terminal::{self, Detail};
 use rashomon_simulator::explore::{self, explore};
+use rashomon_simulator::labels;
 use rashomon_simulator::replay::{Search, Stored};
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
-use rashomon_simulator::labels;
 pub(super) use settings::SettingsArguments;
 use shards::Seeds;
 use summary::Summary;
@@ -257,7 +257,7 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
             // The verdict names only the most severe finding, which may be a different one.
             let found = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
             let details = found.map_or(String::new(), |it| format!(": {}", it.what));
- let violation = labels::invariant(&violation);
+            let violation = labels::invariant(&violation);
             print_stderr!(
                 "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}{details}",
                 run.seed

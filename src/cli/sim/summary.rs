@@ -171,7 +171,8 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
 /// The JSON output lists all of them.
 fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> std::fmt::Result {
     const SHOWN: usize = 5;
-    let mut seen: Vec<(u64, &str)> = seen.iter().map(|(event, count)| (*count, labels::counter(event))).collect();
+    let mut seen: Vec<(u64, &str)> =
+        seen.iter().map(|(event, count)| (*count, labels::counter(event))).collect();
     seen.sort_unstable();
     let never: Vec<&str> =
         seen.extract_if(.., |(count, _)| *count == 0).map(|(_, event)| event).collect();

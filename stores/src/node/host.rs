@@ -159,7 +159,7 @@ impl<R: Replica> Host<R> {
             Call::Snapshot(begin, reply) => {
                 if let Some(number) = begin {
                     self.observe_with_view(|observer, now, view| {
-                        observer.begin(now, number, view)
+                        observer.begin(now, number, view);
                     })?;
                 }
                 let _ = reply.send(self.observer.snapshot());
@@ -178,7 +178,7 @@ impl<R: Replica> Host<R> {
                 self.step(Input::Message { from, message })
             }
             LinkItem::Marker(marker) => self.observe_with_view(|observer, now, view| {
-                observer.marker_received(now, from, marker, view)
+                observer.marker_received(now, from, marker, view);
             }),
         }
     }

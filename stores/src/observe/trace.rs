@@ -117,7 +117,7 @@ impl fmt::Display for Event {
             Kind::Reply { to } => write!(f, "replies to request #{}", to.0)?,
             Kind::Snapshot { number } => write!(f, "records its part of snapshot {number}")?,
             Kind::Persisted { ticket } => {
-                write!(f, "has synced all writes up to batch {}", ticket.0)?
+                write!(f, "has synced all writes up to batch {}", ticket.0)?;
             }
         }
         if self.text.is_empty() { Ok(()) } else { write!(f, ": {}", self.text) }

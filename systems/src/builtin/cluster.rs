@@ -130,8 +130,8 @@ impl LocalCluster {
         for node in Node::first(plan.nodes) {
             let launch = prepare(&core, plan, directory, program, node, &links)?;
             monitor.watch(node, launch.log.clone(), None);
-            let process =
-                NodeProcess::start_with_journal(node, launch, &leases).map_err(InjectError::from)?;
+            let process = NodeProcess::start_with_journal(node, launch, &leases)
+                .map_err(InjectError::from)?;
             processes.push(process);
         }
         let unbound = vec![([127, 0, 0, 1], 0).into(); usize::from(plan.nodes)];

@@ -25,9 +25,9 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds, parse_duration};
 use rashomon_stores::catalogue::Store;
+use rashomon_stores::catalogue::UnknownName;
 use rashomon_stores::eventual::{Conflicts, Settings};
 use rashomon_stores::raft::{self, ReadMode};
-use rashomon_stores::catalogue::UnknownName;
 
 use crate::SystemEntry;
 pub use cluster::address_file;

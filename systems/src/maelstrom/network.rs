@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{LinkImpact, Grudge, InjectError, LinkFault, Network, Node, Percent, Rate};
+use rashomon_nemesis::{Grudge, InjectError, LinkFault, LinkImpact, Network, Node, Percent, Rate};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::{CleanupJournal, Resource, Identity, Node};
+use rashomon_nemesis::{CleanupJournal, Identity, Node, Resource};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Notify, mpsc};

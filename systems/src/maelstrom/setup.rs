@@ -176,7 +176,7 @@ impl Setup {
                     })?;
                 }
                 "latency-dist" => {
-                    setup.latency.spread = parse_name(&name, &LatencyDistribution::NAMES, &value)?
+                    setup.latency.spread = parse_name(&name, &LatencyDistribution::NAMES, &value)?;
                 }
                 "topology" => setup.topology = parse_name(&name, &Topology::NAMES, &value)?,
                 "availability" => setup.availability = Some(parse_availability(&value)?),

@@ -9,7 +9,7 @@ use rashomon_checker::linearizability::Options;
 use rashomon_checker::transactions::{Anomaly, Violation};
 use rashomon_checker::verdict::{FindingKind, ModelChoice, VerdictKind};
 use rashomon_harness::cause::{Cause, Statement, Suspect};
-use rashomon_harness::guarantees::{Status, Row};
+use rashomon_harness::guarantees::{Row, Status};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;

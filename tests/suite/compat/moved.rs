@@ -1,6 +1,6 @@
 //! Public items that moved to another crate. Compiling this file proves that their old paths still work, which
 //! cargo-semver-checks cannot see; `.ci/semver` reads it.
-#![allow(unused_imports, reason = "importing each path is the test")]
+#![allow(deprecated, unused_imports, reason = "importing each path is the test")]
 
 use rashomon::growing::Growing as _;
 use rashomon::growing::GrowingError as _;

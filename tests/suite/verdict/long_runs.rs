@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rashomon::zoo;
-use rashomon_checker::verdict::stream::{ByKey, StreamResult, Growing, Tail};
+use rashomon_checker::verdict::stream::{ByKey, Growing, StreamResult, Tail};
 use rashomon_harness::guarantees::Row;
 use rashomon_harness::judge::{Digest, Scope};
 use rashomon_harness::results::{Results, VerdictKind};
@@ -24,8 +24,9 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
     let mutants = Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)));
     for (seed, (store, mutant)) in (1..).zip(mutants) {
         let settings = zoo::settings(store, mutant, Duration::from_secs(2));
-        let mut run = run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
-            .expect("the simulation runs");
+        let mut run =
+            run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
+                .expect("the simulation runs");
         // A core that panics leaves operations pending, which never happens in a live run.
         if run.recorded.breach.is_some() {
             continue;
@@ -72,8 +73,9 @@ fn correct_stores_give_no_false_violation_for_any_batching_of_events() {
                 nemesis: "partition,kill".parse().expect("valid fault kinds"),
                 ..zoo::settings(Store::default(), mutant, Duration::from_secs(2))
             };
-            let run = run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
-                .expect("the simulation runs");
+            let run =
+                run_system_seed(&StoresWithoutInvariants, &settings, seed, RecordOptions::NOTHING)
+                    .expect("the simulation runs");
             let whole = run.judged.results;
             let model = whole.plan.online_model().expect("a model with independent keys");
             let (guarantees, limits) = (whole.plan.guarantees.clone(), Scope::live().limits);

@@ -148,7 +148,7 @@ impl Growing {
     pub fn violation(&self) -> Option<Finding> {
         match &self.checker {
             Checker::Registers(online, violation, _) => violation.as_ref().map(|violation| {
- Finding::new(FindingKind::Guarantee, online.describe(violation)).named(LINEARIZABLE)
+                Finding::new(FindingKind::Guarantee, online.describe(violation)).named(LINEARIZABLE)
             }),
             Checker::Keys(keys) => keys.violation().cloned(),
         }

@@ -219,7 +219,7 @@ impl Faults {
     pub(super) fn due(&mut self, number: usize, ended: u64, out: &mut Outbox) {
         match self.pending_steps.get(&number).and_then(|step| step.trigger) {
             Some(Trigger::LeaderChange(delay)) => {
-                self.awaiting_leader.push((number, nanoseconds(delay)))
+                self.awaiting_leader.push((number, nanoseconds(delay)));
             }
             Some(Trigger::Operations(count)) if count > ended => {
                 self.awaiting_count.push((number, count));
@@ -534,7 +534,7 @@ impl Faults {
         self.kept = KeptFaults::default();
         match self.current.take() {
             Some(Current::Injecting(id, resolved)) => {
-                self.on_injected(id, &resolved, &applied, out)
+                self.on_injected(id, &resolved, &applied, out);
             }
             Some(Current::Undoing(asked)) => self.on_healed(applied, asked.as_ref(), out),
             Some(Current::Restoring) => {

@@ -28,8 +28,8 @@ impl Axis {
 }
 
 /// Draws one curve per store: for each age, the share of reads that were at least that stale.
-pub(super) fn staleness(page: &mut String, standings: &[StoreSummary]) {
-    let max_age = standings.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
+pub(super) fn staleness(page: &mut String, summaries: &[StoreSummary]) {
+    let max_age = summaries.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
     *page += "<section><h2>Staleness of reads</h2>";
     let Some(max_age) = max_age.filter(|max_age| *max_age > 0) else {
         *page += "<p>No store returned a stale read.</p></section>";
@@ -38,10 +38,10 @@ pub(super) fn staleness(page: &mut String, standings: &[StoreSummary]) {
     const HEIGHT: f64 = 230.0;
     let (top, bottom) = (10.0, HEIGHT - 34.0);
     let axis = Axis { low: 5.0, high: ((max_age as f64).log10() + 0.05).max(6.5) };
-    let share = |standing: &StoreSummary| {
-        standing.behind_ns.len() as f64 / (standing.age.reads as f64).max(1.0)
+    let share = |store_summary: &StoreSummary| {
+        store_summary.behind_ns.len() as f64 / (store_summary.age.reads as f64).max(1.0)
     };
-    let highest = standings.iter().map(share).fold(0.0, f64::max) * 1.08;
+    let highest = summaries.iter().map(share).fold(0.0, f64::max) * 1.08;
     let y = |part: f64| bottom - (bottom - top) * part / highest;
     let mut svg = format!(
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Share of reads by staleness; the figures are in the table above">"#
@@ -67,26 +67,32 @@ pub(super) fn staleness(page: &mut String, standings: &[StoreSummary]) {
         );
     }
     let _ = write!(svg, r#"<path class="axis" d="M{LEFT} {bottom}H{}"/>"#, WIDTH - RIGHT);
-    for (index, standing) in standings.iter().enumerate() {
-        curve(&mut svg, index, standing, &axis, &y);
+    for (index, store_summary) in summaries.iter().enumerate() {
+        curve(&mut svg, index, store_summary, &axis, &y);
     }
     svg += "</svg>";
     let _ = write!(page, "<figure><div class=\"scroll\">{svg}</div><figcaption>");
-    for (index, standing) in standings.iter().enumerate() {
+    for (index, store_summary) in summaries.iter().enumerate() {
         let _ = write!(
             page,
             "<svg class=\"swatch\" viewBox=\"0 0 30 10\" width=\"30\" height=\"10\" aria-hidden=\"true\"><path class=\"curve s{index}\" d=\"M0 5H30\"/></svg>{}, ",
-            text(&standing.name),
+            text(&store_summary.name),
         );
     }
     *page += "the share of reads (vertical) that were at least this stale (horizontal).</figcaption></figure></section>";
 }
 
 /// Draws one store's staleness curve, which falls from left to right.
-fn curve(svg: &mut String, index: usize, standing: &StoreSummary, axis: &Axis, y: &dyn Fn(f64) -> f64) {
-    let mut behind = standing.behind_ns.clone();
+fn curve(
+    svg: &mut String,
+    index: usize,
+    store_summary: &StoreSummary,
+    axis: &Axis,
+    y: &dyn Fn(f64) -> f64,
+) {
+    let mut behind = store_summary.behind_ns.clone();
     behind.sort_unstable();
-    let all = (standing.age.reads as f64).max(1.0);
+    let all = (store_summary.age.reads as f64).max(1.0);
     let mut path = format!("M{LEFT} {:.1}", y(behind.len() as f64 / all));
     // More than 400 points would not be distinguishable.
     let step = (behind.len() / 400).max(1);
@@ -102,7 +108,7 @@ fn curve(svg: &mut String, index: usize, standing: &StoreSummary, axis: &Axis, y
     let _ = write!(
         svg,
         r#"<path class="curve s{index}" d="{path}"><title>{}</title></path>"#,
-        text(&standing.name)
+        text(&store_summary.name)
     );
 }
 
@@ -113,8 +119,8 @@ const BUCKETS: usize = 120;
 
 /// Draws the first run of each store in a separate lane, with the faults in the background.
 pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
-    let standings = &comparison.standings;
-    let lanes = standings.len() as f64;
+    let summaries = &comparison.standings;
+    let lanes = summaries.len() as f64;
     let bottom = 18.0 + lanes * (LANE + GAP);
     let height = bottom + 28.0;
     let seconds = comparison.plan.run_length().as_secs_f64();
@@ -123,15 +129,15 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Requests over time, a lane for each store">"#
     );
     // All stores share the schedule, but some skip steps. Draw the most complete list of faults.
-    let faults = standings.iter().map(|it| &it.pace.faults).max_by_key(|faults| faults.len());
+    let faults = summaries.iter().map(|it| &it.pace.faults).max_by_key(|faults| faults.len());
     for fault in faults.into_iter().flatten() {
         draw_fault(&mut svg, fault, &axis, bottom);
     }
-    let max_count = standings.iter().flat_map(buckets).map(|[ok, unserved]| ok + unserved).max();
+    let max_count = summaries.iter().flat_map(buckets).map(|[ok, unserved]| ok + unserved).max();
     let max_count = max_count.unwrap_or(0).max(1);
-    for (index, standing) in standings.iter().enumerate() {
+    for (index, store_summary) in summaries.iter().enumerate() {
         let top = 14.0 + index as f64 * (LANE + GAP);
-        lane(&mut svg, standing, &axis, (top, max_count), seconds);
+        lane(&mut svg, store_summary, &axis, (top, max_count), seconds);
     }
     let tick = (seconds / 10.0).max(1.0).round();
     let mut at = 0.0;
@@ -154,10 +160,10 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
     );
 
     /// Counts served and unserved requests in each time bucket.
-    fn buckets(standing: &StoreSummary) -> Vec<[usize; 2]> {
-        let end = standing.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as u128 + 1;
+    fn buckets(store_summary: &StoreSummary) -> Vec<[usize; 2]> {
+        let end = store_summary.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as u128 + 1;
         let mut counts = vec![[0; 2]; BUCKETS];
-        for (at, answered) in &standing.pace.beats {
+        for (at, answered) in &store_summary.pace.beats {
             let index = (u128::from(*at) * BUCKETS as u128 / end) as usize;
             counts[index][usize::from(!answered)] += 1;
         }
@@ -166,23 +172,24 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
 
     fn lane(
         svg: &mut String,
-        standing: &StoreSummary,
+        store_summary: &StoreSummary,
         axis: &Axis,
         (top, max_count): (f64, usize),
         seconds: f64,
     ) {
-        let end = standing.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as f64 / 1e9;
+        let end =
+            store_summary.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as f64 / 1e9;
         let bottom = top + LANE;
         let _ = write!(
             svg,
             r#"<text class="lane-title" x="{:.1}" y="{:.1}">{}</text><path class="axis" d="M{LEFT} {bottom}H{}"/>"#,
             LEFT - 8.0,
             top + LANE / 2.0 + 4.0,
-            text(&standing.name),
+            text(&store_summary.name),
             WIDTH - RIGHT,
         );
         let width = end.min(seconds) / BUCKETS as f64;
-        for (index, [ok, unserved]) in buckets(standing).into_iter().enumerate() {
+        for (index, [ok, unserved]) in buckets(store_summary).into_iter().enumerate() {
             let from = axis.x(index as f64 * width);
             let wide = (axis.x((index + 1) as f64 * width) - from - 0.8).max(0.5);
             let mut y = bottom;
@@ -199,7 +206,7 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
         }
         let mut path = String::new();
         let mut last = f64::MIN;
-        let mut stale: Vec<u64> = standing.pace.stale.clone();
+        let mut stale: Vec<u64> = store_summary.pace.stale.clone();
         stale.sort_unstable();
         for at in stale {
             let x = axis.x(at as f64 / 1e9);

@@ -4,8 +4,8 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::comparison::tradeoff::percent;
 use rashomon_harness::comparison::summary::{RequestStats, StoreSummary};
+use rashomon_harness::comparison::tradeoff::percent;
 use rashomon_harness::figures::span;
 
 use super::charts::WIDTH;
@@ -69,10 +69,11 @@ pub(super) fn draw(page: &mut String, stores: &[StoreSummary]) {
             text(clip(&store.name, NAME_LENGTH)),
         );
         let cost = &store.cost;
-        let served = |requests: &RequestStats| (requests.availability.unwrap_or(0.0), percent(requests));
+        let served =
+            |requests: &RequestStats| (requests.availability.unwrap_or(0.0), percent(requests));
         match has_sides {
             true => {
-                bars(page, AVAILABILITY_X, top, &[served(&cost.majority), served(&cost.minority)])
+                bars(page, AVAILABILITY_X, top, &[served(&cost.majority), served(&cost.minority)]);
             }
             false => bars(page, AVAILABILITY_X, top, &[served(&cost.during)]),
         }

@@ -285,7 +285,7 @@ impl Raft {
         match (self.options.bug, &mut transaction.view) {
             (Some(Bug::TransactionTwice), _) => transaction.session = None,
             (Some(Bug::HalfTransaction), _) if term < self.hard.term => {
-                drop(pop_last_write(&mut transaction))
+                drop(pop_last_write(&mut transaction));
             }
             (Some(Bug::LeaderOnlyValidation), Some(view)) if !is_leader => view.unchanged.clear(),
             _ => {}
