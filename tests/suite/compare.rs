@@ -154,9 +154,9 @@ fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
     // Columns: store, consistency, availability during faults and on each side, latency, stale
     // reads.
     let (raft, eventual) = (row("raft"), row("eventual"));
-    assert_eq!((raft[1], raft[4], raft[7]), ("linearizable*", "0.0 %", "none"), "{summary}");
-    assert_eq!(eventual[4], "100 %", "{summary}");
-    assert!(!eventual[1].starts_with("linearizable") && eventual[7].ends_with('%'), "{summary}");
+    assert_eq!((raft[2], raft[5], raft[8]), ("linearizable", "0.0 %", "none"), "{summary}");
+    assert_eq!((eventual[1], eventual[5]), ("convergence", "100 %"), "{summary}");
+    assert!(eventual[2] != "linearizable" && eventual[8].ends_with('%'), "{summary}");
     assert!(summary.contains("not claim: linearizable"), "{summary}");
     assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is not a violation");
 

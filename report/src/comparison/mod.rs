@@ -25,7 +25,7 @@ pub fn text(comparison: &Comparison, look: &Look) -> String {
     let mut out = String::new();
     if look.detail >= Detail::Normal {
         out += &format!("{}\n{}\n\n", title(comparison), settings(&comparison.plan));
-        out += &summary::table(comparison);
+        out += &summary::table(comparison, look);
         out += "\n";
         out += &summary::notes(comparison, look);
         out += "\n";

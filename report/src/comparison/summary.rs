@@ -13,6 +13,8 @@ use crate::terminal::{Ink, Look};
 
 /// Number of spaces between columns.
 const GAP: usize = 2;
+/// Headings of the columns that a narrow terminal does not show.
+const OPTIONAL_COLUMNS: [&str; 2] = ["p99", "max age"];
 
 /// A column's heading, and the function that formats its cell for a store.
 type Column = (&'static str, fn(&StoreSummary) -> String);
@@ -35,13 +37,13 @@ fn columns(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
     ];
     let mut groups: Vec<(&str, Vec<Column>)> = vec![
         ("", vec![("store", |store| printable(&store.name).to_string())]),
-        ("", vec![("consistency", consistency)]),
+        ("consistency", vec![("claimed", claimed), ("observed", observed)]),
         ("availability", availability),
         ("latency", latency),
     ];
     // Staleness is not measured for transactions and collections.
     if has_staleness(stores) {
-        groups.push(("stale reads", vec![("share", stale_share), ("oldest", oldest_read)]));
+        groups.push(("stale reads", vec![("share", stale_share), ("max age", max_age)]));
     }
     groups
 }
@@ -50,12 +52,15 @@ fn has_staleness(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.age.reads > 0)
 }
 
-fn consistency(store: &StoreSummary) -> String {
+fn claimed(store: &StoreSummary) -> String {
+    let strongest = store.ladder.0.iter().find(|guarantee| guarantee.given);
+    strongest.map_or("none".into(), |guarantee| printable(&guarantee.name).to_string())
+}
+
+fn observed(store: &StoreSummary) -> String {
     let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.status() != Status::Unknown);
     match strongest(store) {
-        Some((_, held)) => {
-            format!("{}{}", printable(&held.name), if held.given { "*" } else { "" })
-        }
+        Some((_, held)) => printable(&held.name).to_string(),
         None if is_decided => "none".into(),
         None => "undecided".into(),
     }
@@ -70,19 +75,31 @@ fn stale_share(store: &StoreSummary) -> String {
     }
 }
 
-fn oldest_read(store: &StoreSummary) -> String {
+fn max_age(store: &StoreSummary) -> String {
     if store.age.stale == 0 { "–".into() } else { span(store.age.behind.max_ns) }
 }
 
-/// Formats the table: two lines of headings, then one line per store.
-pub(super) fn table(comparison: &Comparison) -> String {
+/// Formats the table. If it is wider than the terminal, the [`OPTIONAL_COLUMNS`] are left out.
+pub(super) fn table(comparison: &Comparison, look: &Look) -> String {
+    let full = table_without(comparison, &[]);
+    let is_too_wide = |width| full.lines().any(|line| line.chars().count() > width);
+    if look.width.is_some_and(is_too_wide) {
+        table_without(comparison, &OPTIONAL_COLUMNS)
+    } else {
+        full
+    }
+}
+
+/// Formats two lines of headings, then one line per store, without the columns named in `omitted`.
+fn table_without(comparison: &Comparison, omitted: &[&str]) -> String {
     let stores = &comparison.standings;
     let mut lines = vec![String::new(); stores.len() + 2];
     let pad = |lines: &mut [String]| {
         let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0) + GAP;
         lines.iter_mut().for_each(|line| *line = format!("{line:width$}"));
     };
-    for (group, columns) in columns(comparison) {
+    for (group, mut columns) in columns(comparison) {
+        columns.retain(|(heading, _)| !omitted.contains(heading));
         lines[0] += group;
         for (index, (heading, cell)) in columns.into_iter().enumerate() {
             if index > 0 {
@@ -100,16 +117,16 @@ pub(super) fn table(comparison: &Comparison) -> String {
 pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
     let stores = &comparison.standings;
     let mut out = String::from(
-        "consistency   strongest guarantee that held in these runs; * if the store claims it\n\
-         \x20             (`rashomon explain NAME` defines each one)\n",
+        "consistency   the strongest guarantee that the store claims, and the strongest\n\
+         \x20             that held in these runs (see `rashomon explain NAME`)\n",
     );
     out += match has_sides(stores) {
-        true => "availability  requests served on the larger and the smaller side of a partition\n",
+        true => "availability  requests served on the larger and smaller side of a partition\n",
         false => "availability  requests served while a fault was active\n",
     };
     out += "latency       response time without faults\n";
     if has_staleness(stores) {
-        out += "stale reads   reads of an overwritten value, and how out of date the oldest was\n";
+        out += "stale reads   reads that returned a value which had already been overwritten\n";
     }
     let mut notes = String::new();
     for (guarantees, names) in grouped(stores, unclaimed_and_unmet) {
@@ -139,4 +156,66 @@ fn unclaimed_and_unmet(store: &StoreSummary) -> Option<String> {
     let unmet = store.ladder.0.iter().filter(|it| !it.given && it.status() == Status::Violated);
     let names: Vec<&str> = unmet.map(|guarantee| &*guarantee.name).collect();
     (!names.is_empty()).then(|| names.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_harness::comparison::plan::SharedPlan;
+    use rashomon_harness::comparison::summary::Candidate;
+    use rashomon_harness::guarantees::Guarantees;
+    use rashomon_harness::system::Profile;
+    use rashomon_harness::workload::WorkloadName;
+
+    use super::*;
+
+    /// Returns a comparison of one store, in which 1 of 10,000 reads was stale.
+    fn comparison() -> Comparison {
+        let profile = Profile {
+            name: "eventual".into(),
+            functions: &[],
+            faults: Default::default(),
+            guarantees: Guarantees::linearizable(),
+            has_leader: false,
+            changes_members: false,
+            hands_over: false,
+            retries_safe: false,
+            survives_disk_loss: false,
+            trusts_clocks: false,
+        };
+        let workload = WorkloadName::default();
+        let mut store = StoreSummary::new(&Candidate { profile, nodes: 5, expect: None }, workload);
+        (store.age.reads, store.age.stale, store.cost.minority.due) = (10_000, 1, 100);
+        let plan = SharedPlan {
+            workload,
+            nemesis: "partition".parse().expect("a kind of fault"),
+            schedule: None,
+            roam: false,
+            nodes: 5,
+            concurrency: 1,
+            rate: 1.0,
+            time_limit_s: 1.0,
+            operation_timeout_ms: 1_000,
+            seed: 1,
+            runs: 1,
+        };
+        Comparison::new(Mode::Live, plan, String::new(), vec![store])
+    }
+
+    #[test]
+    fn a_narrow_terminal_loses_only_the_optional_columns() {
+        let table = |width| table(&comparison(), &Look { width, ..Look::default() });
+        let (full, narrow) = (table(None), table(Some(80)));
+        assert!(full.contains("p99") && full.contains("max age"), "{full}");
+        assert!(narrow.lines().all(|line| line.chars().count() <= 80), "{narrow}");
+        assert!(narrow.contains("median") && narrow.contains(" 0.1 %"), "{narrow}");
+        assert!(!narrow.contains("p99"), "{narrow}");
+    }
+
+    #[test]
+    fn an_overloaded_store_gets_a_warning() {
+        let mut comparison = comparison();
+        assert!(!notes(&comparison, &Look::default()).contains("warning"));
+        comparison.standings[0].reading.partition = Choice::Busy;
+        assert!(notes(&comparison, &Look::default()).contains("overloaded; lower --rate"));
+    }
 }
