@@ -25,6 +25,8 @@ mod cluster;
 mod compare;
 mod convert;
 mod doctor;
+#[cfg(test)]
+mod documented;
 mod explain;
 mod heal;
 mod help;

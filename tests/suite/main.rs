@@ -16,6 +16,7 @@ mod custom_workloads;
 mod database_disks;
 mod determinism;
 mod disks;
+mod docs;
 mod doctor;
 mod doctor_cleanup;
 #[cfg(target_os = "linux")]
