@@ -20,6 +20,8 @@ pub mod doctor;
 pub mod exit;
 pub mod home;
 mod output;
+#[cfg(feature = "schema")]
+pub mod schema;
 pub mod zoo;
 
 #[doc(hidden)]

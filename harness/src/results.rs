@@ -25,6 +25,7 @@ pub const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
 
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Results {
     /// The version of this schema.
     pub schema: u32,
@@ -47,6 +48,7 @@ pub struct Results {
     /// A row for each guarantee that was checked, and then one for each other finding ([`Row::is_finding`]).
     /// In JSON these are the two lists `guarantees` and `findings`.
     #[serde(flatten, with = "rows")]
+    #[cfg_attr(feature = "schema", schemars(with = "rows::Fields"))]
     pub guarantees: Vec<Row>,
     /// Whether and how quickly the store recovered after all faults were healed.
     pub recovery: Recovery,
@@ -216,8 +218,11 @@ mod rows {
     use crate::guarantees::Row;
 
     #[derive(Serialize, Deserialize)]
-    struct Fields<'a> {
+    #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+    pub(super) struct Fields<'a> {
+        /// The result of each guarantee that was checked.
         guarantees: Vec<Cow<'a, Row>>,
+        /// Every reason why the run is not valid.
         #[serde(default)]
         findings: Findings,
     }
@@ -253,6 +258,7 @@ pub struct Remarks {
 
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MessageLine {
     /// Time at which the message arrived or was blocked, in nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -268,6 +274,7 @@ pub struct MessageLine {
 
 /// The delivery status of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum DeliveryStatus {
     /// The message was delivered.
@@ -282,6 +289,7 @@ pub enum DeliveryStatus {
 
 /// The conditions that a run actually exercised.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Coverage {
     /// Every fault, and whether it took effect.
     pub faults: Vec<FaultSpan>,
@@ -299,6 +307,7 @@ pub struct Coverage {
 
 /// Outcome counts and latency for one operation type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FunctionSummary {
     /// The operation's function name, such as `read`.
     pub f: String,
@@ -321,6 +330,7 @@ impl FunctionSummary {
 
 /// Quantiles of latency, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Latency {
     /// The median.
     pub p50_ns: u64,

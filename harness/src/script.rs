@@ -36,6 +36,7 @@ pub struct Planned {
 
 /// A list of operations sorted by time. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Script {
     operations: Arc<[Planned]>,
     pool: Option<u16>,

@@ -336,6 +336,7 @@ fn slow(links: Partition, by: Duration) -> Fault {
 
 /// A set of fault kinds, written as `partition,kill`, `none` or `all`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct FaultKinds(pub BTreeSet<FaultKind>);
 
 impl FaultKinds {

@@ -33,6 +33,7 @@ use crate::text::TextDuration;
 /// assert_eq!(plan.arguments(), "--nemesis partition,kill");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FaultPlan {
     /// A random schedule, generated from a seed.
@@ -45,8 +46,9 @@ pub enum FaultPlan {
         swarm: bool,
         /// The seed that determines the faults, their times and their targets.
         seed: u64,
-        /// The duration of the run.
+        /// The duration of the run, such as `20s`.
         #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
+        #[cfg_attr(feature = "schema", schemars(with = "String"))]
         time: Duration,
         /// The initial number of nodes.
         nodes: u16,

@@ -251,6 +251,7 @@ impl fmt::Display for Line {
 
 /// A list of faults in time order, with the seed that determines their random targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Schedule {
     seed: u64,
     steps: Vec<Step>,

@@ -21,6 +21,7 @@ use crate::text::{Cursor, ParseError, display_time, text_form};
 /// The fault kinds, weights and durations of one swarm run. The text form is `kill 3, pause 1; for
 /// 0.8s, calm 1.5s`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Mixture {
     /// The fault kinds of the run and their relative frequencies.
     pub weights: BTreeMap<FaultKind, u8>,

@@ -199,6 +199,29 @@ impl<'de> Deserialize<'de> for RandomFaults {
     }
 }
 
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for RandomFaults {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "RandomFaults".into()
+    }
+
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        let interval = |fault: RandomFault| {
+            let description = format!(
+                "Mean interval between `{}` faults on a node, such as `2.5s`. Default: never.",
+                fault.name()
+            );
+            (fault.name(), schemars::json_schema!({ "description": description, "type": "string" }))
+        };
+        let properties = BTreeMap::from(RandomFault::ALL.map(interval));
+        schemars::json_schema!({
+            "type": "object",
+            "properties": properties,
+            "additionalProperties": false,
+        })
+    }
+}
+
 impl FromStr for RandomFault {
     type Err = ParseRandomFaultError;
 

@@ -32,6 +32,7 @@ pub use crate::deprecated::scenario::*;
 
 /// The complete description of a simulated run. It is stored as TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     /// The name of the store.
@@ -51,20 +52,22 @@ pub struct Scenario {
     pub nodes: u16,
     /// Seed for the remaining randomness: latencies, message loss and election timers.
     pub seed: u64,
-    /// Time at which the workload ends and all faults are healed.
+    /// Time at which the workload ends and all faults are healed, such as `7s`.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub time_limit: Duration,
-    /// Client timeout for one operation.
+    /// Client timeout for one operation, such as `200ms`.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub operation_timeout: Duration,
     /// The fault mixture from which the schedule was generated, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mixture: Option<Mixture>,
-    /// The fault schedule.
+    /// The fault schedule, with one step per line, such as `at 0.7s cut leader | rest`.
     #[serde(default)]
     #[serde(deserialize_with = "read_schedule")]
     pub schedule: Schedule,
-    /// The operations to invoke, each with its client and time.
+    /// The operations to invoke, one per line, such as `at 0.6s client 0 write x0 1`.
     pub operations: Script,
     /// Whether each client moves to the next node after every operation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -87,6 +90,7 @@ pub struct Scenario {
     ///
     /// Its key is `environment` in scenario files and `climate` in JSON. Either can be read.
     #[serde(default, alias = "environment")]
+    #[cfg_attr(feature = "schema", schemars(rename = "environment"))]
     pub climate: Environment,
 }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The encoding of keys and values sent to the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Values {
     /// Integers, exactly as in the history.

@@ -207,6 +207,14 @@ fn parse(words: impl IntoIterator<Item = String>) -> Result<Command, clap::Error
     parse_arguments(words.map(Into::into)).map(|arguments| arguments.command)
 }
 
+/// Returns the definition of `rashomon campaign`, including the global options.
+#[cfg(feature = "schema")]
+pub(crate) fn campaign_command() -> clap::Command {
+    let mut command = Arguments::command();
+    command.build();
+    command.find_subcommand("campaign").expect("`campaign` is a subcommand").clone()
+}
+
 /// Returns the first line of a clap error, without the `error: ` prefix.
 fn first_line(error: &clap::Error) -> String {
     let text = error.to_string();

@@ -69,6 +69,8 @@ use std::sync::Arc;
 use rashomon_harness::system::System;
 
 pub use crate::deprecated::root::*;
+#[cfg(feature = "schema")]
+pub use described::schema::store_file_schema;
 
 /// An entry in the registry of systems.
 #[derive(Clone, Copy, Debug)]

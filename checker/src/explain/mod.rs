@@ -62,6 +62,7 @@ const BRIEF_STEPS: u64 = 250_000;
 
 /// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explanation {
     /// The model, with its options.
     pub model: String,
@@ -103,6 +104,7 @@ pub struct Explanation {
 
 /// The starting point of a counterexample that omits the beginning of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Start {
     /// The state, which is known for certain at that point.
     pub state: String,

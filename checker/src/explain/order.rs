@@ -14,6 +14,7 @@ const MAX_VISITED: usize = 10_000;
 
 /// One step of the longest valid order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "OrderStep"))]
 pub struct Step {
     /// The operation that takes effect, or `None` for the starting state.
     pub operation: Option<OpId>,
@@ -25,6 +26,7 @@ pub struct Step {
 
 /// An operation that real-time order allows next, but that was not chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Alternative {
     /// ID of the operation.
     pub operation: OpId,

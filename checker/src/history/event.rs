@@ -15,6 +15,7 @@ use super::value::Value;
 
 /// The process that an event belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Process {
     /// A client process: at most one operation at a time.
@@ -41,6 +42,7 @@ impl fmt::Display for Process {
 
 /// The type of an event: an invocation or one of three kinds of completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum EventType {
     /// The client is about to send the request.
@@ -78,6 +80,7 @@ impl EventType {
 
 /// One event of a history. Serialises to one line of the JSON Lines format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Event {
     /// Position in the recording. Rashomon numbers events consecutively from 0.
     pub index: u64,
@@ -94,16 +97,19 @@ pub struct Event {
     pub f: Arc<str>,
     /// Key of the object that the operation acts on, if the history has several.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<serde_json::Value>"))]
     pub key: Option<Value>,
     /// The argument in an invocation, or the result in a completion. A read is invoked with `nil`,
     /// and a compare-and-set with `[expected new]`.
+    #[cfg_attr(feature = "schema", schemars(with = "serde_json::Value"))]
     pub value: Value,
     /// The node that the request was sent to, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<Arc<str>>,
-    /// Reason for a failed or indeterminate outcome. As with `key`, `Some(Nil)` is equivalent to
-    /// `None`.
+    /// Reason for a failed or indeterminate outcome. As with `key`, a nil value is equivalent to no
+    /// value.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<serde_json::Value>"))]
     pub error: Option<Value>,
     /// 1-based line number in the source file, or 0 if the event was not read from a file.
     #[serde(skip)]

@@ -33,10 +33,12 @@ pub(super) const NO_NODE: u16 = u16::MAX;
 
 /// Id of an operation in a [`History`]. Ids count from 0 in the order of the invocation lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OpId(pub u32);
 
 /// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
     /// The operation succeeded.
@@ -49,6 +51,7 @@ pub enum Outcome {
 
 /// Location of an event: its line in the file, and its position in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Place {
     /// 1-based line in the file, 0 if there is no file.
     pub line: u32,

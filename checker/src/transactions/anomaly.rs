@@ -8,6 +8,11 @@ use super::Isolation;
 
 /// A kind of anomaly: one of Adya's phenomena (1999), or one named later by Elle and others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "TransactionAnomaly")
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Anomaly {
     /// A read returned a value that was never written.

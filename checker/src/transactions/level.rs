@@ -142,6 +142,7 @@ impl Order {
 /// # Ok::<(), rashomon_checker::transactions::UnknownLevel>(())
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Level {
     /// The isolation level.
     pub isolation: Isolation,

@@ -16,6 +16,11 @@ use crate::linearizability::Budget;
 
 /// A counterexample to an isolation level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "TransactionViolation")
+)]
 pub struct Violation {
     /// The kind of anomaly.
     pub anomaly: Anomaly,
@@ -33,6 +38,7 @@ pub struct Violation {
 
 /// The justification for ordering one write before another to the same key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Inference {
     /// A description of the inferred order and its reason.
     pub claim: String,
@@ -42,6 +48,7 @@ pub struct Inference {
 
 /// A transaction involved in a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Participant {
     /// The index of the transaction in the history.
     pub index: usize,
@@ -55,6 +62,7 @@ pub struct Participant {
 
 /// A dependency between two transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "DependencyStep"))]
 pub struct Step {
     /// The earlier transaction, as an index into [`Violation::transactions`].
     pub from: usize,
@@ -68,6 +76,7 @@ pub struct Step {
 
 /// The kind of dependency of a later transaction on an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Dependency {
     /// Write-read: the later transaction read a value that the earlier one wrote.

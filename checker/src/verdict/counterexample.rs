@@ -9,6 +9,7 @@ use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 
 /// A linearizability violation: its explanation, and the operations that show it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Counterexample {
     /// The checker's explanation of the violation.
     pub explanation: Explanation,
@@ -45,6 +46,7 @@ impl Counterexample {
 
 /// An operation in displayable form.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OperationLine {
     /// The operation's ID in the history.
     pub id: OpId,

@@ -13,6 +13,7 @@ use crate::history::{Event, Process, Value};
 
 /// The overall verdict on a history or run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum VerdictKind {
     /// The guarantees were exercised, and they held.
@@ -46,6 +47,7 @@ impl VerdictKind {
 /// The category of a finding. Kinds are ordered by priority, and the first one explains the
 /// verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FindingKind {
@@ -142,6 +144,7 @@ impl fmt::Display for FindingKind {
 
 /// A reason why a result is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Finding {
     /// The finding's category.
@@ -288,6 +291,7 @@ impl Row {
 
 /// All findings about one history or run, in order of priority.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(from = "Vec<Finding>")]
 pub struct Findings(Vec<Finding>);
 

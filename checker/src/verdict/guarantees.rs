@@ -33,6 +33,7 @@ const NONE: &str = "none";
 /// no-lost-writes`, or is `none`. If the system orders writes by imperfect clocks, a suffix names
 /// them, as in `convergence by hybrid clocks`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(into = "String", try_from = "String")]
 pub struct Guarantees {
     /// Whether the system claims linearizability.
@@ -172,6 +173,7 @@ impl TryFrom<String> for Guarantees {
 
 /// The result of checking one guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     /// No violation was found.
@@ -195,6 +197,7 @@ impl Status {
 
 /// A guarantee, and the result of checking it on a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "GuaranteeRow"))]
 pub struct Row {
     /// The guarantee's name.
     pub guarantee: Cow<'static, str>,
@@ -224,6 +227,7 @@ pub struct Row {
 
 /// An ordering constraint between two operations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OrderConstraint {
     /// The operation that must come first.
     pub from: OperationLine,

@@ -10,6 +10,7 @@ use crate::comparison::plan::Mode;
 
 /// A combination of store, workload and fault kinds, which is run with every seed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Cell {
     /// The store with its settings.
     pub store: String,
@@ -158,6 +159,7 @@ impl Plan {
 
 /// One share of the work, written as `3/64`. Shards are numbered from 1, as in test runners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Shard {
     /// Number of this shard, from 1 to `count`.
     pub index: u32,

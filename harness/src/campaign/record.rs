@@ -11,6 +11,7 @@ use crate::results::{Results, VerdictKind};
 /// The outcome of a run. Variants are ordered by priority: the greatest wins when runs are
 /// combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Ending {
     /// No violation was found.
@@ -56,6 +57,7 @@ impl From<VerdictKind> for Ending {
 
 /// Identifies a kind of violation, for grouping violations across runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Signature {
     /// The violated property: a guarantee, `recovery`, `invariant`, or another kind of finding such
     /// as `crash`.

@@ -14,6 +14,7 @@ use crate::comparison::plan::Mode;
 
 /// Number of runs with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Counts {
     /// Runs without a violation.
     pub valid: u64,
@@ -47,6 +48,7 @@ impl Counts {
 
 /// The results of one [`Cell`] over all seeds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Row {
     /// The store, workload and faults that were tested.
     #[serde(flatten)]
@@ -58,6 +60,7 @@ pub struct Row {
 
 /// A run that represents a group of runs with the same problem.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Example {
     /// Name of the workload.
     pub workload: String,
@@ -93,6 +96,7 @@ impl Example {
 
 /// All violations of one store that have the same cause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Kind {
     /// The store's name, with its planted bug if any.
     pub system: String,
@@ -114,6 +118,7 @@ pub struct Kind {
 
 /// A group of inconclusive runs with the same store and outcome.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct InconclusiveRuns {
     /// The store's name, with its planted bug if any.
     pub system: String,
@@ -127,6 +132,7 @@ pub struct InconclusiveRuns {
 
 /// The combined result of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Summary {
     /// Version of the file format.
     pub schema: u32,

@@ -10,6 +10,7 @@ use super::summary::{Kind, Row, Summary, conclusive_runs};
 
 /// The status of a kind of violation, compared with an earlier campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Trend {
     /// The earlier campaign did not find it.
@@ -39,6 +40,7 @@ impl Trend {
 
 /// A kind of violation that only the earlier campaign found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Past {
     /// The violation's entry in the earlier summary.
     pub kind: Kind,

@@ -43,6 +43,7 @@ use words::{format_time, join_with_and};
 
 /// The diagnosis of a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Diagnosis"))]
 pub struct Cause {
     /// Facts about the cluster at the time of the violation, most relevant first.
     pub because: Vec<Statement>,
@@ -52,6 +53,7 @@ pub struct Cause {
 
 /// A fact taken from the history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Statement {
     /// The fact as a sentence.
     pub text: String,
@@ -62,6 +64,7 @@ pub struct Statement {
 
 /// A kind of bug that could explain a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Suspect {
     /// Short identifier, such as `follower-read`.
     pub name: Cow<'static, str>,

@@ -14,6 +14,7 @@ use crate::workload::WorkloadName;
 
 /// The smallest counterexample to a guarantee.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Example {
     /// The seed of the run.
     pub seed: u64,
@@ -40,6 +41,7 @@ pub struct Example {
 
 /// A 95 % confidence interval for a proportion.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Interval {
     /// Lower bound, from 0 to 1.
     pub low: f64,
@@ -73,6 +75,7 @@ impl Interval {
 
 /// The results of one guarantee over all runs of a store.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GuaranteeSummary {
     /// The guarantee's name.
     pub name: Cow<'static, str>,
@@ -121,6 +124,7 @@ impl GuaranteeSummary {
 
 /// The results of every guarantee for one store, strongest first.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Hierarchy(pub Vec<GuaranteeSummary>);
 

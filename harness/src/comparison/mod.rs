@@ -28,6 +28,7 @@ pub use crate::deprecated::renamed::comparison::*;
 
 /// The result of a comparison, as stored in `comparison.json`.
 #[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Comparison {
     /// The version of the JSON schema.
     pub schema: u32,

@@ -29,6 +29,7 @@ const POOL_HEADROOM: f64 = 1.25;
 
 /// Whether runs are live or simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
     /// Real processes, sockets and disks.
@@ -49,6 +50,7 @@ impl Mode {
 
 /// The settings that all stores in a comparison share.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SharedPlan {
     /// The workload.
     pub workload: WorkloadName,

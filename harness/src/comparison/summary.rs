@@ -39,6 +39,7 @@ impl Candidate {
 
 /// The verdict of one run.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RunLine {
     /// The seed.
     pub seed: u64,
@@ -53,6 +54,7 @@ pub struct RunLine {
 
 /// Availability and latency of a group of requests.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestStats {
     /// Number of requests that were scheduled.
     pub due: u64,
@@ -82,6 +84,7 @@ impl RequestStats {
 
 /// A store's availability, latency and recovery times.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Cost {
     /// Requests before the first fault.
     pub before: RequestStats,
@@ -109,6 +112,7 @@ pub struct Cost {
 
 /// Staleness of a store's reads.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Staleness {
     /// Number of reads whose staleness could be measured.
     pub reads: u64,
@@ -133,6 +137,7 @@ pub struct Staleness {
 
 /// The results of all runs of one store.
 #[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StoreSummary {
     /// The store's name and settings.
     pub name: String,

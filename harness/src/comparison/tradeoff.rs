@@ -16,6 +16,7 @@ use crate::guarantees::{LINEARIZABLE, Status};
 
 /// The property that a store favoured in the measured runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Choice {
     /// The store rejected or delayed requests to stay consistent.
@@ -38,6 +39,7 @@ pub enum Choice {
 
 /// A store's PACELC classification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Tradeoff {
     /// The trade-off during partitions.
     pub partition: Choice,

@@ -24,13 +24,16 @@ const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"]
 
 /// The contents of a `plan.toml`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PlanFile {
+    /// Time allowed for the store to recover after all faults are healed, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery_timeout_ms: Option<u64>,
     /// The plan.
     #[serde(flatten)]
     pub plan: Plan,
     #[serde(flatten, skip_serializing)]
+    #[cfg_attr(feature = "schema", schemars(skip))]
     unknown: BTreeMap<String, IgnoredAny>,
 }
 

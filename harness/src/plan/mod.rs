@@ -29,6 +29,7 @@ pub use roles::{expand_roles, names_roles};
 
 /// The fully resolved configuration of a run, saved as `plan.toml` in the run directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
     /// The [version](crate::version::current) of Rashomon that made the plan.
     pub version: String,
@@ -64,8 +65,8 @@ pub struct Plan {
     /// Whether the nodes write traces.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trace_nodes: bool,
-    /// Memory limit for the nodes and the test together, in MiB. Defaults to
-    /// [`Plan::MEMORY_LIMIT_MIB`].
+    /// Memory limit for the nodes and the test together, in MiB. Defaults to 8192
+    /// ([`Plan::MEMORY_LIMIT_MIB`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_limit_mib: Option<u32>,
     /// Seed for the operations and for the nodes' random choices.

@@ -23,6 +23,7 @@ use super::recorder::Entry;
 /// `kind`, `asked` and `done` have the original spelling of fault verbs, as in the history. Convert
 /// them with [`verbs::to_current`] for display.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FaultSpan {
     /// The fault's ID within the run, starting at 1.
     pub id: u64,
@@ -133,6 +134,7 @@ impl Impact {
 
 /// A node became leader.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeaderChange {
     /// Time at which the change was observed, in nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -144,6 +146,7 @@ pub struct LeaderChange {
 
 /// A sample of the memory use of a run's processes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemoryUse {
     /// Time of the sample, in nanoseconds since the start of the run.
     pub time_ns: u64,

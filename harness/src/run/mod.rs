@@ -106,6 +106,7 @@ fn name_readers(sentence: &str, nodes: &[String]) -> String {
 
 /// The result of the recovery phase, which follows the healing of all faults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Recovery {
     /// Time until all nodes served requests and agreed, in milliseconds from the end of the
     /// workload and of all faults. `None` if that never happened.

@@ -20,6 +20,7 @@ const PADDED: [&str; 6] = ["register", "delete", "rw-register", "log", "watch", 
 
 /// A reference to a workload, with its options.
 #[derive(Clone, Copy)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct WorkloadName {
     workload: &'static Workload,
     custom: Option<&'static Custom>,

@@ -13,6 +13,7 @@ use super::{MICROSECOND, MILLISECOND};
 /// A latency distribution, written `150us..450us`. A sample is at least `least`, usually at most
 /// `spread` more, and occasionally many times that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Latency {
     /// Minimum latency, in nanoseconds.
     pub least: u64,
@@ -81,6 +82,7 @@ impl FromStr for Latency {
 
 /// A probability in units of 1/10,000, written as a percentage such as `2.5%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Chance(u16);
 
 impl Chance {

@@ -26,6 +26,7 @@ pub use crate::deprecated::environment::*;
 
 /// Network, disk and clock conditions that apply throughout a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Environment {
     /// Latency of a message between nodes.
@@ -36,7 +37,7 @@ pub struct Environment {
     pub loss: Chance,
     /// Probability that a message is delivered twice.
     pub duplication: Chance,
-    /// Probability that a message gets an extra delay of up to [`Environment::held_max`].
+    /// Probability that a message gets an extra delay of up to [`held_max`](Self::held_max).
     pub holding: Chance,
     /// Maximum extra delay of a held message, in nanoseconds.
     pub held_max: u64,

@@ -14,10 +14,16 @@ use crate::api::Target;
 /// Timeout of each inject or heal command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A custom fault, defined by a pair of shell commands.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct CustomFault {
+    /// The command that injects the fault into a node. For a started node, `$NODE_PID` is its
+    /// process id. The command times out after 10 s.
     pub(super) inject: Template<NodeScope>,
+    /// The command that heals the fault, under the same conditions as `inject`. It also runs if the
+    /// run ends early.
     pub(super) heal: Template<NodeScope>,
 }
 

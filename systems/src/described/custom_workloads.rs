@@ -24,18 +24,32 @@ pub(super) struct CustomOperation {
     pub(super) request: Option<Request>,
 }
 
-/// The keys of `[operations.NAME]`: those of a [`Request`], and `read`.
+/// The keys of `[operations.NAME]`: `read`, and those of a [`Request`] except `version`.
 #[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CustomOperation"))]
 #[serde(deny_unknown_fields)]
-struct Fields {
+pub(super) struct Fields {
+    /// Whether the operation is read-only. Default: true if its name is `read` or `get`.
     read: Option<bool>,
+    /// The method and target, as in `POST /locks/{key}`. Without it, the client program performs
+    /// the operation, and only `read` applies.
     request: Option<RequestLine<OperationScope>>,
+    /// The request body. `{value}` is the operation's argument, as JSON.
     body: Option<Template<OperationScope>>,
+    /// Headers of this request.
     headers: Option<Headers>,
+    /// The location of the result in the response. Default: the whole body. The result of a write
+    /// with an empty response is its argument.
     value: Option<Pointer>,
+    /// Responses which mean that the operation succeeded with the result `null`.
     nil: Option<Vec<Condition>>,
+    /// Responses which mean success. If empty, any 2xx status does.
     ok: Option<Vec<Condition>>,
+    /// Responses which mean that the operation definitely failed, in addition to the top-level
+    /// `fail`.
     fail: Option<Vec<Condition>>,
+    /// Responses which mean that the operation failed at this node and should be retried at
+    /// another, in addition to the top-level `elsewhere`.
     elsewhere: Option<Vec<Condition>>,
 }
 
@@ -74,34 +88,46 @@ impl TryFrom<Fields> for CustomOperation {
 
 /// A custom workload.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Workload {
+    /// The built-in model to check the history against. See `rashomon list models`. Exactly one of
+    /// `model` and `model_program` is required.
     model: Option<String>,
+    /// The command that starts a program which implements the model.
     model_program: Option<String>,
-    /// The program that generates the operations.
+    /// The command that starts a program which generates the operations. Exactly one of `program`
+    /// and `operations` is required.
     pub(super) program: Option<String>,
     /// The operations to choose from at random, if there is no `program`.
     #[serde(default)]
     pub(super) operations: Vec<WeightedOperation>,
-    /// The number of keys in use at a time; 0 for operations without keys. Default: 4.
+    /// The number of keys in use at a time; 0 for operations without keys. Default: 4. Unsupported
+    /// with `program`.
     pub(super) keys: Option<u16>,
     /// The number of operations after which a key is replaced by a fresh one. Default: 200. Short
-    /// histories are faster to check.
+    /// histories are faster to check. Unsupported with `program`.
     pub(super) operations_per_key: Option<u32>,
-    /// A read, or `drain`, that is sent for every key after all faults are healed.
+    /// A read, or `drain`, that is sent for every key after all faults are healed. Default: no
+    /// final reads.
     final_read: Option<String>,
 }
 
 /// An operation of a custom workload, with its relative frequency.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct WeightedOperation {
+    /// The operation's name, which `[operations]` or a table such as `[read]` must declare.
     pub(super) f: String,
     /// The operation's relative frequency. Default: 1.
     #[serde(default = "default_weight")]
     pub(super) weight: u16,
-    /// The operation's argument, whose strings may be [`PLACEHOLDERS`].
+    /// The operation's argument. The strings `{unique}`, `{random}` and `{client}` in it are
+    /// replaced by a unique number, a random number from 0 to 4, and the client's number. Default:
+    /// `null`.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "serde_json::Value"))]
     pub(super) value: Value,
 }
 

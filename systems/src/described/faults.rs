@@ -36,30 +36,37 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The `[faults]` table: command templates that each act on one node.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct FaultCommands {
     /// A command prefix that runs a command on the node's machine. If set, all other commands run
     /// through it. It is tried before the run. `ControlMaster auto` and `ControlPersist 60` in
     /// `~/.ssh/config` make commands faster.
     ssh: Option<Template<NodeScope>>,
-    /// Prints the node's process ids.
+    /// Prints the node's process ids, from which the defaults of `kill`, `stop`, `pause` and
+    /// `resume` are derived.
     pid: Option<Template<NodeScope>>,
-    /// Kills the node, for `--nemesis kill`. Requires `start`.
+    /// Kills the node, for `--nemesis kill`. Requires `start`. Default with `pid` and `start`:
+    /// sends SIGKILL and waits for the exit.
     kill: Option<Template<NodeScope>>,
-    /// Stops the node gracefully, for `--nemesis restart`. Requires `start`.
+    /// Stops the node gracefully, for `--nemesis restart`. Requires `start`. Default with `pid` and
+    /// `start`: sends SIGTERM and waits for the exit.
     stop: Option<Template<NodeScope>>,
     /// Starts the node again.
     start: Option<Template<NodeScope>>,
-    /// Pauses the node. Requires `resume`.
+    /// Pauses the node. Requires `resume`. Default with `pid`: sends SIGSTOP.
     pause: Option<Template<NodeScope>>,
-    /// Resumes the node.
+    /// Resumes the node. Default with `pid`: sends SIGCONT.
     resume: Option<Template<NodeScope>>,
     /// Drops the packets that `{from}` sends to `{host}`. Requires `heal`. Set it if nodes reach
-    /// each other at other addresses than those in `nodes`.
+    /// each other at other addresses than those in `nodes`. Default with `ssh`, unless `heal` is
+    /// set: an nftables rule.
     cut: Option<Template<LinkScope>>,
-    /// Undoes every `cut` at the node.
+    /// Undoes every `cut` at the node. Default with `ssh`, unless `cut` is set: deletes the
+    /// nftables rules.
     heal: Option<Template<NodeScope>>,
-    /// Prints the number of packets that `cut` has dropped at the node.
+    /// Prints the number of packets that `cut` has dropped at the node. Default, if `cut` has its
+    /// default: reads the nftables counters.
     dropped: Option<Template<NodeScope>>,
     /// Prints the node's log, which is saved in the run's `nodes/` directory.
     logs: Option<Template<NodeScope>>,

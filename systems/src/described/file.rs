@@ -30,61 +30,81 @@ const TABLES: [&str; 8] = ["read", "write", "delete", "cas", "append", "add", "i
 const SQL_FUNCTIONS: [&str; 9] =
     ["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
 
-/// A parsed store file.
+/// A store file, which describes how to start the nodes of a store and how to talk to them.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
-    /// Settings with their default values. `{NAME}` anywhere in the file is replaced by the value,
-    /// and `--store store.toml:NAME=VALUE` overrides it.
+    /// Settings with their default values. `{NAME}` in any string of the file is replaced by the
+    /// value, and `--store store.toml:NAME=VALUE` overrides it.
     #[serde(default, rename = "settings")]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, serde_json::Value>"))]
     _settings: BTreeMap<String, toml::Value>,
-    /// The store's name in reports and in the names of runs. Default: the file's path.
+    /// The store's name in reports and in the names of runs: letters, digits, hyphens, underscores
+    /// and dots. Default: the file's path.
     pub(super) name: Option<String>,
-    /// The command that starts a node.
+    /// The shell command that starts a node. Like all commands, it runs in the store file's
+    /// directory. Exactly one of `start`, `roles` and `nodes` is required.
     pub(super) start: Option<Template<NodeScope>>,
     /// A command that prepares a node's data before its first start. It runs before each start
     /// until it has succeeded once.
     pub(super) init: Option<Template<NodeScope>>,
-    /// Groups of nodes with their own commands, in start order.
+    /// Groups of nodes with their own commands, in start order. They may have 32 nodes in total.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<Role>"))]
     pub(super) roles: Vec<Spanned<Role>>,
-    /// The container image that nodes run.
+    /// The container image that nodes run: a name, or the path of an OCI directory or an archive.
+    /// Such nodes are always confined. Default: nodes use this machine's files.
     pub(super) image: Option<String>,
-    /// Whether nodes are root inside the sandbox.
+    /// Whether nodes are root inside the sandbox. If false, they run as `nobody`. Default: true.
     pub(super) run_as_root: Option<bool>,
-    /// Whether nodes have host names that resolve.
+    /// Whether nodes have host names that resolve, which `{hostname}` requires. The nodes must be
+    /// confined. Default: false.
     #[serde(default)]
     pub(super) host_names: bool,
-    /// Steps to run after each restart of a node. Each is retried until it succeeds.
+    /// Steps to run for a node after each restart, once it is ready. Each is retried until it
+    /// succeeds. The steps have no `for`.
     #[serde(default)]
     pub(super) after_restart: Vec<Step>,
-    /// The URL of a node, if clients speak SQL.
+    /// The URL of a node, which starts with `postgres://` or `mysql://`. SQL statements are sent to
+    /// it, and without `client`, clients run the built-in workloads in SQL.
     pub(super) sql: Option<Template<MemberScope>>,
-    /// The isolation level that SQL clients request. Default: `serializable`.
+    /// The isolation level that SQL clients request. Requires `sql`. Default: `serializable`.
     pub(super) isolation: Option<Isolation>,
     /// Timeout of one client operation, in milliseconds. Default: 1000. `--operation-timeout`
     /// overrides it.
+    #[cfg_attr(feature = "schema", schemars(range(min = 100, max = 600_000)))]
     pub(super) operation_timeout_ms: Option<u64>,
+    /// Custom operations, by name (letters, digits, hyphens and underscores).
     #[serde(default)]
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "BTreeMap<String, super::custom_workloads::Fields>")
+    )]
     pub(super) operations: BTreeMap<String, Spanned<CustomOperation>>,
+    /// Custom workloads, by name (lower-case letters, digits and hyphens). The first in the file is
+    /// the default workload.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Workload>"))]
     pub(super) workloads: BTreeMap<String, Spanned<Workload>>,
+    /// Custom faults, by name (lower-case letters, digits and hyphens).
     #[serde(default)]
     pub(super) custom_faults: BTreeMap<String, CustomFault>,
-    /// Whether started nodes are unable to write outside the run.
+    /// Whether started nodes see this machine's files read-only. They can write to `{data}`, and
+    /// create private files in `/tmp` and next to the store file. Default: false.
     #[serde(default)]
     pub(super) confine: bool,
     /// Directories of which each confined node gets a private, initially empty instance. They need
     /// not exist, and may be relative to the store file.
     #[serde(default)]
     pub(super) private_directories: Vec<PathBuf>,
-    /// The addresses of external nodes, which are already running.
+    /// The addresses of external nodes, which are already running, as in `127.0.0.1:7001`.
     #[serde(default)]
     pub(super) nodes: Vec<Address>,
     /// The commands that inject faults into external nodes.
     #[serde(default)]
     pub(super) faults: FaultCommands,
-    /// The port on which started nodes serve clients.
+    /// The port on which started nodes serve clients. Default: 8080.
     #[serde(default = "default_port")]
     pub(super) port: u16,
     /// The format of one node in `{nodes}` and `{peers}`. Default: `{address}`.
@@ -94,22 +114,24 @@ pub(super) struct File {
     /// node is a separate argument.
     #[serde(default = "default_separator")]
     separator: String,
-    /// The client program, if clients do not use the requests below. Each client runs its own
-    /// instance. Input lines also have the fields of Maelstrom's `lin-kv` (`type`, `from`, `to`,
-    /// `msg_id`), and its responses (`read_ok`, `error` with a `code`) are accepted.
+    /// The command that starts the client program, which replaces the HTTP requests and SQL
+    /// clients. Each client runs its own instance. Input lines also have the fields of Maelstrom's
+    /// `lin-kv` (`type`, `from`, `to`, `msg_id`), and its responses (`read_ok`, `error` with a
+    /// `code`) are accepted.
     pub(super) client: Option<Template<NodeScope>>,
-    /// The guarantees that the store claims, and is checked against.
+    /// The guarantees that the store claims and is checked against, separated by commas. See
+    /// `rashomon list guarantees`. Default: `linearizable`.
     #[serde(default = "Guarantees::linearizable")]
     pub(super) guarantees: Guarantees,
     /// A request that returns a 2xx status once a node is ready. Default: a node is ready when it
     /// accepts connections.
     pub(super) ready: Option<RequestLine<MemberScope>>,
-    /// Steps to run once all nodes are ready.
+    /// Steps to run once all nodes are ready. Each is retried until it succeeds, for up to 60 s.
     #[serde(default)]
     pub(super) setup: Vec<Step>,
     /// Steps that change the membership or the leader. `{nodes}` lists the members after the
     /// change. Requests go to the leader, or to any member if there is none. Failed steps are
-    /// retried for six seconds.
+    /// retried for six seconds. Unsupported with `nodes` or `roles`.
     #[serde(default)]
     pub(super) members: MemberSteps,
     /// Administrative actions, by name (lower-case letters, digits and hyphens). The steps have no
@@ -117,19 +139,22 @@ pub(super) struct File {
     /// fails, for at most 10 s in total.
     #[serde(default)]
     pub(super) admin: BTreeMap<String, Vec<Step>>,
-    /// Time after which an unreachable leader has certainly been replaced. Default: 3000.
+    /// Time after which an unreachable leader has certainly been replaced, in milliseconds.
+    /// `rashomon hunt` scales the timing of its faults by it. Default: 3000.
     #[serde(default = "default_election_time_ms")]
     pub(super) election_time_ms: u32,
-    /// Headers of every request.
+    /// Headers of every HTTP request. A request with a body also gets `Content-Type:
+    /// application/json`.
     #[serde(default)]
     pub(super) headers: BTreeMap<String, String>,
     /// Whether a write that is retried with the same `{id}` takes effect at most once. If true, an
     /// indeterminate write is resent with the same `{id}` and `{version}`. If the retry fails, the
     /// write stays indeterminate. For external nodes, `{id}` and `msg_id` start at a random number
-    /// below 2^30, so that runs do not share IDs.
+    /// below 2^30, so that runs do not share IDs. Default: false.
     #[serde(default)]
     pub(super) retries_safe: bool,
-    /// Responses, to any operation, which mean that it definitely failed.
+    /// Responses, to any operation, which mean that it definitely failed. A response that no
+    /// condition matches is indeterminate, unless it is a success or a redirect.
     #[serde(default)]
     pub(super) fail: Vec<Condition>,
     /// Responses which mean that the operation failed at this node and should be retried at
@@ -145,18 +170,19 @@ pub(super) struct File {
     /// Exits that are not reported as crashes. If `start` exits while the node's port stays open,
     /// the node has crashed only when the port closes. An external node has crashed if a request
     /// fails and its port then refuses three connections in a row; only `during` applies to such
-    /// nodes.
+    /// nodes. Any exit during `full-disk`, `low-memory`, `damaged-files` or `membership` is
+    /// expected, unless an entry names that fault in `during`.
     #[serde(default)]
     pub(super) expected_exits: Vec<ExpectedExit>,
-    /// The query that determines whether a node is the leader.
+    /// The query that determines whether a node is the leader. Default: the store has no leader.
     pub(super) leader: Option<Leader>,
-    /// The HTTP request for the `read` operation.
+    /// The HTTP request for the `read` and `get` operations.
     read: Option<Request>,
     /// The HTTP request for the `write` operation.
     write: Option<Request>,
     /// The HTTP request that deletes a key. Default: `[write]` with the value `null`.
     delete: Option<Request>,
-    /// The HTTP request for the `cas` operation.
+    /// The HTTP request for the `cas` (compare-and-set) operation. Without it, every `cas` fails.
     cas: Option<Request>,
     /// The HTTP request for the `append` operation.
     append: Option<Request>,
@@ -164,12 +190,14 @@ pub(super) struct File {
     add: Option<Request>,
     /// The HTTP request for the `increment` operation.
     increment: Option<Request>,
-    /// The HTTP request for the `txn` operation.
+    /// The HTTP request for the `txn` operation. `{value}` is the list of the transaction's steps,
+    /// and the response repeats them with the values that were read.
     txn: Option<Request>,
 }
 
 /// The HTTP request for an operation, and the rules that classify its responses.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Request {
     /// The method and target, as in `GET /kv/{key}`. Keys, values and versions in the target are
@@ -186,16 +214,22 @@ pub(super) struct Request {
     /// write with an empty response is its argument.
     #[serde(default)]
     pub(super) value: Pointer,
-    /// The location of the version in the response.
+    /// The location of the version in the response to `[read]`. A write that uses `{version}` reads
+    /// it first. A missing version counts as 0.
     pub(super) version: Option<Pointer>,
-    /// Responses which mean that the key has no value.
+    /// Responses which mean that the key has no value. The conditions are tried in the order `nil`,
+    /// `elsewhere`, `fail`, `ok`.
     #[serde(default)]
     pub(super) nil: Vec<Condition>,
     /// Responses which mean success. If empty, any 2xx status does.
     #[serde(default)]
     pub(super) ok: Vec<Condition>,
+    /// Responses which mean that the operation definitely failed, in addition to the top-level
+    /// `fail`. For `cas`, they mean that the key had another value.
     #[serde(default)]
     pub(super) fail: Vec<Condition>,
+    /// Responses which mean that the operation failed at this node and should be retried at
+    /// another, in addition to the top-level `elsewhere`.
     #[serde(default)]
     pub(super) elsewhere: Vec<Condition>,
 }
@@ -212,7 +246,9 @@ impl Request {
 
 /// The headers of one operation's request.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(try_from = "BTreeMap<String, Template<OperationScope>>")]
+#[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Template<OperationScope>>"))]
 pub(super) struct Headers(Vec<(HeaderName, Template<OperationScope>)>);
 
 impl TryFrom<BTreeMap<String, Template<OperationScope>>> for Headers {
@@ -241,6 +277,7 @@ impl Headers {
 
 /// The isolation level that SQL clients request.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Isolation {
     ReadUncommitted,
@@ -258,12 +295,16 @@ impl Isolation {
 
 /// The `[members]` table: the steps that add a member, remove a member or transfer leadership.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct MemberSteps {
+    /// Steps that add the node `{node}` to the cluster. Requires `remove`.
     #[serde(default)]
     pub(super) add: Vec<Step>,
+    /// Steps that remove the node `{node}` from the cluster. Requires `add`.
     #[serde(default)]
     pub(super) remove: Vec<Step>,
+    /// Steps that transfer leadership to the node `{node}`.
     #[serde(default)]
     pub(super) lead: Vec<Step>,
 }
@@ -277,31 +318,41 @@ impl MemberSteps {
 /// One step of the setup, a membership change or an administrative action: an HTTP request, a
 /// command or an SQL statement.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Step {
+    /// The method and target of an HTTP request, as in `POST /init`. A step has exactly one of
+    /// `request`, `run` and `sql`.
     pub(super) request: Option<RequestLine<NodeScope>>,
+    /// The body of `request`.
     pub(super) body: Option<Template<NodeScope>>,
+    /// A shell command, which succeeds if it exits with status 0.
     pub(super) run: Option<Template<NodeScope>>,
+    /// An SQL statement. Requires the top-level `sql`.
     pub(super) sql: Option<Template<NodeScope>>,
-    /// Responses which mean success. If empty, any 2xx status does.
+    /// Responses to `request` which mean success. If empty, any 2xx status does.
     #[serde(default)]
     pub(super) ok: Vec<Condition>,
-    /// The nodes for which the step runs, each with its own placeholder values.
+    /// The nodes for which a step of `setup` runs, each with its own placeholder values. They are
+    /// chosen from the role's nodes or, at the top level, from the nodes that serve clients.
+    /// Default: `first`.
     #[serde(default, rename = "for")]
     pub(super) nodes: NodeSelector,
-    /// Whether the request is sent to `n1` instead of the node that the step runs for.
+    /// Whether the request or statement is sent to the first node instead of the node that the step
+    /// runs for. It has no effect in `[members]`. Default: false.
     #[serde(default)]
     pub(super) at_first: bool,
 }
 
 /// The nodes that a step runs for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(super) enum NodeSelector {
-    /// Only `n1`.
+    /// Only the first node, which is `n1` in a file without roles.
     #[default]
     First,
-    /// All nodes except `n1`.
+    /// All nodes except the first.
     Others,
     /// All nodes.
     All,
@@ -331,6 +382,7 @@ impl<'de, S: Scope> Deserialize<'de> for RequestLine<S> {
 
 /// The address of an external node.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub(super) struct Address(pub(super) SocketAddr);
 
 impl<'de> Deserialize<'de> for Address {

@@ -25,26 +25,30 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
 const REUSE_FACTOR: u32 = 5;
 const REUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The table `[leader]`.
+/// The table `[leader]`. It has exactly one of `request`, `run`, `sql` and `operation`.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Leader {
+    /// The HTTP request that is sent to each node, as in `GET /status`.
     request: Option<RequestLine<MemberScope>>,
+    /// The body of `request`.
     body: Option<Template<MemberScope>>,
     /// A command that prints the response. It times out after 3 s, and a slow command is run less
     /// often.
     pub(super) run: Option<Template<MemberScope>>,
-    /// A query whose first value, which must be text, is the response.
+    /// An SQL query whose first value, which must be text, is the response. Requires the top-level
+    /// `sql`.
     pub(super) sql: Option<String>,
-    /// An operation of the client program.
+    /// An operation of the client program, whose result is the response. Requires `client`.
     pub(super) operation: Option<String>,
     /// The role whose nodes elect a leader. Default: all nodes are queried.
     pub(super) role: Option<String>,
-    /// The condition that the leader's response satisfies.
+    /// The condition that the leader's response satisfies, as in `/role = leader`.
     is: Condition,
-    /// The location of the term in the response.
+    /// The location of the term in the response. Default: the term is 0.
     term: Option<Pointer>,
-    /// The location of the node's log position in the response.
+    /// The location of the node's log position in the response. Default: the position is 0.
     index: Option<Pointer>,
 }
 

@@ -36,6 +36,8 @@ mod program;
 mod requests;
 mod response;
 mod roles;
+#[cfg(feature = "schema")]
+pub(crate) mod schema;
 pub(crate) mod settings;
 mod smoke_test;
 #[cfg(target_os = "linux")]

@@ -40,8 +40,10 @@ impl Response {
     }
 }
 
-/// A location in a response: part of the body, or a header.
+/// A location in a response: a JSON Pointer such as `/data/value`, an empty string for the whole
+/// body, or `header NAME`. The suffix `|base64` decodes an operation's value.
 #[derive(Clone, Debug, Default, PartialEq)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub(super) struct Pointer {
     /// A JSON Pointer, or the name of a header in lower case.
     path: String,
@@ -109,8 +111,11 @@ fn to_text(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }
 
-/// A condition on a response: `[STATUS] [POINTER [= TEXT]]`, or `[STATUS] no POINTER`.
+/// A condition on a response: `[STATUS] [POINTER [= TEXT]]`, or `[STATUS] no POINTER`. Examples
+/// are `409`, `5xx`, `/error = not leader` and `200 no /kvs`. A `TEXT` that starts with `/` is a
+/// second pointer.
 #[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub(super) struct Condition {
     status: RangeInclusive<u16>,
     body: BodyTest,

@@ -14,37 +14,41 @@ pub(super) const NODES_MAX: u32 = 32;
 
 /// An entry of `[[roles]]`. Omitted keys default to the file's top-level values.
 #[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Role {
-    /// The role's name. `{role:NAME}` lists its nodes; append `|address`, `|host`, `|hostname`,
-    /// `|node`, `|number` or `|port` to choose the format.
+    /// The role's name: lower-case letters, digits and hyphens. `{role:NAME}` lists its nodes;
+    /// append `|address`, `|host`, `|hostname`, `|node`, `|number` or `|port` to choose the format.
     pub(super) name: String,
-    /// The number of nodes. Default: 1.
+    /// The number of nodes. A string such as `"{shards}"` takes it from a setting. Default: 1.
     #[serde(default = "default_count", deserialize_with = "count")]
+    #[cfg_attr(feature = "schema", schemars(extend("type" = ["integer", "string"])))]
     pub(super) count: u16,
+    /// The shell command that starts a node. `{nodes}`, `{peers}` and `{count}` cover only this
+    /// role.
     pub(super) start: Template<NodeScope>,
-    /// Overrides the top-level field for this role.
+    /// A command that prepares a node's data. Default: the top-level `init`.
     pub(super) init: Option<Template<NodeScope>>,
-    /// Overrides the top-level field for this role.
+    /// The port on which the nodes serve. Default: the top-level `port`.
     pub(super) port: Option<u16>,
-    /// Overrides the top-level field for this role.
+    /// A request that returns a 2xx status once a node is ready. Default: the top-level `ready`.
     pub(super) ready: Option<RequestLine<MemberScope>>,
-    /// Overrides the top-level field for this role.
+    /// The format of one of this role's nodes in a list. Default: the top-level `member`.
     pub(super) member: Option<Template<MemberScope>>,
-    /// Overrides the top-level field for this role.
+    /// The container image that the nodes run. Default: the top-level `image`.
     pub(super) image: Option<String>,
-    /// Overrides the top-level field for this role.
+    /// Whether the nodes are root inside the sandbox. Default: the top-level `run_as_root`.
     pub(super) run_as_root: Option<bool>,
     /// Whether clients talk to this role's nodes. If no role sets this, they talk to the last role.
     #[serde(default)]
     pub(super) clients: bool,
-    /// Whether each node starts only when the one before it is ready.
+    /// Whether each node starts only when the one before it is ready. Default: false.
     #[serde(default)]
     pub(super) one_at_a_time: bool,
     /// Steps to run after this role has started and before the next one starts.
     #[serde(default)]
     pub(super) setup: Vec<Step>,
-    /// Overrides the top-level field for this role.
+    /// Steps to run after each restart of a node. Default: the top-level `after_restart`.
     pub(super) after_restart: Option<Vec<Step>>,
 }
 

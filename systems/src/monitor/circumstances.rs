@@ -12,6 +12,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A situation in which a node may exit by design.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Circumstance {
     /// A link of the node is cut, slow or lossy.

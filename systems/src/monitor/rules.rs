@@ -78,12 +78,14 @@ impl Rules {
 
 /// A rule for exits that are not reported as crashes. All conditions that are present must hold.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ExpectedExit {
     /// The process exited with this status.
     pub(crate) status: Option<u8>,
     /// The process was terminated by this signal, such as `SIGABRT`.
     #[serde(default, deserialize_with = "signal")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub(crate) signal: Option<i32>,
     /// This fault affects the node, or did in the last 10 s: `partition` (any link fault), `pause`
     /// (also a slow CPU), `clock`, `full-disk`, `low-memory`, `damaged-files` or `membership`.
@@ -139,6 +141,7 @@ fn signal<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::
 
 /// A regular expression for one line of a log.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub(crate) struct Pattern(Regex);
 
 impl Pattern {

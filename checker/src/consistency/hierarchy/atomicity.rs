@@ -40,6 +40,7 @@ pub struct Atomicity {
 
 /// Lower and upper bounds on a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Bounds<T> {
     /// The proven lower bound.
     pub at_least: T,

@@ -58,6 +58,7 @@ pub use order::Reason;
 
 /// The bad patterns of Bouajjani et al. (POPL 2017, section 5), named as in the paper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CausalAnomaly"))]
 pub enum Anomaly {
     /// Session order and reads-from form a cycle.
     CyclicCO,

@@ -17,6 +17,7 @@ use super::trace::Trace;
 
 /// The reason why one operation precedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
     /// The second operation read the value that the first wrote.

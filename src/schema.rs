@@ -1,0 +1,170 @@
+//! JSON Schemas of the files that Rashomon reads and writes. `docs/schemas/` holds the output.
+//!
+//! The descriptions are the doc comments of the types that parse or write each file.
+
+use clap::{Arg, ArgAction};
+use rashomon_checker::history::Event;
+use rashomon_harness::campaign::Summary;
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::plan::PlanFile;
+use rashomon_harness::results::Results;
+use rashomon_simulator::scenario::Scenario;
+use schemars::generate::SchemaSettings;
+use schemars::transform::{RecursiveTransform, Transform};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde_json::{Map, Value, json};
+
+/// Returns the name and the schema of each file format.
+pub fn all() -> Vec<(&'static str, Value)> {
+    let store = rashomon_systems::store_file_schema(generator());
+    let history = SchemaSettings::draft07().for_serialize().into_generator();
+    let comparison = SchemaSettings::draft07().for_serialize().into_generator();
+    let schemas = [
+        ("store", "store file", for_toml(store)),
+        ("campaign", "campaign file", campaign()),
+        ("scenario", "scenario file", for_toml(scenario())),
+        ("plan", "plan.toml", for_toml(output::<PlanFile>(generator()))),
+        ("results", "results.json", output::<Results>(generator())),
+        ("history", "history.jsonl line", output::<Event>(history)),
+        ("comparison", "comparison.json", output::<Comparison>(comparison)),
+        ("summary", "campaign summary.json", output::<Summary>(generator())),
+    ];
+    let finish = |(name, title, mut schema): (_, &str, Schema)| {
+        schema.insert("title".into(), format!("Rashomon {title}").into());
+        RecursiveTransform(tidy).transform(&mut schema);
+        (name, json!(schema))
+    };
+    schemas.map(finish).into()
+}
+
+/// Returns a generator for draft 7, which editors support best.
+fn generator() -> SchemaGenerator {
+    SchemaSettings::draft07().into_generator()
+}
+
+/// Returns the schema of a file that Rashomon writes. It allows unknown fields, because a later
+/// release may add some.
+fn output<T: JsonSchema>(generator: SchemaGenerator) -> Schema {
+    let mut schema = generator.into_root_schema_for::<T>();
+    let allow_unknown_fields = |schema: &mut Schema| {
+        if schema.get("additionalProperties") == Some(&Value::Bool(false)) {
+            schema.remove("additionalProperties");
+        }
+    };
+    RecursiveTransform(allow_unknown_fields).transform(&mut schema);
+    schema
+}
+
+/// Removes `null`, which TOML lacks, from the types and defaults of optional fields.
+fn for_toml(mut schema: Schema) -> Schema {
+    let remove_null = |schema: &mut Schema| {
+        if schema.get("default") == Some(&Value::Null) {
+            schema.remove("default");
+        }
+        if let Some(Value::Array(types)) = schema.get_mut("type") {
+            types.retain(|name| name != "null");
+            if let [name] = &types[..] {
+                let name = name.clone();
+                schema.insert("type".into(), name);
+            }
+        }
+        if let Some(Value::Array(choices)) = schema.get_mut("anyOf") {
+            choices.retain(|choice| choice["type"] != "null");
+        }
+    };
+    RecursiveTransform(remove_null).transform(&mut schema);
+    schema
+}
+
+/// Returns the schema of a scenario file, with the keys of earlier releases that are still read.
+fn scenario() -> Schema {
+    let mut schema = generator().into_root_schema_for::<Scenario>();
+    let properties = schema.get_mut("properties").expect("a scenario has fields");
+    for (old, new) in [("climate", "environment"), ("contract", "guarantees")] {
+        properties[old] = properties[new].clone();
+        properties[old]["description"] = format!("The former name of `{new}`.").into();
+    }
+    properties["reads"] = json!({
+        "description": "The former way to set Raft's read mode. Write `store = \"raft:reads=MODE\"`.",
+        "type": "string",
+    });
+    properties["luck"] = json!({ "description": "A key of earlier releases, which is ignored." });
+    schema
+}
+
+/// Returns the schema of a campaign file, whose keys are the options of `rashomon campaign`.
+fn campaign() -> Schema {
+    let command = crate::cli::campaign_command();
+    let mut properties = Map::new();
+    for option in command.get_arguments() {
+        let (Some(name), Some(schema)) = (option.get_long(), option_schema(option)) else {
+            continue;
+        };
+        properties.insert(name.into(), schema);
+        let aliases = option.get_all_aliases().unwrap_or_default();
+        for spelling in aliases.into_iter().chain([name]) {
+            for key in [spelling.to_owned(), spelling.replace('-', "_")] {
+                let reference = json!({ "$ref": format!("#/properties/{name}") });
+                properties.entry(key).or_insert(reference);
+            }
+        }
+    }
+    json_schema!({
+        "$schema": generator().settings().meta_schema,
+        "description": "The options of `rashomon campaign`. The command line overrides them.",
+        "type": "object",
+        "properties": properties,
+        "additionalProperties": false,
+    })
+}
+
+/// Returns the schema of an option's value. Returns `None` for `--help` and `--version`.
+fn option_schema(option: &Arg) -> Option<Value> {
+    let description = option.get_long_help().or(option.get_help())?.to_string();
+    // Every value is parsed as command-line text, so numbers and strings are interchangeable.
+    let scalar = json!(["string", "number"]);
+    Some(match option.get_action() {
+        ArgAction::SetTrue => json!({ "description": description, "type": "boolean" }),
+        ArgAction::Set => json!({ "description": description, "type": scalar }),
+        ArgAction::Append => json!({
+            "description": description,
+            "type": ["string", "number", "array"],
+            "items": { "type": scalar },
+        }),
+        _ => return None,
+    })
+}
+
+/// Removes the traces of Rust from one subschema.
+fn tidy(schema: &mut Schema) {
+    // Formats such as `uint16` are not standard, and strict validators reject them.
+    schema.remove("format");
+    if let Some(Value::String(description)) = schema.get_mut("description") {
+        *description = plain_text(description);
+    }
+}
+
+/// Converts a doc comment to a description: drops its examples, unwraps its lines, and replaces
+/// its links with their text.
+fn plain_text(comment: &str) -> String {
+    let prose = comment.split("```").next().unwrap_or_default().trim();
+    let paragraphs: Vec<String> = prose.split("\n\n").map(|text| text.replace('\n', " ")).collect();
+    let prose = paragraphs.join("\n\n").replace("`None`", "`null` or absent");
+    let (mut text, mut rest) = (String::new(), &*prose);
+    while let Some((before, after)) = rest.split_once('[') {
+        text += before;
+        let is_in_code = text.matches('`').count() % 2 == 1;
+        rest = match after.split_once(']').filter(|_| !is_in_code) {
+            Some((label, after)) => {
+                text += label;
+                let target = after.strip_prefix('(').and_then(|target| target.split_once(')'));
+                target.map_or(after, |(_, after)| after)
+            }
+            None => {
+                text.push('[');
+                after
+            }
+        };
+    }
+    text + rest
+}
