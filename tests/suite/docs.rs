@@ -135,3 +135,6 @@ fn the_quick_commands_of_the_readme_work() {
 fn the_commands_of_the_tutorial_work() {
     assert!(run_tested_commands("docs/tutorial.md") >= 6);
 }
+
+#[path = "schemas.rs"]
+mod generated_schemas;
