@@ -88,7 +88,8 @@ fn is_readers_own(value: &str) -> bool {
     let has_placeholder = value
         .split([':', '=', '.'])
         .any(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_uppercase() || c == '_'));
-    let is_file = [".toml", ".txt", "./", "=/"].iter().any(|sign| value.contains(sign));
+    let is_file =
+        [".toml", ".txt", "./", "config=", "program="].iter().any(|sign| value.contains(sign));
     has_placeholder || is_file || value.contains(['$', '…', '{']) || value == "auto"
 }
 

@@ -368,7 +368,7 @@ fn weaker_guarantees_can_be_checked_instead_of_linearizability() {
 
     let check = dir.rashomon(&["check", "--guarantees", "all", "own.jsonl"]);
     assert_eq!(check.code(), Some(1), "{}", check.full_output());
-    assert!(check.stdout.contains("convergence            unknown"), "{}", check.full_output());
+    assert!(check.stdout.contains("convergence            undecided"), "{}", check.full_output());
     let check = dir.rashomon(&["check", "--guarantees", "convergence", "own.jsonl"]);
     assert_eq!(check.code(), Some(3), "{}", check.full_output());
     assert!(check.stdout.contains("no final reads"), "{}", check.full_output());

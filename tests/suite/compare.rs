@@ -161,7 +161,7 @@ fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
     assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is not a violation");
 
     let verbose = output(&["--verbose"]);
-    for detail in ["k-atomicity", "PC/EC", "PA/EL", "favoured availability", "digest"] {
+    for detail in ["k-atomicity", "PC/EC", "PA/E", "favoured availability", "digest"] {
         assert!(verbose.contains(detail) && !summary.contains(detail), "{detail}\n{verbose}");
     }
     assert_eq!(output(&["--quiet"]), "VALID      every store met the guarantees that it claims\n");

@@ -60,7 +60,7 @@ fn a_lossy_conversion_prints_a_warning() {
     dir.write("history.jsonl", HISTORY.to_owned() + more);
     let convert = dir.rashomon(&["convert", "history.jsonl", "history.edn"]);
     assert_eq!(convert.code(), Some(0), "{}", convert.full_output());
-    let expected = "warning: history.edn: 1 of 7 events are not read back as they were; the first was\n  \
+    let expected = "warning: history.edn: 1 of 7 events changed in the conversion; the first was\n  \
                     {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"key\":\"x\",\"value\":\"old\"}\n\
                     and is now\n  \
                     {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"key\":\"x\",\"value\":null,\"error\":\"old\"}\n";

@@ -19,10 +19,10 @@ fn a_timed_fault_heals_without_healing_overlapping_faults() {
         "  n5: clock runs true again\n",
         "  n5: writes as usual\n",
         // The remaining faults are healed when the run ends.
-        "  n1 restarted\n",
-        "  n3: was paused for",
-        "  n2: clock runs true again\n",
-        "  n2: writes as usual\n",
+        "after the workload: n1 restarted\n",
+        "after the workload: n3: was paused for",
+        "after the workload: n2: clock runs true again\n",
+        "after the workload: n2: writes as usual\n",
     ] {
         rest = rest.split_once(line).unwrap_or_else(|| panic!("no {line} in {}", run.stderr)).1;
     }

@@ -202,7 +202,7 @@ fn results_are_json_and_mistakes_are_explained() {
         (["--nemesis", "floods"], "floods"),
         (["--bug", "no-such-bug"], "rashomon list bugs"),
         (["--seeds", "9..1"], "1..1000"),
-        (["--time-limit", "0s"], "an hour"),
+        (["--time-limit", "0s"], "between 1s and 1h"),
     ] {
         let run = dir.rashomon(&[&["sim"][..], &mistake].concat());
         assert_eq!(run.code(), Some(2), "{}", run.full_output());

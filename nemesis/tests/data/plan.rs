@@ -126,14 +126,16 @@ fn steps_of_a_very_long_run_are_generated_lazily() {
 /// Pins the schedules of 1,000 seeds over all fault kinds, because recorded seeds must stay valid.
 #[test]
 fn the_schedules_of_seeds_are_stable() {
+    let recorded =
+        |schedule: &Schedule| rashomon_nemesis::verbs::to_original(&schedule.to_string());
     let (mut rounds, mut mixtures) = (crc32fast::Hasher::new(), crc32fast::Hasher::new());
     for seed in 0..1000 {
         let chosen = FaultKind::ALL.into_iter().enumerate().filter(|(bit, _)| seed >> bit & 1 == 1);
         let kinds = FaultKinds(chosen.map(|(_, kind)| kind).collect());
         let (run, nodes) = (Duration::from_millis(seed * 97), 1 + (seed % 7) as u16);
-        rounds.update(Schedule::generate(&kinds, seed, run, nodes).to_string().as_bytes());
+        rounds.update(recorded(&Schedule::generate(&kinds, seed, run, nodes)).as_bytes());
         let mixture = Mixture::generate(&kinds, seed);
-        mixtures.update(mixture.schedule(seed, run, nodes).to_string().as_bytes());
+        mixtures.update(recorded(&mixture.schedule(seed, run, nodes)).as_bytes());
     }
     assert_eq!((rounds.finalize(), mixtures.finalize()), (881_771_873, 678_674_274));
 }
