@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 images=$PWD/docs/images
+mkdir -p "$images"
 
 if [ -z "${RASHOMON:-}" ]; then
   cargo build --no-default-features
@@ -26,5 +27,5 @@ screenshot runs/latest/report.html report 1000
 "$RASHOMON" -q compare --sim --runs 20 --seed 1 raft eventual:r=1,w=1 eventual:r=2,w=2 eventual:r=3,w=3
 screenshot runs/latest/comparison.html compare 720
 
-"$RASHOMON" -q campaign --sim --store raft,paxos --bug stale-read --workload register,set --seeds 1..10 --out campaign || [ $? = 1 ]
+"$RASHOMON" -q campaign --sim --store raft,paxos --bug stale-read --workload register,set --seeds 1..5 --out campaign || [ $? = 1 ]
 screenshot campaign/index.html campaign 720
