@@ -30,7 +30,7 @@ pub enum Style {
     /// An ordinary operation.
     #[default]
     Plain,
-    /// The operation that cannot be linearized.
+    /// The operation that cannot be linearized, which is highlighted.
     Unplaced,
     /// A background event, such as a fault.
     Around,
@@ -55,7 +55,7 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
     let mut lanes: Vec<&str> = bars.iter().map(|bar| bar.lane.as_str()).collect();
     lanes.sort_unstable();
     lanes.dedup();
-    // Sort the lanes by their first invocation.
+    // Sort the diagram's rows by their first invocation.
     lanes.sort_by_key(|lane| bars.iter().filter(|bar| bar.lane == *lane).map(|bar| bar.from).min());
     let gutter = lanes.iter().map(|lane| lane.chars().count()).max().unwrap_or(0) + 2;
 
@@ -96,7 +96,7 @@ pub(super) fn of_records(records: &[OperationRecord], culprit: OpId) -> String {
     draw(&bars, WIDTH).unwrap_or_else(|| list(&bars))
 }
 
-/// Returns an operation's function, argument and result, such as `read -> 3`.
+/// Returns the text for an operation's bar: its function, argument and result, such as `read -> 3`.
 fn label(record: &OperationRecord) -> String {
     let OperationRecord { f, input, output, outcome, .. } = record;
     let is_read = f == "read" || f == "get";

@@ -16,7 +16,8 @@ const MAX_LISTED_APPENDS: usize = 5;
 /// Returns the cause of a violation on one key, if a cause can be proved.
 pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
     let Get(got) = &case.stuck.operation else { return None };
-    // In a partial history, the write of a value may lie in the omitted prefix.
+    // If the start of the history was dropped, the write of a value may be missing from `case`, so
+    // nothing can be proved.
     case.whole.then_some(())?;
     match got {
         Content::Unseen => None,
@@ -30,7 +31,7 @@ pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
     }
 }
 
-/// Diagnoses a key without appends as a register.
+/// Diagnoses a key that has only puts and gets, by treating it as a register.
 fn as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
     let translate = |call: &Op| {
         let operation = match call.operation {
@@ -48,7 +49,8 @@ fn as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
     register::diagnose(ValueId::NIL, &case)
 }
 
-/// Returns the rank of the last completion of a put. No put can take effect after a later invocation.
+/// Returns the latest history position at which a put completed. An operation that is invoked after
+/// that position cannot be overwritten by any of these puts.
 fn last_put(case: &Case<'_, KvOperation>) -> Option<u32> {
     case.calls.iter().filter(|call| matches!(call.operation, Put(_))).map(|call| call.ret).max()
 }
@@ -71,7 +73,8 @@ fn writes(call: &Op, item: ValueId) -> bool {
     written(call).is_some_and(|content| count_occurrences(content, item) > 0)
 }
 
-/// Finds an item that had not been written when the get completed.
+/// Finds a list item that the failing get returned, but that no operation had written by the time
+/// the get completed.
 fn unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let made = |item: ValueId| case.calls.iter().any(|call| writes(call, item));
     let item = *items.iter().find(|&&item| !made(item))?;
@@ -84,7 +87,7 @@ fn unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Fin
     Some(Finding::new(cause, writer, case.stuck.id))
 }
 
-/// Finds an item that the get returned more times than it was written.
+/// Finds a list item that the failing get returned more times than it was written.
 fn duplicate(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let got = Content::List(items.into());
     let made = |item| {
@@ -97,7 +100,8 @@ fn duplicate(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding>
         .then(|| Finding::new(Cause::DuplicateEffect, proof, case.stuck.id))
 }
 
-/// Finds an append that completed before the get was invoked, but is missing from its result.
+/// Finds an append that completed before the failing get was invoked, but is missing from the get's
+/// result.
 fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
     let last_put = last_put(case);
     let is_lost = |call: &&Op| match &call.operation {
@@ -115,7 +119,8 @@ fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
     Some(Finding::new(cause, [(lost.id, Role::Missed)], case.stuck.id))
 }
 
-/// Finds an earlier get whose result is not a prefix of this get's result.
+/// Finds an earlier get whose result is not a prefix of `got`, the failing get's result. Appends
+/// only extend a value, so it should be a prefix.
 fn not_an_extension(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
     let last_put = last_put(case);
     let contradicts = |call: &&Op| match &call.operation {
@@ -147,7 +152,8 @@ fn swapped(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
         (once && count_occurrences(&Content::List(items.into()), item) == 1).then_some(only)
     };
     let appends: Vec<&Op> = items.iter().filter_map(appended_once).collect();
-    // Among the items seen so far, only the append that was invoked last needs to be compared.
+    // An item is out of order if its append completed before the append of an earlier item was
+    // invoked. So it is enough to compare with the earlier append that was invoked last.
     let mut latest: Option<&Op> = None;
     for append in appends {
         match latest {

@@ -1,21 +1,21 @@
-//! Shrinks a violation to a minimal counterexample.
+//! Shrinks a non-linearizable history to a minimal counterexample.
 //!
 //! Removing arbitrary operations would create false violations: a read without its write says
-//! nothing about the store. So only *closed* removals are allowed, which keep every linearizable
+//! nothing about the store. So only *safe* removals are allowed, which keep every linearizable
 //! history linearizable. No remaining operation may have observed a removed one:
 //!
 //! - A read can be removed, because nothing depends on it.
-//! - A mutator can be removed together with every operation that may have observed it. An operation
-//!   cannot have observed a mutator if a retained, completed overwrite lies between them in real
+//! - An update can be removed together with every operation that may have observed it. An operation
+//!   cannot have observed an update if a retained, completed overwrite lies between them in real
 //!   time.
 //! - All operations that completed before some point can be removed, except at most one. This
-//!   requires that every configuration at that point (the state, and which pending operations have
-//!   taken effect) is also reachable from the initial state using that one operation and the
-//!   pending ones. If the result is still long, the counterexample may start from a state other
-//!   than the initial one.
+//!   requires that every search configuration at that point (the state, and which pending
+//!   operations have taken effect) is also reachable from the initial state using that one
+//!   operation and the pending ones. If the result is still long, the counterexample may start from
+//!   a state other than the initial one.
 //!
 //! For readability, an operation that observed a written value also keeps at least one write of
-//! that value. The search over closed removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
+//! that value. The search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
 //! 2002), with the linearizability check as the test.
 
 use std::cell::{Cell, OnceCell};
@@ -26,14 +26,17 @@ use crate::linearizability::{
 };
 use crate::model::{Call, Specification};
 
-/// Number of most recent invocations that are tried as starting points.
+/// Number of most recent invocations that are tried as the point before which the history is
+/// dropped.
 const MAX_CUTS: usize = 64;
-/// Maximum number of starting states to try, apart from the initial state.
+/// Maximum number of states, apart from the initial state, that are tried as the counterexample's
+/// starting state.
 const MAX_SETTERS: usize = 16;
-/// Maximum number of pending operations that may already have taken effect at a starting point.
+/// Maximum number of pending operations that may already have taken effect at the point where a
+/// counterexample starts. All their orders are tried.
 const MAX_EFFECTIVE: usize = 6;
-/// Maximum number of operations for delta debugging, which caches the operations that each one may
-/// have observed.
+/// Maximum number of operations on which delta debugging runs. It caches, for each operation, all
+/// others that it may have observed, which takes quadratic memory.
 const MAX_CHUNKED: usize = 4096;
 /// Number of operations processed between budget checks.
 const BUDGET_CHECK_INTERVAL: usize = 64;
@@ -41,29 +44,29 @@ const BUDGET_CHECK_INTERVAL: usize = 64;
 const CALLS_PER_STEP: usize = 256;
 /// Cost of one brute-force check of a few operations, in search steps.
 const BRUTE_FORCE_STEPS: usize = 64;
-/// Maximum length of an easily readable counterexample. For longer ones, a later starting state is
-/// tried.
+/// Maximum number of operations in an easily readable counterexample. If the result is longer, the
+/// shrinker also tries to start from a known state later in the history.
 const MAX_READABLE_LEN: usize = 10;
-/// Maximum length of the suffixes that are tried before trying a later starting state. If each
-/// operation depends on the previous one, as with a lock, longer suffixes take quadratic time and
-/// remove nothing.
+/// The shrinker first tries to keep only the last few operations, up to this many, before it looks
+/// for a known state to start from. If each operation depends on the previous one, as with a lock,
+/// trying more takes quadratic time and removes nothing.
 const MAX_QUICK_SUFFIX: usize = 256;
-/// Memory per operation for enumerating the configurations at a starting point, on top of a
-/// sixteenth of the memory limit.
+/// Bytes allowed per operation for computing the object's possible states at a candidate start of
+/// the counterexample. A sixteenth of the memory limit is added to the total.
 const CONFIGURATION_BYTES_PER_CALL: usize = 1024;
-/// Steps for enumerating configurations in one shrinking attempt: a base amount, plus an amount per
-/// operation.
+/// Step limit, per shrinking attempt, for computing the object's possible states at candidate
+/// starts of the counterexample: a base amount, plus an amount per operation.
 const CONFIGURATION_STEPS: u64 = 750_000;
 const CONFIGURATION_STEPS_PER_CALL: u64 = 200;
-/// If more chunks than this must be kept, the result will be too long to read, so smaller chunks
-/// are not tried.
+/// Delta debugging stops halving its chunk size once more than this many chunks of operations
+/// remain, because the counterexample would be too long to read anyway.
 const MAX_KEPT_CHUNKS: usize = 128;
 
-/// The budgets for one minimisation.
+/// The step, time and memory budgets for shrinking one counterexample.
 pub(super) struct Budgets {
     shrinking: Budget,
-    /// Budget for enumerating the configurations at a starting point, which takes exponential time
-    /// for some models.
+    /// Budget for computing the object's possible states at a candidate start of the
+    /// counterexample, which takes exponential time for some models.
     configurations: Budget,
 }
 
@@ -77,23 +80,23 @@ impl Budgets {
     }
 }
 
-/// A sub-history that is still a violation.
+/// A subset of the history's operations that is still not linearizable.
 #[derive(Clone, Debug)]
 pub(super) struct Minimised<O> {
     /// The retained operations, in invocation order. Those pending at the end are treated as
     /// indeterminate.
     pub(super) calls: Vec<Call<O>>,
-    /// The latest rank at which the history was cut. Operations that completed before it were
-    /// removed, except at most one that produces the state at that point.
+    /// The history position before which completed operations were dropped. At most one of them is
+    /// retained, to produce the state at that position.
     pub(super) cut_at: u32,
     /// Operations that lead from the initial state to the sub-history's starting state, in order.
     pub(super) before: Vec<OpId>,
-    /// Whether no further closed removal is possible.
+    /// Whether shrinking finished, so that no further operation can safely be removed.
     pub(super) is_minimal: bool,
 }
 
-/// Shrinks a violation that appears at the completion of `stuck`. First tries keeping only the
-/// operations in `seed`.
+/// Shrinks a history that stops being linearizable at the completion of the operation `stuck`.
+/// First tries keeping only the operations in `seed`.
 pub(super) fn minimise<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
@@ -103,8 +106,8 @@ pub(super) fn minimise<S: Specification>(
 ) -> Minimised<S::Operation> {
     let proof = calls.iter().filter(|call| seed.contains(&call.id));
     let proof_start = proof.map(|call| call.call).min().unwrap_or(NEVER);
-    // A later starting state depends on all earlier operations, so this must start from the full
-    // history.
+    // The state at a later point depends on all earlier operations, so compute it from the full
+    // history and not from a partly shrunk one.
     let start_late = || {
         let mut shrinking = Shrinker::new(specification, calls, stuck, budgets);
         let mut with_proof = None;
@@ -151,8 +154,8 @@ struct Shrinker<'a, S: Specification> {
     specification: &'a S,
     budget: &'a Budget,
     configurations_budget: Budget,
-    /// Whether enumerating configurations has hit a limit. It would hit the limit at nearby points
-    /// too.
+    /// Whether computing the possible states at some point has hit a limit. Nearby points would hit
+    /// the limit too, so no more are tried.
     is_exhausted: Cell<bool>,
     calls: &'a [Call<S::Operation>],
     stuck: usize,
@@ -188,7 +191,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         }
     }
 
-    /// Removes all operations except `seed`, if the rest is still a violation.
+    /// Removes all operations except `seed`, if the remaining history is still not linearizable.
     fn keep_only(&mut self, seed: &[OpId]) -> bool {
         let others: Vec<bool> = self.calls.iter().map(|call| !seed.contains(&call.id)).collect();
         !seed.is_empty() && self.try_without(&others)
@@ -201,8 +204,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         Minimised { calls, cut_at: self.cut_at, before: self.before, is_minimal }
     }
 
-    /// Counts the operations that the stuck operation may have observed. None of them can be
-    /// removed.
+    /// Counts the operations whose effects the non-linearizable operation may have observed. Every
+    /// counterexample must keep them.
     fn count_required(&self) -> usize {
         let Some(stuck) = self.calls.get(self.stuck) else { return 0 };
         let separators = Separators::new(self.specification, self.calls.iter());
@@ -219,7 +222,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         kept.map(|(call, _)| call.clone()).collect()
     }
 
-    /// Removes the `unwanted` operations and their dependents, if the rest is still a violation.
+    /// Removes the `unwanted` operations and all that may have observed them, if the remaining
+    /// history is still not linearizable.
     fn try_without(&mut self, unwanted: &[bool]) -> bool {
         let Some(removed) = self.closure(unwanted) else { return false };
         removed != self.removed && self.accept(removed)
@@ -227,7 +231,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
 
     fn accept(&mut self, removed: Vec<bool>) -> bool {
         let calls = &self.kept_calls(&removed);
-        // For very few operations, brute force is faster than any engine.
+        // For very few operations, brute force is faster than any of the checking engines.
         self.budget.spend(BRUTE_FORCE_STEPS);
         let brute_force = brute::linearizable_from(self.specification, &self.start, calls);
         let is_violation = brute_force.map_or_else(|| self.is_refuted(calls), |exists| !exists);
@@ -243,18 +247,21 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         matches!(decide(&problem, self.budget), Outcome::Violation { .. })
     }
 
-    /// Returns the set of removed operations after also removing `unwanted` and their dependents.
-    /// Returns `None` if that would remove the stuck operation, or if the budget runs out.
+    /// Returns a flag per operation that marks it as removed, after also removing `unwanted` and
+    /// every operation that may have observed a removed one. Returns `None` if that would remove
+    /// the non-linearizable operation, or if the budget runs out.
     fn closure(&self, unwanted: &[bool]) -> Option<Vec<bool>> {
         let mut removed: Vec<bool> =
             self.removed.iter().zip(unwanted).map(|(&a, &b)| a || b).collect();
         loop {
             let mut changed = false;
-            // Only overwrites that are retained can separate a mutator from an observer.
+            // An overwrite hides earlier updates from later operations, but only if the overwrite
+            // itself stays in the history.
             let retained = self.kept().filter(|&index| !removed[index]);
             let separators = Separators::new(self.specification, retained.map(|i| &self.calls[i]));
             let stuck = (self.stuck < removed.len()).then_some(self.stuck);
-            // Check the stuck operation first, because it is what usually prevents a removal.
+            // Check the non-linearizable operation first. It must not be removed, and that is what
+            // usually rules out a removal.
             let observers: Vec<usize> = self.kept().filter(|&index| !removed[index]).collect();
             self.budget.spend(self.calls.len() / CALLS_PER_STEP);
             for (count, observer) in stuck.into_iter().chain(observers).enumerate() {
@@ -276,8 +283,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         }
     }
 
-    /// Returns `true` if `observer` must be removed too: it may have observed a removed operation,
-    /// or all of its sources are removed.
+    /// Returns `true` if the operation `observer` must be removed too: it may have observed a
+    /// removed operation, or no write of the value that it needs is left.
     fn must_remove(&self, observer: usize, removed: &[bool], separators: &Separators) -> bool {
         let invoked = self.calls[observer].call;
         let observed = |index: usize| !separators.separate(self.calls[index].ret, invoked);
@@ -285,8 +292,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
             || self.is_orphan(observer, removed)
     }
 
-    /// Returns `true` if all sources of `observer` are removed, and it is impossible in the
-    /// starting state.
+    /// Returns `true` if every operation that `observer` could have read from is removed, and the
+    /// starting state does not explain its result either.
     fn is_orphan(&self, observer: usize, removed: &[bool]) -> bool {
         let mut sources = self.sources(observer).peekable();
         let operation = &self.calls[observer].operation;
@@ -295,8 +302,9 @@ impl<'a, S: Specification> Shrinker<'a, S> {
             && self.specification.step(&self.start, operation).is_none()
     }
 
-    /// Returns the retained operations that `observer` may have observed (ignoring overwrites), and
-    /// those that it is inseparable from.
+    /// Returns the retained operations whose effects `observer` may have observed (ignoring
+    /// overwrites), and those that the model declares [inseparable](Specification::inseparable)
+    /// from it.
     fn sources(&self, observer: usize) -> impl Iterator<Item = usize> {
         let sources = self.sources[observer].get_or_init(|| {
             let operation = &self.calls[observer].operation;
@@ -328,7 +336,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         false
     }
 
-    /// Removes operations until none can be removed. Returns `false` if it gave up first.
+    /// Removes operations until none can be removed. Returns `false` if a limit stopped it first.
     fn drop_all(&mut self) -> bool {
         if self.kept().count() > MAX_CHUNKED {
             return false;
@@ -367,14 +375,16 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         }
     }
 
-    /// Returns the ranks of the most recent invocations at or before `latest`, newest first.
+    /// Returns candidate points before which to drop the history: the positions of the most recent
+    /// invocations at or before `latest`, newest first.
     fn cut_points(&self, latest: u32) -> Vec<u32> {
         let calls = self.kept().rev().map(|index| self.calls[index].call);
         calls.filter(|&call| call <= latest).take(MAX_CUTS).collect()
     }
 
-    /// Removes the longest prefix whose effect can be reproduced by at most one operation. Returns
-    /// `true` if anything was removed.
+    /// Removes as much as possible from the start of the history, provided that at most one
+    /// retained operation can recreate the state at that point. Returns `true` if anything was
+    /// removed.
     fn cut(&mut self) -> bool {
         self.cut_points(NEVER).into_iter().any(|rank| {
             let removed = self.removed_by_cut(rank);
@@ -386,8 +396,9 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         })
     }
 
-    /// Starts the counterexample at the last point, at or before `latest`, where the state is
-    /// known, and uses that state as the starting state. Returns `true` on success.
+    /// Drops the history before the last point, at or before position `latest`, where the object's
+    /// state is known. That state becomes the counterexample's starting state. Returns `true` on
+    /// success.
     fn start_late(&mut self, latest: u32) -> bool {
         let budget = self.budget;
         self.cut_points(latest).into_iter().take_while(|_| !budget.is_exhausted()).any(|rank| {
@@ -405,8 +416,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         })
     }
 
-    /// Returns the set of removed operations after also removing all that completed before `rank`,
-    /// apart from `except`.
+    /// Returns a flag per operation that marks it as removed, after also removing all operations
+    /// that completed before the history position `rank`, apart from `except`.
     fn removed_before(&self, rank: u32, except: Option<OpId>) -> Vec<bool> {
         let goes = |index: usize| {
             let call = &self.calls[index];
@@ -415,8 +426,9 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         (0..self.calls.len()).map(goes).collect()
     }
 
-    /// Returns the set of removed operations after cutting the history at `rank`, or `None` if it
-    /// cannot be cut there.
+    /// Returns a flag per operation that marks it as removed, after dropping the history before
+    /// position `rank`. Returns `None` if that could create a false violation, or would remove
+    /// nothing.
     fn removed_by_cut(&self, rank: u32) -> Option<Vec<bool>> {
         let calls = self.kept_calls(&self.removed);
         let setter = self.setter(rank, &calls)?;
@@ -426,8 +438,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         (has_no_orphans && removed != self.removed).then_some(removed)
     }
 
-    /// Returns the configurations that are reachable just before `rank`, or nothing if the budget
-    /// runs out.
+    /// Returns the possible states just before the history position `rank`, each with the pending
+    /// operations that have taken effect. Returns an empty list if the budget runs out.
     fn configurations(&self, rank: u32, calls: &[Call<S::Operation>]) -> Vec<Reachable<S::State>> {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
         if self.is_exhausted.get() {
@@ -438,8 +450,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         found.unwrap_or_default()
     }
 
-    /// Returns a configuration just before `rank` from which all the others are reachable, if there
-    /// is one.
+    /// Returns a possible state just before the history position `rank` from which all other
+    /// possible states follow by applying pending operations, if there is such a state.
     fn base(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Reachable<S::State>> {
         let configurations = self.configurations(rank, calls);
         let leads_to_all = |base: &&Reachable<S::State>| {
@@ -449,10 +461,10 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         configurations.iter().find(leads_to_all).cloned()
     }
 
-    /// Finds an operation that completed before `rank` and from which every configuration at `rank`
-    /// is reachable. Returns `Some(None)` if the starting state alone is enough, and `None` if
-    /// there is no such operation.
-    #[expect(clippy::option_option, reason = "impossible differs from not needed")]
+    /// Finds one operation that can replace the whole history before position `rank`: after it,
+    /// every possible state at `rank` is still reachable. Returns `Some(None)` if the starting
+    /// state alone is enough, and `None` if there is no such operation.
+    #[expect(clippy::option_option, reason = "`None` means impossible, `Some(None)` unneeded")]
     fn setter(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Option<OpId>> {
         let configurations = self.configurations(rank, calls);
         if configurations.is_empty() {
@@ -479,8 +491,8 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         calls.iter().rev().filter(|call| call.ret < rank).find(sets).map(|call| Some(call.id))
     }
 
-    /// Returns `true` if applying `target.effective` to `from`, in some order, gives
-    /// `target.state`.
+    /// Returns `true` if applying the operations in `target.effective` to the state `from`, in some
+    /// order, gives `target.state`.
     fn leads_to(
         &self,
         from: &S::State,
@@ -500,10 +512,11 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     }
 }
 
-/// Index of completed overwrites, for testing whether one lies between two operations.
+/// Index of the completed operations that overwrite the whole state, for testing whether one lies
+/// between two other operations in real time.
 struct Separators {
-    /// Invocation ranks of overwrites in ascending order, each with the earliest completion among
-    /// the overwrites invoked then or later.
+    /// One entry per overwrite, sorted: the history position of its invocation, and the earliest
+    /// completion among the overwrites invoked then or later.
     overwriters: Vec<(u32, u32)>,
 }
 
@@ -526,7 +539,7 @@ impl Separators {
         Separators { overwriters }
     }
 
-    /// Returns `true` if an overwrite lies entirely between the ranks `completion` and
+    /// Returns `true` if an overwrite lies entirely between the history positions `completion` and
     /// `invocation`.
     fn separate(&self, completion: u32, invocation: u32) -> bool {
         let later = self.overwriters.partition_point(|&(call, _)| call <= completion);
@@ -546,8 +559,9 @@ mod tests {
     use crate::support::{WORKLOADS, history};
     use crate::thorough::cases;
 
-    /// Visitor that applies every closed removal to the linearizable parts, asserts that they stay
-    /// linearizable, and counts the non-empty results.
+    /// Visitor that applies every removal that the shrinker considers safe to each linearizable
+    /// history, and asserts that the history stays linearizable. Returns the number of non-empty
+    /// results.
     struct CheckRemovals;
 
     impl Visitor for CheckRemovals {
@@ -590,7 +604,7 @@ mod tests {
     }
 
     #[test]
-    fn closed_removals_preserve_linearizability() {
+    fn safe_removals_preserve_linearizability() {
         for workload in WORKLOADS {
             let mut removals = 0;
             for seed in 0..cases(2_000) {
@@ -606,7 +620,7 @@ mod tests {
             let parts = history.parts(&start, false, &Arc::default());
             removals += CheckRemovals.visit(parts);
         }
-        assert!(removals > 100, "own models: only {removals} removals were tried");
+        assert!(removals > 100, "custom models: only {removals} removals were tried");
         for of in STRUCTURES {
             let mut removals = 0;
             for seed in 0..cases(2_000) {

@@ -4,12 +4,12 @@ use super::cause::{Case, Cause, Finding, Role};
 use crate::history::NEVER;
 use crate::model::{Call, MutexOperation};
 
-/// Maximum number of operations in a proof.
+/// Maximum number of operations that may be listed as the proof of a violation's cause.
 const MAX_PROOF: usize = 6;
 
-/// Returns the cause of a mutex violation, if a cause can be proved: either two acquires (or
-/// releases) with no opposite operation that could lie between them, or too many in total to
-/// alternate with the opposite operation.
+/// Returns the cause of a mutex violation, if a cause can be proved. There are two proofs for
+/// acquires: no release could lie between two of them, or there are too few releases in total. The
+/// proofs for releases are symmetric.
 pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
     let stuck = case.stuck;
     let kind = |kind: MutexOperation| case.calls.iter().filter(move |call| call.operation == kind);

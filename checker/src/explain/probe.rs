@@ -1,9 +1,9 @@
 //! Finds the states that a read could have seen at any point between its invocation and its
 //! completion.
 //!
-//! The read is replaced by an operation that records the state, and an impossible operation is
-//! appended. The search then reports every state that it reaches before the impossible operation,
-//! each with its recorded state.
+//! The read is replaced by an operation that records the state, and an operation that always fails
+//! is appended to the history. The search then reports a violation at that last operation, with all
+//! states that it reached. Each of those includes the state recorded at the read.
 
 use crate::history::{History, OpId};
 use crate::linearizability::{Budget, Outcome, Problem, decide_fully};
@@ -49,8 +49,8 @@ impl<S: Specification> Specification for Probed<'_, S> {
     }
 }
 
-/// Returns every state that `read` could have seen in a legal order of `calls`, which end with its completion.
-/// Empty if the budget does not suffice.
+/// Returns every state that `read` could have seen in a legal order of `calls`. The completion of
+/// `read` must be the last event of `calls`. Returns an empty list if the budget runs out.
 pub(super) fn visible_states<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],

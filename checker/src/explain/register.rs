@@ -11,7 +11,7 @@ use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Op = Call<RegisterOperation>;
 
-/// Maximum number of operations in a proof.
+/// Maximum number of operations that may be listed as the proof of a violation's cause.
 const MAX_PROOF: usize = 6;
 
 /// Maximum number of updates, and of other operations, that are tried as evidence of a stale read.
@@ -20,7 +20,8 @@ const MAX_CANDIDATES: usize = 64;
 /// Returns the cause of a violation in one register, if a cause can be proved.
 pub(crate) fn diagnose(initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
     let (Read(wanted) | Cas(wanted, _)) = case.stuck.operation else { return None };
-    // In a partial history, the write of a value may lie in the omitted prefix.
+    // If the start of the history was dropped, the write of a value may be missing from `case`, so
+    // nothing can be proved.
     case.whole.then_some(())?;
     let sources = Sources::of(wanted, initial, case);
     if sources.count() == 0 {
@@ -31,7 +32,8 @@ pub(crate) fn diagnose(initial: ValueId, case: &Case<'_, RegisterOperation>) -> 
         .or_else(|| cycle(wanted, initial, case))
 }
 
-/// All possible sources of one value before the stuck operation completed.
+/// Everything that could have put one value in the register before the non-linearizable operation
+/// completed: the initial state, writes and compare-and-sets.
 struct Sources<'a> {
     initially: bool,
     producers: Vec<&'a Op>,
@@ -49,9 +51,10 @@ impl<'a> Sources<'a> {
         self.producers.len() + usize::from(self.initially)
     }
 
-    /// Finds a write of `value` that could follow `newer` in real time, but must have taken effect
-    /// before it. That is so if the write is the only possible source for `newer` itself, or for an
-    /// operation that completed before `newer` was invoked.
+    /// Finds a write of `value` that real time alone would allow after the operation `newer`, but
+    /// that must have taken effect before `newer`. That is the case if `newer`, or an operation
+    /// that completed before `newer` was invoked, observed `value` and can only have got it from
+    /// this write.
     fn observed_write(
         &self,
         newer: &'a Op,
@@ -71,8 +74,9 @@ impl<'a> Sources<'a> {
         })
     }
 
-    /// Returns `true` if `producer` is the only write that `reader` could have observed: every
-    /// other one was overwritten by `cleared`, or was invoked too late.
+    /// Returns `true` if `producer` is the only write that `reader` could have observed. Every
+    /// other write of the value was overwritten by the update `cleared`, or was invoked after
+    /// `reader` completed.
     fn is_only_source(&self, producer: &Op, reader: &Op, cleared: Option<&Op>) -> bool {
         let is_earlier = |other: &Op| cleared.is_some_and(|cleared| other.ret < cleared.call);
         let others =
@@ -88,7 +92,8 @@ fn last_update_before<'a>(reader: &Op, case: &Case<'a, RegisterOperation>) -> Op
     updates.into_iter().find(|update| update.ret < reader.call)
 }
 
-/// A write that is known to have taken effect, although it may not have completed.
+/// A write that must have taken effect because another operation observed it, although the write
+/// may not have completed.
 #[derive(Clone, Copy)]
 struct ObservedWrite<'a> {
     producer: &'a Op,
@@ -98,8 +103,8 @@ struct ObservedWrite<'a> {
     cleared: Option<&'a Op>,
 }
 
-/// Diagnoses a value that was not written in time: its write failed, was invoked later, or does not
-/// exist.
+/// Diagnoses a read of a value that had not been written when the read completed: the write failed,
+/// was invoked later, or does not exist.
 fn never_produced(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Finding {
     let made = |call: &&Op| call.operation.produces() == Some(wanted);
     let failed = case.failed.iter().find(made);
@@ -112,7 +117,8 @@ fn never_produced(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Findin
     Finding::new(cause, producer, case.stuck.id)
 }
 
-/// Detects that compare-and-sets replaced a value more times than it was written.
+/// Detects a lost update: more compare-and-sets replaced the value `wanted` than there were writes
+/// of that value.
 fn lost_update(
     wanted: ValueId,
     sources: &Sources<'_>,
@@ -130,15 +136,16 @@ fn lost_update(
         .then(|| Finding::new(Cause::LostUpdate, made.chain(took), case.stuck.id))
 }
 
-/// Detects a stale read: an operation that completed before the stuck one was invoked shows that
-/// `wanted` had been replaced, and no operation could have restored it since.
+/// Detects a stale read of the value `wanted`: an operation that completed before the read was
+/// invoked shows that the value had been replaced, and no operation could have restored it since.
 fn stale(
     wanted: ValueId,
     sources: &Sources<'_>,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<Finding> {
-    // Try the most recent operations first, because fewer writes can follow them. Prefer updates,
-    // which are clearer evidence than reads.
+    // Look for an operation that shows that the value was replaced. Try the most recent ones first,
+    // because fewer writes could have restored the value after them. Prefer updates, which are
+    // clearer evidence than reads.
     let latest = |is_update: bool| {
         let calls = case.calls.iter().rev().filter(move |call| call.ret < case.stuck.call);
         let fitting = move |call: &&Op| call.operation.produces().is_some() == is_update;
@@ -174,8 +181,9 @@ fn other_value_after(call: &Op, wanted: ValueId) -> Option<Option<ValueId>> {
     }
 }
 
-/// Returns `true` if the register can hold `wanted` again after `newer` left it at `value`, through
-/// a write or a chain of compare-and-sets that may take effect after `newer`.
+/// Returns `true` if the register can hold `wanted` again after the operation `newer` left it at
+/// `value`. That takes a write or a sequence of compare-and-sets that may take effect after
+/// `newer`.
 fn can_be_restored(
     wanted: ValueId,
     newer: &Op,
@@ -194,7 +202,8 @@ fn can_be_restored(
         let before = possible.len();
         possible.retain(|call| {
             let enabled = match call.operation {
-                // After a mismatch, the register may have held any value except one.
+                // `value` is `None` after a failed compare-and-set. The register's value is then
+                // unknown, so assume that any compare-and-set could match.
                 Cas(expected, _) => value.is_none() || values.contains(&expected),
                 Write(_) => true,
                 Read(_) | ReadUnknown | CasMismatch(_) => return false,
@@ -230,15 +239,16 @@ impl<'a> Zone<'a> {
         }
     }
 
-    /// Returns two operations that prove that this zone precedes `other`, if it does.
+    /// Returns two operations that prove that this value came before the value of `other`: one on
+    /// this value completed before one on the other value was invoked.
     fn before(&self, other: &Zone<'a>) -> Option<[&'a Op; 2]> {
         let (first, last) = (self.first_return?, other.last_call?);
         (first.ret < last.call).then_some([first, last])
     }
 }
 
-/// Detects an order cycle: the stuck operation's value and another value, each written once, must
-/// each precede the other.
+/// Detects a cycle in the order of two values that were each written once: real time requires
+/// `wanted` to come both before and after another value.
 fn cycle(wanted: ValueId, initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
     let mut zones: FxHashMap<ValueId, Zone<'_>> = FxHashMap::default();
     let mut order: Vec<ValueId> = Vec::new();

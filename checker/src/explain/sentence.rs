@@ -4,7 +4,8 @@ use super::record::shortened;
 use super::{Cause, Evidence, Explanation, OperationRecord, Role};
 use crate::history::{OpId, Outcome};
 
-/// Describes the operation, why it is impossible, and which results would have been valid.
+/// Describes the operation that cannot be linearized, why its result is impossible, and which
+/// results would have been valid.
 pub(super) fn sentence(explanation: &Explanation) -> String {
     let formatter = Formatter { explanation };
     format!("{}, {}.{}", formatter.subject(), formatter.reason(), formatter.expected())
@@ -21,8 +22,9 @@ pub(super) fn brief(explanation: &Explanation) -> String {
 }
 
 impl Explanation {
-    /// Like [`Self::sentence`], for a key whose earlier operations were discarded. One of them may
-    /// have written the observed value, so this makes no claim about where the value came from.
+    /// Like [`Self::sentence`], for a key whose earlier operations the online checker has
+    /// discarded. A discarded operation may have written the observed value, so the sentence does
+    /// not claim where the value came from.
     pub(crate) fn sentence_after_cut(&self) -> String {
         let formatter = Formatter { explanation: self };
         match self.cause {
@@ -50,7 +52,7 @@ impl Formatter<'_> {
         format!("{key}{}", self.clause(*operation))
     }
 
-    /// Returns the clause that follows [`Self::subject`] and explains why the operation is
+    /// Returns the "but ..." clause of the sentence, which explains why the operation's result is
     /// impossible.
     fn reason(&self) -> String {
         let made = self.clauses(Role::Made);
@@ -115,8 +117,8 @@ impl Formatter<'_> {
         }
     }
 
-    /// Explains a lock that was acquired (or released) repeatedly without enough opposite
-    /// operations in between. `other` is the opposite operation's past participle.
+    /// Explains a lock that was acquired twice without a release in between, or released without an
+    /// acquire. `other` names the missing operation: "released" or "acquired".
     fn unpaired(&self, other: &str) -> String {
         let (same, others) = (self.clauses(Role::Same), self.clauses(Role::Other));
         match (same.is_empty(), others.is_empty()) {
@@ -154,13 +156,13 @@ impl Formatter<'_> {
         )
     }
 
-    /// Returns a sentence with the valid states or results, preceded by a space. Empty if there is
-    /// nothing to add.
+    /// Returns a sentence that lists the states or results that would have been valid, preceded by
+    /// a space. Empty if there is nothing to add.
     fn expected(&self) -> String {
         let Explanation { legal, states, cause, minimal, .. } = self.explanation;
         match (join_with_or(states), join_with_or(legal)) {
             (None, _) => String::new(),
-            // The main sentence has already named the state.
+            // The first sentence of the explanation has already named the state.
             (_, None) if *cause == Cause::NoOrder && minimal.len() == 1 => String::new(),
             (Some(states), None) => format!(" At that point the state must have been {states}."),
             (Some(_), Some(results)) if legal == states => {
@@ -177,7 +179,7 @@ impl Formatter<'_> {
         self.explanation.proof.iter().any(|evidence| evidence.role == role)
     }
 
-    /// Describes all operations with `role`, joined by "and".
+    /// Describes all operations that have `role` in the proof, joined by "and".
     fn clauses(&self, role: Role) -> String {
         let in_role = |evidence: &&Evidence| evidence.role == role;
         let evidence = self.explanation.proof.iter().filter(in_role);

@@ -13,12 +13,14 @@ type Op = Call<GrowOnlySetOperation>;
 /// Returns the cause of a violation in a set, if a cause can be proved.
 pub(crate) fn diagnose(case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let Read(got) = &case.stuck.operation else { return None };
-    // In a partial history, the addition of an element may lie in the omitted prefix.
+    // If the start of the history was dropped, the addition of an element may be missing from
+    // `case`, so nothing can be proved.
     case.whole.then_some(())?;
     unexpected_element(got, case).or_else(|| missing(got, case))
 }
 
-/// Finds an element that had not been added when the read completed.
+/// Finds an element that the read returned, but that no operation had added by the time the read
+/// completed.
 fn unexpected_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let adds = case.calls.iter().filter(|call| matches!(call.operation, Add(_)));
     let added: FxHashSet<&ValueId> = adds.flat_map(known_elements).collect();
@@ -32,8 +34,9 @@ fn unexpected_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) ->
     Some(Finding::new(cause, adder, case.stuck.id))
 }
 
-/// Finds a missing element that was added or observed before the read was invoked. It counts as
-/// lost unless a later read returns it.
+/// Finds an element that the read did not return, although it was added or observed before the read
+/// was invoked. The cause is a stale read if a later read returns the element, and otherwise a lost
+/// update.
 fn missing(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let is_read = |call: &Op| matches!(call.operation, Read(_));
     let first_missing =

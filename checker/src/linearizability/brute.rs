@@ -1,4 +1,4 @@
-//! The oracle: a brute-force check that follows the definition of linearizability.
+//! A brute-force check that follows the definition of linearizability, used as a test oracle.
 //!
 //! It tries every order of every subset of the operations that contains all completed ones, and
 //! accepts an order that respects real time and is valid for the model. This takes exponential time
@@ -7,7 +7,7 @@
 use crate::history::NEVER;
 use crate::model::{Call, Specification};
 
-/// Maximum number of operations that the oracle accepts.
+/// Maximum number of operations that the brute-force check accepts.
 pub const LIMIT: usize = 7;
 
 /// Returns whether `calls` is linearizable, or `None` if it has more than [`LIMIT`] operations.

@@ -1,5 +1,5 @@
-//! Fast path for a linearizable history of a single register with unique values. It runs directly
-//! on the history's columns, without decoding the operations first.
+//! Fast path for a linearizable history of a single register with unique values. It reads the
+//! history's columnar storage directly, without decoding the operations into a list first.
 //!
 //! The longest histories are of this kind. Any other history is checked from scratch by the normal
 //! path.
@@ -11,7 +11,8 @@ use super::{Budget, Engine, Examined, Options, Verdict, Witness};
 use crate::history::{History, OpId};
 use crate::model::{CasRegister, Model, RegisterDecoder, Specification};
 
-/// Checks `history` by the fast path. Returns `None` if that does not prove it linearizable.
+/// Tries to prove `history` linearizable as a single register with unique values. Returns `None` if
+/// that fails, in which case the caller runs the full check.
 pub(super) fn examine(history: &History, model: &Model, options: &Options) -> Option<Examined> {
     let register = CasRegister::of(model, history)?;
     let mut keys = history.operations().map(|operation| operation.key_id());

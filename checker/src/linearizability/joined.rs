@@ -2,7 +2,8 @@
 //!
 //! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1), so checking the objects
 //! together finds nothing that checking them separately does not. This mode shows how the search
-//! handles composite states that the model cannot split, and serves as the oracle for partitioning.
+//! handles composite states that the model cannot split, and tests use it as a reference for the
+//! partitioned check.
 //!
 //! Speed is not a goal here. States and operations are interned as integers, so that all models
 //! share one compiled search.
@@ -40,7 +41,7 @@ trait Object<'a>: Debug + Send + Sync {
     fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn Object<'a> + 'a>>;
 }
 
-/// An [`Object`] backed by the specification of one part.
+/// An [`InternedObject`] that wraps the specification of one object.
 #[derive(Debug)]
 struct Interned<'a, S: Specification> {
     plain: &'a S,
@@ -118,7 +119,7 @@ impl<'a, S: Specification> Object<'a> for Interned<'a, S> {
     }
 }
 
-/// Combines `parts` into a single part.
+/// Combines the per-object histories in `parts` into the history of a single composite object.
 pub(super) fn join<S: Specification>(parts: &[Part<S>]) -> Part<Joined<'_>> {
     let mut calls: Vec<Call<ObjectOp>> = Vec::new();
     let mut objects: Vec<KeyedObject<'_>> = Vec::new();
@@ -140,9 +141,9 @@ fn sort(calls: &mut [Call<ObjectOp>]) {
     calls.sort_unstable_by_key(|call| call.call);
 }
 
-/// Maps the stuck operation of the joined part to the index of its original part, and its index
-/// within that part. By locality, every object is linearizable before that return, so the violation
-/// belongs to this object.
+/// Given the index `stuck` of the non-linearizable operation in the combined history, returns the
+/// index of its object in `parts`, and its index within that object's history. All objects are
+/// linearizable before this operation completes, so the violation belongs to this object.
 pub(super) fn locate<S: Specification>(
     parts: &[Part<S>],
     joined: &Part<Joined<'_>>,

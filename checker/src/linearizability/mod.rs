@@ -1,12 +1,13 @@
 //! Linearizability checking: finds an order of the operations that is valid for the model and
 //! respects real time (Herlihy & Wing, TOPLAS 1990).
 //!
-//! [`check`] splits the history into independent parts (unless partitioning is disabled), checks
-//! each with an engine, and combines the outcomes into a [`Verdict`]. A violation in any part makes
-//! the whole history a violation.
+//! [`check`] splits the history into independent objects, such as keys (unless partitioning is
+//! disabled). It checks each object's history with one of several algorithms, called engines, and
+//! combines the outcomes into a [`Verdict`]. A violation on any object makes the whole history a
+//! violation.
 //!
-//! The engines call an indeterminate operation *crashed*, and the position of an event among all
-//! events its *rank*.
+//! The engines measure time by *history position*: the index of an invocation or completion among
+//! all events of the history.
 
 pub mod brute;
 mod budget;
@@ -70,7 +71,8 @@ pub fn examine(
     model.decode(history, Check { history, model: &model.to_string(), options })
 }
 
-/// Like [`examine`], for parts that were already decoded by the model named `model`.
+/// Like [`examine`], for a history that the model named `model` has already split into per-object
+/// `parts`.
 pub(crate) fn examine_parts<S: Specification>(
     history: &History,
     model: &str,
@@ -106,7 +108,7 @@ impl Visitor for Check<'_> {
 }
 
 impl Check<'_> {
-    /// Combines the outcomes of all parts into a verdict.
+    /// Combines the outcomes for all objects into one verdict.
     fn combine<S: Specification>(
         &self,
         parts: &[Part<S>],
@@ -145,8 +147,8 @@ impl Check<'_> {
         Verdict::Invalid(Box::new(explain(&subject, stuck, states, others, limit, memory)))
     }
 
-    /// Checks all parts as one object. A violation is still explained in terms of the object that
-    /// has it.
+    /// Checks all objects together as one composite object. A violation is still explained in terms
+    /// of the single object on which it occurs.
     fn examine_joined<S: Specification>(&self, parts: &[Part<S>], budget: &Budget) -> Examined {
         let joined = joined::join(parts);
         let Decision { engine, outcome } =
@@ -162,8 +164,8 @@ impl Check<'_> {
         Examined { verdict, parts: 1, engines, memory: budget.peak() }
     }
 
-    /// Checks all parts, in parallel if that is enabled. The largest start first, so that no large
-    /// part runs alone at the end. The results are in the order of `parts`.
+    /// Checks each object separately, in parallel if that is enabled. The longest histories start
+    /// first, so that none of them runs alone at the end. The results are in the order of `parts`.
     fn decide_all<S: Specification>(
         &self,
         parts: &[Part<S>],
@@ -191,7 +193,7 @@ fn largest_first(sizes: &[usize]) -> Vec<usize> {
     indices
 }
 
-/// Builds the witness for a history whose parts are all linearizable.
+/// Merges the linearizations of all objects into a witness for the whole history.
 fn witness<S: Specification>(
     history: &History,
     parts: &[Part<S>],

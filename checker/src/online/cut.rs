@@ -1,16 +1,17 @@
-//! Summarises a register's history at a *cut*: a point at which only indeterminate operations are
-//! pending.
+//! Summarises a register's history at a *checkpoint*, so that the earlier events can be discarded.
+//! A checkpoint is a point at which only indeterminate operations are pending.
 //!
 //! An indeterminate operation may take effect later, or never. If its value is unique and has been
 //! observed, it has taken effect and cannot do so again. If its value has not been observed, every
 //! order of the other operations is legal without it, because an unread write can be omitted, so it
 //! remains pending in every order. The future then depends only on the register's possible values
-//! and on those pending operations. If values are not unique, this argument fails and there is no
-//! cut.
+//! and on those pending operations. If values are not unique, this argument fails and no checkpoint
+//! is made.
 //!
-//! A mismatched compare-and-set may have seen the value of a pending operation. In that case there
-//! is a cut only if every possible value is also reachable without the pending operations, since a
-//! state in which they are still pending allows everything that the other states do.
+//! A failed compare-and-set may have seen the value of a pending operation. In that case a
+//! checkpoint is made only if every possible value is also reachable without the pending
+//! operations, since a state in which they are still pending allows everything that the other
+//! states do.
 
 use std::sync::Arc;
 
@@ -44,8 +45,8 @@ pub(super) struct Cut {
     pub(super) pending: Vec<Event>,
 }
 
-/// Computes the cut after `events`, or returns `None` if a cut would lose information. `can_read`
-/// returns whether a read after the given events could return the given value.
+/// Summarises `events` as a checkpoint, or returns `None` if the summary would lose information.
+/// `can_read` returns whether a read after the given events could return the given value.
 pub(super) fn cut(
     events: &[Event],
     model: &Model,
@@ -79,7 +80,8 @@ pub(super) fn cut(
             pending.extend([Some(operation.call), operation.end].into_iter().flatten());
         }
     }
-    // A write cannot be the last one if another write was invoked after it completed.
+    // A write cannot have set the register's final value if another write was invoked after it
+    // completed.
     let last = succeeded
         .iter()
         .filter(|operation| operation.writes.is_some())
@@ -177,7 +179,8 @@ pub(super) fn initial_writes(key: Option<&Value>, values: &[Value], model: &Mode
     write(EventType::Invoke).chain(write(EventType::Ok)).collect()
 }
 
-/// Returns a synthetic read of `value` by a process that no client uses.
+/// Returns the invocation and completion of a synthetic read of `value`, with a process number that
+/// no client uses.
 pub(super) fn read(key: Option<&Value>, value: &Value) -> [Event; 2] {
     let reader = u64::from(u32::MAX);
     [(EventType::Invoke, Value::Nil), (EventType::Ok, value.clone())]

@@ -1,14 +1,15 @@
-//! Online checking: a history is checked while it grows, and its settled prefix is discarded.
+//! Online checking: a history is checked while it grows, and old events are discarded once they
+//! cannot affect the verdict.
 //!
 //! Linearizability is local, so each key is checked separately. It is also prefix-closed, so later
 //! operations cannot repair a violation (Herlihy & Wing, TOPLAS 1990). New events are checked by
 //! the same engines as whole histories.
 //!
-//! A key can be *cut* at a point where only indeterminate operations are pending on it. The future
-//! then depends only on the register's possible values and on those operations (see `cut`). They
-//! replace all earlier events, so memory grows with the number of keys, not the number of
-//! operations. A key is not cut if it is never idle, or if its values are not unique while an
-//! indeterminate operation is pending.
+//! A key gets a *checkpoint* when only indeterminate operations are pending on it. The future then
+//! depends only on the register's possible values and on those operations. They replace all earlier
+//! events, so memory grows with the number of keys, not the number of operations. A key gets no
+//! checkpoint if it is never idle, or if its values are not unique while an indeterminate operation
+//! is pending.
 
 mod cut;
 mod deprecated;
@@ -32,9 +33,9 @@ pub struct Online {
     model: Model,
     options: Options,
     objects: IndexMap<Option<Value>, Object, FxBuildHasher>,
-    /// For each process with a pending operation, the index of its object.
+    /// For each process with a pending operation, the index of that operation's key in `objects`.
     pending_objects: FxHashMap<u64, usize>,
-    /// Indices of the objects that changed since they were last checked.
+    /// Indices into `objects` of the keys that have had new events since they were last checked.
     changed: Vec<usize>,
     /// Number of events added since the last check.
     unchecked_events: usize,
@@ -43,18 +44,20 @@ pub struct Online {
     is_tested: bool,
 }
 
-/// The history of one key since its last cut.
+/// The history of one key since its last checkpoint, at which earlier events were discarded.
 #[derive(Debug, Default)]
 struct Object {
-    /// Possible values at the last cut. Empty if there has been no cut.
+    /// The register's possible values at the last checkpoint. Empty if there has been no
+    /// checkpoint.
     values: Vec<Value>,
-    /// Events of the operations that were still pending at the cut, followed by all later events.
+    /// Events of the operations that were still pending at the last checkpoint, followed by all
+    /// later events.
     events: Vec<Event>,
     /// Length of `events` at the last check. `seen_len` is its length at the last call of
-    /// `can_wait`.
+    /// `can_postpone_check`.
     checked_len: usize,
     seen_len: usize,
-    /// Whether the object is in [`Online::changed`].
+    /// Whether this key is listed in [`Online::changed`].
     is_listed: bool,
 }
 
@@ -63,8 +66,8 @@ struct Object {
 pub struct Violation {
     /// Key of the violation, or `None` if the history has only one object.
     pub key: Option<Value>,
-    /// The key's events since its last cut, preceded by synthetic writes of its possible values at
-    /// the cut.
+    /// The key's retained events. If earlier events were discarded, synthetic writes of the values
+    /// that the key could then have held come first.
     pub events: Vec<Event>,
     /// Explanation of why these events are not linearizable.
     pub explanation: Box<Explanation>,
@@ -85,7 +88,7 @@ pub enum OnlineError {
         line: u32,
         /// The process number.
         process: u64,
-        /// Description of the violated rule.
+        /// Description of what the process did wrong.
         what: &'static str,
     },
     /// The model cannot decode an operation.
@@ -176,12 +179,13 @@ impl Online {
         self.check_changed(true)
     }
 
-    /// Returns the number of operations so far.
+    /// Returns the number of operations invoked so far.
     pub fn operations(&self) -> u64 {
         self.operations
     }
 
-    /// Returns whether some checked operation observed the state; see [`Model::is_tested_by`].
+    /// Returns whether any operation checked so far observed the register's state. If none did, the
+    /// absence of violations means nothing. See [`Model::is_tested_by`].
     pub fn is_tested(&self) -> bool {
         self.is_tested
     }
@@ -196,12 +200,13 @@ impl Online {
         self.objects.values().map(|object| object.events.len()).sum()
     }
 
-    /// Returns the first limit that was hit, if some key is undecided.
+    /// Returns the first limit that stopped the check of a key, if any did.
     pub fn undecided(&self) -> Option<&Bound> {
         self.undecided.as_ref()
     }
 
-    /// Describes `violation`, taking into account that its key's settled prefix may be gone.
+    /// Describes `violation` in a sentence. If early events of its key were discarded, the sentence
+    /// does not claim where the observed value came from.
     pub(crate) fn describe(&self, violation: &Violation) -> String {
         match self.objects.get(&violation.key).is_some_and(|object| !object.values.is_empty()) {
             true => violation.explanation.sentence_after_cut(),
@@ -252,8 +257,9 @@ impl Object {
         }
     }
 
-    /// Returns whether to postpone the check. An active object waits until it has grown by a
-    /// quarter, so that it is not rechecked constantly. An idle one is checked at once.
+    /// Returns whether to postpone this key's check. A key that is still receiving events is
+    /// rechecked only when its history has grown by a quarter, to limit the cost. An idle key is
+    /// checked at once.
     fn can_wait(&mut self) -> bool {
         let (now, before) =
             (self.events.len(), mem::replace(&mut self.seen_len, self.events.len()));
@@ -273,13 +279,14 @@ impl Object {
         last
     }
 
-    /// Returns the retained events, preceded by synthetic writes that represent everything before
-    /// the cut.
+    /// Returns the retained events, preceded by synthetic writes that stand in for the discarded
+    /// ones.
     fn events_with_prefix(&self, key: Option<&Value>, model: &Model) -> Vec<Event> {
         [cut::initial_writes(key, &self.values, model), self.events.clone()].concat()
     }
 
-    /// Checks the retained events and, if they are linearizable, tries to cut the object.
+    /// Checks the retained events and, if they are linearizable, tries to replace the older ones
+    /// with a checkpoint.
     fn check_and_cut(
         &mut self,
         key: Option<&Value>,

@@ -24,7 +24,8 @@ struct World {
     values: i64,
     repeats: bool,
     wrong_read_rate: f64,
-    /// Probability that a client gives up on its operation in a step.
+    /// Probability, per simulation step, that a client times out and its operation becomes
+    /// indeterminate.
     crash_rate: f64,
 }
 
@@ -151,7 +152,7 @@ fn online_verdict_matches_offline_verdict() {
         assert_eq!(found.is_none(), is_valid, "seed {seed}: {found:?} but {whole:?}");
         verdicts[usize::from(is_valid)] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > cases(10_000) / 10), "one-sided: {verdicts:?}");
+    assert!(verdicts.iter().all(|count| *count > cases(10_000) / 10), "the verdicts are too unbalanced: {verdicts:?}");
 }
 
 #[test]
@@ -187,7 +188,7 @@ fn unsupported_models_and_malformed_histories_are_errors() {
 }
 
 #[test]
-fn a_stale_read_of_a_discarded_write_is_not_said_to_be_unwritten() {
+fn a_stale_read_of_a_discarded_write_is_not_reported_as_never_written() {
     let describe_read = |written: &[i64]| {
         let model = "register".parse().expect("a known model");
         let mut online = Online::new(model, Options::default()).expect("a register");

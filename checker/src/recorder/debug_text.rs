@@ -1,6 +1,7 @@
 //! Hashes of the [`Debug`] text of operations and results, whose types need not implement `Hash`.
 //!
-//! These hashes only find candidates for a comparison, or guide a search. No verdict depends on them.
+//! The hashes are used only to find operations that may be equal, and to choose what the search
+//! tries first. No verdict depends on them.
 
 use std::fmt::{self, Debug, Write};
 
@@ -11,7 +12,7 @@ fn mix(hash: u64, byte: u8) -> u64 {
 
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
-/// Returns a hash of the text of `item`.
+/// Returns a hash of the `Debug` text of `item`.
 pub(crate) fn hash(item: &dyn Debug) -> u64 {
     struct TextHasher(u64);
 
@@ -28,7 +29,8 @@ pub(crate) fn hash(item: &dyn Debug) -> u64 {
     hasher.0
 }
 
-/// Appends a hash of each value in the text of `item`: each word that contains a digit, and each quoted string.
+/// Finds the data values in the `Debug` text of `item`, and appends a hash of each to `hashes`. A
+/// value is a word that contains a digit, or a quoted string.
 pub(crate) fn values(item: &dyn Debug, hashes: &mut Vec<u64>) {
     let mut scanner = Scanner {
         hashes,
@@ -45,7 +47,7 @@ struct Scanner<'a> {
     /// The hash of the current word.
     word: u64,
     has_digit: bool,
-    /// The hash of the current string, if the text is inside quotes.
+    /// The hash of the current quoted string so far, or `None` outside quotes.
     string: Option<u64>,
     /// Whether the last byte was a backslash in a string.
     is_escaped: bool,
@@ -89,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_strings_hash_alike_in_any_position() {
+    fn a_value_has_the_same_hash_wherever_it_appears_in_the_text() {
         let (number, text) = (values_of(&17)[0], values_of(&"a \"b\"")[0]);
         assert_ne!(number, text);
         assert_eq!(values_of(&(Some(17), None::<u8>, ["a \"b\""], 17)), [number, text, number]);

@@ -8,10 +8,11 @@ use super::typed::{index, is_indeterminate};
 use crate::history::{OpId, Outcome};
 use crate::model::SequentialModel;
 
-/// Maximum number of past states kept per object for testing whether a result could be illegal.
+/// Maximum number of past states kept per object. A result counts as a real test only if it would
+/// have been illegal in one of these states.
 const MAX_SEEN: usize = 32;
 
-/// Statistics on what a history tested.
+/// Statistics on how thoroughly a history tested the object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tested {
     /// Number of operations that succeeded.
@@ -33,7 +34,7 @@ pub(super) struct Replay<'a, M: SequentialModel> {
 struct Object<M> {
     /// The currently possible states.
     states: Vec<M>,
-    /// A sample of earlier states.
+    /// A sample of the states that the object has been in.
     seen: Vec<M>,
     answered: Vec<OpId>,
     changes: Vec<OpId>,
@@ -83,7 +84,8 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
         Ok(())
     }
 
-    /// Returns the statistics, and whether some result would have been illegal in another state.
+    /// Returns the statistics, and whether the history tested anything: some result would have been
+    /// illegal in another state that the object was in.
     pub(super) fn evidence(&self) -> (Tested, bool) {
         let outcomes = self.history.history.operations().map(|operation| operation.outcome());
         let unknown = outcomes.filter(|outcome| *outcome == Outcome::Info).count();
@@ -107,8 +109,8 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
         };
         let mut changes: Vec<(u32, u32, OpId)> = object.changes.iter().map(interval).collect();
         changes.sort_unstable();
-        // For each prefix of `changes`, keep the two latest completions, since one may be the
-        // operation itself.
+        // For each prefix of `changes`, keep the two latest completions. An operation must overlap
+        // a change other than itself, and the latest one may be its own.
         let mut last: Vec<[(u32, Option<OpId>); 2]> = vec![[(0, None); 2]];
         for &(_, ret, id) in &changes {
             let [first, second] = last[last.len() - 1];

@@ -13,7 +13,8 @@ use crate::model::SequentialModel;
 pub(super) struct Finished {
     keys: FxHashSet<String>,
     tested: Tested,
-    /// Whether some result could have been illegal.
+    /// Whether any result on these keys would have been illegal in another state, so that the check
+    /// tested something.
     is_tested: bool,
     /// Message of an earlier failure. Every later assertion repeats it, because a panic in a
     /// spawned task may go unnoticed.
@@ -44,7 +45,8 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
         let finished = &mut log.finished;
         finished.assert_sound::<M>(&history);
         finished.keys.extend(history.operations.iter().filter_map(|(op, _)| M::key(op)));
-        // This message remains set if the model panics.
+        // Set a failure message in advance, so that it remains if the model panics during the
+        // check.
         finished.failure = Some("the check of finished keys panicked".to_owned());
         (finished.tested, finished.is_tested) =
             match finished.combine(history.check_and_verify(start, &Default::default())) {
@@ -67,8 +69,8 @@ impl<Op, Ret> Log<Op, Ret> {
     ) -> Vec<Recorded<Op, Ret>> {
         let pending = self.operations.iter().filter(|it| it.end.is_none());
         let busy: FxHashSet<String> = pending.filter_map(|it| key(&it.op)).collect();
-        // Call `is_finished` once per key: its result may change, and a key must be removed as a
-        // whole.
+        // Call `is_finished` only once per key. It may answer differently each time, and either all
+        // or none of a key's operations must be removed.
         let mut finished_keys: FxHashSet<String> =
             self.operations.iter().filter_map(|it| key(&it.op)).collect();
         finished_keys.retain(|key| !busy.contains(key) && is_finished(key));
@@ -83,8 +85,8 @@ impl<Op, Ret> Log<Op, Ret> {
 }
 
 impl Finished {
-    /// Panics if the check of a finished key failed, or if `history` uses a finished key. That
-    /// key's state is discarded, so any verdict on it could be wrong.
+    /// Panics if the check of a finished key failed, or if `history` uses a finished key again. The
+    /// state of a finished key has been discarded, so any verdict on it could be wrong.
     #[track_caller]
     pub(super) fn assert_sound<M: SequentialModel>(
         &mut self,
@@ -96,7 +98,7 @@ impl Finished {
         let mut keys = history.operations.iter().filter_map(|(op, _)| M::key(op));
         if let Some(key) = keys.find(|key| self.keys.contains(key)) {
             self.fail(format!(
-                "key {key} was used after `finish_keys`: finish it later, or take a new key"
+                "key {key} was used after `finish_keys`: finish the key later, or use a new key"
             ));
         }
     }
@@ -180,7 +182,7 @@ mod tests {
                 (Some((call, value)), _) => call.ok(value),
             }
             if finishes {
-                // Simulate a panic that goes unnoticed.
+                // Ignore any panic, as happens when `finish_keys` runs in a spawned task.
                 let _ = caught(|| recorder.finish_keys(&Register(0), below(key)));
             }
         }

@@ -11,8 +11,8 @@ use super::{Recorder, TypedHistory};
 use crate::consistency::{self, Finding, Guarantee};
 use crate::history::{Event, EventType, History, Outcome, Process, Value};
 
-/// An operation in terms of the history format: the function (such as `read` or `write`), the key
-/// and the value. The value is the result if there is one, and otherwise the argument.
+/// An operation as a history file records it: the function (such as `read` or `write`), the key and
+/// the value. The value is the result if there is one, and otherwise the argument.
 pub type UntypedOp = (&'static str, Option<Value>, Value);
 
 impl<Op, Ret> TypedHistory<Op, Ret> {

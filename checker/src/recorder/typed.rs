@@ -20,13 +20,15 @@ use crate::model::{Call, Machine, OpWithResult, Part, SequentialModel};
 /// A history whose operations and results are Rust values.
 #[derive(Clone, Debug)]
 pub struct TypedHistory<Op, Ret> {
-    /// Processes, ranks and outcomes of the operations, without their values.
+    /// Each operation's process, outcome and position in the history, without its argument or
+    /// result.
     pub(super) history: History,
     /// Each operation with its result, if it has one, indexed by [`OpId`].
     pub(super) operations: Vec<(Op, Option<Ret>)>,
 }
 
-/// The reason why a history did not pass. `Display` gives the full explanation.
+/// The reason why a history did not pass the linearizability check. `Display` gives the full
+/// explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Failure {
@@ -34,7 +36,8 @@ pub enum Failure {
     Violation(Box<Explanation>),
     /// The search hit a limit.
     Undecided(Bound),
-    /// No result could have been illegal, so nothing was tested.
+    /// The history tested nothing: every result would have been legal in every state that the
+    /// object was in.
     Untested(Tested),
 }
 
@@ -136,8 +139,9 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
-        // Assume a deterministic model first, which lets the search linearize reads eagerly. Retry
-        // if that is wrong.
+        // First assume that the model is deterministic, which lets the search linearize reads
+        // eagerly. If a step turns out to have several next states, check again without that
+        // assumption.
         let has_reads = self.operations.iter().any(|(op, _)| M::is_read(op));
         let several = Arc::new(AtomicBool::new(false));
         let examine = |one_state| {
@@ -222,7 +226,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         Ok(replay)
     }
 
-    /// Splits the history into one part per object.
+    /// Splits the history by key into independent per-object histories.
     pub(crate) fn parts<'a, M>(
         &self,
         start: &M,
@@ -254,10 +258,10 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     }
 }
 
-/// The operations on one object. Equal operations share a number.
+/// The operations on one object, interned so that equal operations share an ID.
 struct Object<M: SequentialModel> {
     operations: Vec<OpWithResult<M>>,
-    /// Operation numbers from [`LINEAR_SCAN_LIMIT`] up, keyed by a hash of the
+    /// IDs of the operations after the first [`LINEAR_SCAN_LIMIT`], keyed by a hash of their
     /// [`Debug`](fmt::Debug) text. Collisions are resolved by linear probing.
     numbers: FxHashMap<u64, u32>,
     calls: Vec<Call<u32>>,
@@ -291,8 +295,8 @@ impl<M: SequentialModel> Object<M> {
     }
 }
 
-/// Number of distinct operations that are looked up by direct comparison, which is faster than
-/// formatting one to hash it.
+/// The first this many distinct operations are looked up by a linear scan, which is faster than
+/// formatting an operation to hash its text.
 const LINEAR_SCAN_LIMIT: usize = 16;
 
 /// Returns the name of `M` without its module path and type parameters.
@@ -302,7 +306,7 @@ fn name<M>() -> String {
     plain.rsplit("::").next().unwrap_or(plain).to_owned()
 }
 
-/// Returns whether `ret` is the completion rank of an indeterminate operation.
+/// Returns whether the completion position `ret` marks an operation as indeterminate.
 pub(super) fn is_indeterminate(ret: u32) -> bool {
     ret == NEVER
 }
@@ -319,7 +323,7 @@ mod tests {
     use crate::thorough::cases;
 
     #[test]
-    fn equal_operations_share_a_number_even_if_all_print_alike() {
+    fn operations_are_interned_correctly_when_their_debug_text_is_identical() {
         #[derive(Clone, PartialEq, Eq, Hash)]
         struct Opaque(u32);
 
@@ -345,9 +349,10 @@ mod tests {
         assert_eq!(object.number(&Opaque(39), None), 40);
     }
 
-    /// The `fuzz` example runs the same check on any number of seeds.
+    /// Compares verdicts with a brute-force check. The `fuzz` example runs the same comparison on
+    /// any number of seeds.
     #[test]
-    fn verdicts_on_random_models_match_the_definition() {
+    fn verdicts_on_random_models_match_brute_force() {
         const CASES: u64 = cases(5_000);
         let valid = (0..CASES).filter(|&seed| machines::hold(seed)).count() as u64;
         assert!(valid > CASES / 4 && CASES - valid > CASES / 4, "{valid} of {CASES} are valid");

@@ -51,7 +51,8 @@ fn nil_reads(operation: Operation<'_>) -> usize {
     steps.filter(|step| matches!(step, [f, _, value] if f.as_text().is_some_and(is_read) && value.is_nil())).count()
 }
 
-/// Marks the session and real-time levels that held as unknown, for a history without invocations.
+/// For a history that records no invocations, changes session and real-time isolation levels from
+/// held to unknown. The order of transactions that those levels depend on is not known.
 pub(super) fn mark_ordered_levels_unknown(rows: &mut [Row]) {
     for row in rows.iter_mut().filter(|row| row.verdict == Status::Held) {
         if let Ok(level) = row.guarantee.parse::<Level>()

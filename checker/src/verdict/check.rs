@@ -1,4 +1,4 @@
-//! Runs the engines that a specification calls for, and collects their results in a report.
+//! Runs the checks that a [`Spec`] asks for, and collects their results in a report.
 
 use std::time::{Duration, Instant};
 
@@ -14,8 +14,8 @@ use crate::model::Model;
 use crate::transactions::{self, Level};
 
 impl Spec {
-    /// Checks a history as `subject`, ignoring the model that the specification names. Reads no
-    /// clock unless there is a time limit, so it is safe inside a simulator.
+    /// Checks a history against the model `subject`, ignoring any model set on this `Spec`. Reads
+    /// no clock unless there is a time limit, so it is safe inside a simulator.
     ///
     /// # Errors
     /// If the operations do not match `subject`.
@@ -72,7 +72,8 @@ impl Spec {
             Ok(report) => report,
             Err(error) => return Err(CheckError::of(file, error)),
         };
-        // An unsuitable engine is a usage error. Other limits give an unknown verdict.
+        // Choosing an engine that does not support the history is a usage error. Hitting any other
+        // limit gives an UNKNOWN verdict.
         if let Some(bound) = &report.bound
             && let Resource::Engine(engine) = bound.resource
         {
@@ -80,7 +81,8 @@ impl Spec {
                 bound.key.as_ref().map_or("this history".to_owned(), |key| format!("key {key}"));
             return Err(CheckError::Engine { file, engine, what, model: report.model });
         }
-        // Hints need further searches. Only files get them, because a run already knows its model.
+        // Look for hints that the model is misconfigured, which takes further searches. `check_as`
+        // skips this, because a test run knows its workload's model.
         if let Some(Subject::Object(model)) = &subject {
             let budget = budget.extended();
             let explanation = report.counterexample.as_ref().map(|it| &it.explanation);
@@ -95,8 +97,8 @@ impl Spec {
         Ok(report)
     }
 
-    /// Checks transactions loaded from `file` without a general [`History`]. `began` is the time at
-    /// which loading started.
+    /// Checks transactions that were read from `file` by a reader for transactions only, so there
+    /// is no general [`History`]. `began` is the time at which loading started.
     pub(super) fn check_transactions_of(
         &self,
         file: String,
@@ -138,7 +140,8 @@ impl Spec {
         Budget::new(self.limits.limit, self.limits.memory)
     }
 
-    /// Checks a history. Phases are timed only if the caller passes a `clock`.
+    /// Runs the checks that apply to `subject`, and returns the report. Their durations are
+    /// measured only if `clock` is set.
     fn decide(
         &self,
         subject: Option<&Subject>,
@@ -179,7 +182,8 @@ impl Spec {
         Ok(report)
     }
 
-    /// Returns the isolation levels that decide the verdict, and those that are checked for information.
+    /// Returns the isolation levels that decide the verdict, and those that are only reported and
+    /// do not affect it.
     fn all_levels(&self) -> (Vec<Level>, Vec<Level>) {
         let required = self.required_levels();
         let mut others = isolation::well_known().to_vec();
@@ -219,7 +223,8 @@ impl Spec {
         Ok(())
     }
 
-    /// Checks single objects. `model` is `None` if no operation observed anything.
+    /// Checks a history of single objects, such as registers, and adds the results to `report`.
+    /// `model` is `None` if no operation observed any state, so that no model was detected.
     fn add_objects(
         &self,
         report: &mut Report,
@@ -259,7 +264,8 @@ impl Spec {
         Ok(())
     }
 
-    /// Searches for a linearization, and explains or certifies the result.
+    /// Searches for a linearization. Adds the counterexample to `report` if there is none, and
+    /// verifies the linearization if that was requested.
     fn search(
         &self,
         report: &mut Report,

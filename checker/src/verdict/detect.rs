@@ -11,13 +11,13 @@ use crate::collections::Collection;
 use crate::history::{Format, History};
 use crate::model::{Model, NilRead};
 
-/// A model as a user names it, such as `cas-register(0)`, `bank` or `list-append`. The names that
+/// A model as given by the user, such as `cas-register(0)`, `bank` or `list-append`. The names that
 /// elle-cli uses are accepted too. The meaning of a read of `nil` depends on the file format,
-/// unless the name specifies it.
+/// unless an option such as `nil=absent` specifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelChoice {
     kind: Kind,
-    /// Whether the name specifies the meaning of a read of `nil`.
+    /// Whether the user specified the meaning of a read of `nil`, as in `register(nil=absent)`.
     specifies_nil: bool,
 }
 
@@ -43,14 +43,15 @@ impl FromStr for ModelChoice {
 }
 
 impl From<Subject> for ModelChoice {
-    /// Chooses exactly `subject`, whatever the file format.
+    /// Uses the model `subject` as it is, without adapting it to the file format's conventions.
     fn from(subject: Subject) -> Self {
         ModelChoice { kind: Kind::Subject(subject), specifies_nil: true }
     }
 }
 
 impl ModelChoice {
-    /// Returns the subject as it was named. elle-cli's `comments` and `sequential` have none.
+    /// Returns the model as the user named it. Returns `None` for elle-cli's `comments` and
+    /// `sequential`, which are not a [`Subject`].
     pub fn subject(&self) -> Option<&Subject> {
         match &self.kind {
             Kind::Subject(subject) => Some(subject),
@@ -70,10 +71,12 @@ impl ModelChoice {
         matches!(self.subject(), Some(Subject::Transactions(_)))
     }
 
-    /// Returns the subject that this name stands for, given the history and its format.
+    /// Returns the model to check against, adapted to the history's operations and to the
+    /// conventions of its file format.
     pub(super) fn resolve(&self, history: &History, format: Format) -> Option<Subject> {
         Some(match self.subject()? {
-            // elle-cli's `set` reads the set as a whole.
+            // If the history reads the whole set, `set` means elle-cli's model of that name, which
+            // is `set-full` here.
             Subject::Object(Model::Set) if history.functions().any(|f| f == "read") => {
                 Subject::Collection(Collection::SetFull { linearizable: false })
             }
@@ -85,7 +88,7 @@ impl ModelChoice {
     }
 }
 
-/// Detects the subject from the operations.
+/// Detects the model to check against from the history's operations.
 pub(super) fn suggest(history: &History, format: Format) -> Option<Subject> {
     let transactions = Transactions::recognise(history).map(Subject::Transactions);
     let collection = || Collection::suggest(history).map(Subject::Collection);

@@ -1,6 +1,8 @@
-//! Checks `no-lost-writes` for transactions: the final reads must show what was committed.
+//! Checks `no-lost-writes` for transactions: the reads at the end of the test must show every
+//! committed write.
 //!
-//! An isolation level without real time does not cover this, because it may order every read before a lost write.
+//! An isolation level without real-time order does not catch a lost write, because it may serialize
+//! every read before that write.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -9,17 +11,17 @@ use crate::consistency::{Clocks, FINAL_READS, Finding, Guarantee, NOT_READ, Viol
 use crate::history::{self, Outcome, Value};
 use crate::transactions::{self, History, Isolation, Level, MicroOp, Order, Transaction};
 
-/// The final reads of one key.
+/// The results of the reads of one key at the end of the test.
 #[derive(Default)]
 struct FinalState {
     /// The elements of a list, or the values of a register, that any final read returned.
     values: FxHashSet<Value>,
-    /// The line of the last of those reads.
+    /// The line number, in the history file, of the last final read of this key.
     line: u32,
 }
 
-/// Returns the result for `no-lost-writes`, if the system claims it, its isolation level does not
-/// imply it, and the history has final reads.
+/// Checks `no-lost-writes` on transactions. Returns `None` if the system does not claim that
+/// guarantee, if its isolation level already implies it, or if the history has no final reads.
 pub(super) fn row(
     history: &history::History,
     transactions: &History,
@@ -38,7 +40,8 @@ pub(super) fn row(
 }
 
 /// Checks that the final reads, whose line numbers are in `finals`, show all committed writes. If
-/// `follows_real_time` is set, a write cannot be overwritten by an earlier one.
+/// `follows_real_time` is set, a write also counts as lost when the final value comes from a
+/// transaction that completed before that write was invoked.
 fn check(
     history: &history::History,
     transactions: &History,
@@ -172,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_committed_write_may_only_be_replaced_by_one_that_can_be_newer() {
+    fn a_committed_write_is_lost_if_the_final_value_is_older() {
         let [one, two, first] = [r#"["w","x",1]"#, r#"["w","x",2]"#, r#"["r","x",1]"#];
         for (transactions, expected) in [
             (&[one, two, "END", first][..], Violated),

@@ -17,39 +17,39 @@ pub enum CheckError {
     /// The file could not be read as a history.
     #[error(transparent)]
     Load(#[from] LoadError),
-    /// The operations do not fit the model.
+    /// The model cannot interpret the history's operations.
     #[error("{file}: {}", error.source().unwrap_or(&**error))]
     Operations {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
         /// The underlying error.
         error: Box<EvaluationError>,
     },
-    /// An operation belongs to a process with a name instead of a number.
+    /// An operation's `process` field is a string, but clients must be identified by numbers.
     #[error(
         "{file}:{line}: the process {name} has a name, but only numbered processes are clients; \
          use --map process=process to number them all"
     )]
     NamedClient {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
         /// The line of the event.
         line: u32,
-        /// The process.
+        /// The string in the `process` field.
         name: String,
     },
     /// No model was named, and none could be detected.
     #[error("{file}: {why}")]
     NoModel {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
-        /// The reason and the remedy.
+        /// Why no model was detected, and what the user can do about it.
         why: String,
     },
     /// Single-object guarantees were requested for a collection or for transactions.
     #[error("{file}: --guarantees is for single objects; {subject} has its own properties")]
     NotAnObject {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
         /// The collection or transaction model of the history.
         subject: Subject,
@@ -57,9 +57,9 @@ pub enum CheckError {
     /// A shard of the keys was requested, but the keys cannot be checked separately.
     #[error("{file}: --shard checks each key separately, but {why}")]
     NotShardable {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
-        /// The reason.
+        /// Why the keys cannot be checked separately.
         why: String,
     },
     /// The requested engine does not support these operations.
@@ -68,33 +68,33 @@ pub enum CheckError {
          operations; choose another engine, or omit --engine"
     )]
     Engine {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
-        /// The engine.
+        /// The checking engine that the user requested.
         engine: Engine,
-        /// Description of the unsupported key or history.
+        /// The unsupported part of the input: `key K` or `this history`.
         what: String,
-        /// The model.
+        /// The name of the model.
         model: String,
     },
     /// The verifier rejected an order that the search found. This is a bug in the checker.
     #[error("{file}: {error}: {}", error.source().unwrap_or(&**error))]
     Rejected {
-        /// The history's name.
+        /// The name of the history file.
         file: String,
         /// The verifier's error.
         error: Box<EvaluationError>,
     },
-    /// A growing history could not be read or checked.
+    /// A history that is still being written could not be read or checked.
     #[cfg(feature = "stream")]
     #[error(transparent)]
     Stream(#[from] super::stream::GrowingError),
     /// Several files cannot be read as one history.
     #[error("{file} cannot be merged: {why}")]
     NotMergeable {
-        /// The file.
+        /// The name of the file that cannot be merged.
         file: String,
-        /// The reason and the remedy.
+        /// Why the file cannot be merged, and what the user can do about it.
         why: String,
     },
 }
@@ -110,7 +110,7 @@ impl CheckError {
         }
     }
 
-    /// Suggests a remedy for errors whose message has none.
+    /// Returns a suggestion for fixing the error, if its message does not already include one.
     pub fn hint(&self) -> Option<String> {
         match self {
             CheckError::Load(LoadError::Read(ReadError { problem: Problem::Event(_), .. })) => {
@@ -137,10 +137,10 @@ pub enum EvaluationError {
     /// The history file cannot be read.
     #[error("the run's history cannot be read")]
     Read(#[from] LoadError),
-    /// The temporary file that holds events by key cannot be used.
+    /// The temporary file that stores events grouped by key cannot be created, written or read.
     #[error("cannot use a temporary file beside the history")]
     Temporary(#[from] std::io::Error),
-    /// The cluster's `remarks.json` cannot be parsed.
+    /// The run's `remarks.json` file cannot be parsed.
     #[error("the run's remarks.json is invalid")]
     Remarks(#[from] serde_json::Error),
     /// The events do not form a valid history.
@@ -149,7 +149,8 @@ pub enum EvaluationError {
     /// The workload's model cannot decode the operations.
     #[error("the run's operations cannot be checked against the workload's model")]
     Model(#[from] ModelError),
-    /// The verifier rejected the engine's witness. This is a bug in the checker.
+    /// The independent verifier rejected the linearization that the search found. This is a bug in
+    /// the checker.
     #[error("the verifier rejected the order that the checker found")]
     Certificate(#[from] CertificateError),
     /// The workload names an unknown or invalid model.

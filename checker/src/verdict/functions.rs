@@ -1,4 +1,5 @@
-//! Error messages and spelling suggestions for function names that no model supports.
+//! Error messages and spelling suggestions for operation names (the `f` field) that no model
+//! supports.
 
 use crate::history::History;
 use crate::model::known_functions;
@@ -35,7 +36,7 @@ pub(super) fn why_no_model(history: &History) -> Option<String> {
     ))
 }
 
-/// Returns the known function that `f` is most likely a misspelling of, if any.
+/// Returns the known operation name that `f` is most likely a misspelling of, if any.
 pub(super) fn similar(f: &str) -> Option<&'static str> {
     let similarity = |known: &&str| strsim::normalized_damerau_levenshtein(f, known);
     let known = known_functions()

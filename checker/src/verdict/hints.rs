@@ -60,8 +60,9 @@ fn observed_value(operation: Operation<'_>) -> Value {
     }
 }
 
-/// Returns an initial value that makes the history of a register linearizable, if a short search finds one. The
-/// candidates are what `stuck` saw, and the first values that others saw under its key.
+/// Returns an initial value that makes the history of a register linearizable, if a short search
+/// finds one. It tries the value that the non-linearizable operation `stuck` observed, and the
+/// first few values that other operations observed on the same key.
 fn better_initial(
     history: &History,
     model: &Model,
@@ -69,7 +70,8 @@ fn better_initial(
     budget: &Budget,
 ) -> Option<Value> {
     const CANDIDATES_MAX: usize = 8;
-    /// Each candidate costs a check of the whole history.
+    /// For a longer history, only one initial value is tried, because each costs a check of the
+    /// whole history.
     const OPERATIONS_MAX: usize = 100_000;
     let key = stuck.key();
     let observers = history.operations().filter(|it| {
@@ -97,8 +99,8 @@ fn better_initial(
     })
 }
 
-/// Suggests the `--model` option that makes the values read by the marked transaction the initial
-/// values.
+/// Suggests a `--model` option that sets the registers' initial values to those that the
+/// non-linearizable transaction read.
 fn initial_values(history: &History, explanation: &Explanation) -> String {
     let observed = history.operation(explanation.operation).output();
     let read = |step: &Value| match step.as_list() {
@@ -113,7 +115,8 @@ fn initial_values(history: &History, explanation: &Explanation) -> String {
     format!("if these are the initial values, use --model 'multi-register({read})'")
 }
 
-/// Returns `true` if a write completed before the operation that cannot be linearized was invoked.
+/// Returns `true` if a write to the same key completed before the non-linearizable operation was
+/// invoked.
 fn has_earlier_write(history: &History, explanation: &Explanation) -> bool {
     let stuck = history.operation(explanation.operation);
     let key = stuck.key();

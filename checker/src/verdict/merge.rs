@@ -13,7 +13,8 @@ use crate::history::{
 /// use different units.
 const UNIT_RATIO: i128 = 100_000;
 
-/// Returns a name for the files, and their events as one history. Each event keeps its line in its own file.
+/// Merges the events of several files into one history, and returns it with a combined name for
+/// messages. Each event keeps its line number from its own file.
 pub(super) fn load(
     paths: &[impl AsRef<Path>],
     spec: &Spec,
@@ -36,8 +37,8 @@ pub(super) fn load(
             .map_err(|error| LoadError::History { file: file.clone(), error })?;
         parts.push(part);
     }
-    // The unit is detected per file: whole seconds are mistaken for nanoseconds if no timestamp has
-    // a fraction.
+    // Check that the files use the same time unit. The unit is detected per file, and whole seconds
+    // are mistaken for nanoseconds if no timestamp has a fraction.
     let end = |part: &Part| {
         part.origin + i128::from(part.events.iter().filter_map(|it| it.time).max().unwrap_or(0))
     };
@@ -52,7 +53,8 @@ pub(super) fn load(
         );
         return Err(not_mergeable(file, &why));
     }
-    // `[key value]` pairs are detected from a file's reads, and one client's file may have none.
+    // Whether values are `[key value]` pairs is detected from a file's reads. A file without reads
+    // may be misdetected, so ask the user if the files disagree.
     let has_keys = |part: &Part| part.events.iter().any(|event| event.key.is_some());
     if spec.read.keyed.is_none()
         && parts.iter().any(has_keys)
@@ -61,7 +63,8 @@ pub(super) fn load(
         let why = "its values may be [key value] pairs; use --keyed true or --keyed false";
         return Err(not_mergeable(&names[part], why));
     }
-    // In formats with one record per operation, times are relative to the file's first invocation.
+    // Shift all times to a common origin. In formats with one record per operation, each file's
+    // times are relative to its own first invocation.
     let origin = parts.iter().map(|part| part.origin).min().unwrap_or(0);
     let format = parts.last().map_or(Format::Jsonl, |part| part.format);
     let (mut events, mut warnings, mut client_names) = (Vec::new(), Vec::new(), Vec::new());

@@ -43,16 +43,17 @@ pub struct Spec {
     keeps_operations: bool,
 }
 
-/// The properties that are checked for information, in addition to those that decide the verdict.
+/// Additional properties to check and report. They do not affect the verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Extra {
     /// No additional properties.
     #[default]
     Nothing,
-    /// Linearizability, for objects.
+    /// Also check linearizability, if the history is of single objects such as registers.
     Linearizability,
-    /// Every guarantee of objects, and the well-known isolation levels of transactions.
+    /// Also check every known guarantee on single objects, and the well-known isolation levels on
+    /// transactions.
     Everything,
 }
 
@@ -68,14 +69,15 @@ impl Spec {
         Spec { model: model.into(), ..self }
     }
 
-    /// Sets a program as the model, in place of any other. Only linearizability is checked then.
+    /// Uses an external program as the model, in place of any other. Only linearizability is
+    /// checked then.
     #[cfg(feature = "program")]
     #[must_use]
     pub fn model_program(self, program: impl Into<Option<ModelProgram>>) -> Self {
         Spec { program: program.into(), ..self }
     }
 
-    /// Returns whether the model is a program.
+    /// Returns whether an external program implements the model.
     pub fn has_model_program(&self) -> bool {
         #[cfg(feature = "program")]
         return self.program.is_some();
@@ -89,7 +91,7 @@ impl Spec {
         Spec { guarantees: guarantees.into(), ..self }
     }
 
-    /// Sets the clocks by which the store orders writes.
+    /// Sets the kind of clocks that the store uses to order writes.
     #[must_use]
     pub fn clocks(self, clocks: impl Into<Option<Clocks>>) -> Self {
         Spec { clocks: clocks.into(), ..self }
@@ -106,7 +108,8 @@ impl Spec {
         self
     }
 
-    /// Like [`levels`](Self::levels), for the models of Elle that are not a [`Level`].
+    /// Like [`levels`](Self::levels), for those of Elle's consistency models that have no
+    /// equivalent [`Level`].
     #[must_use]
     pub fn elle_levels(mut self, levels: impl IntoIterator<Item = ElleLevel>) -> Self {
         for level in levels {
@@ -152,10 +155,10 @@ impl Spec {
         self
     }
 
-    /// Sets the limits of the check. The default counts steps, so that the verdict is the same on
-    /// every machine; the command line uses `Options::within` with 60 seconds. Time and memory
-    /// limits also apply to transactions and the weaker guarantees. Without a time limit, those use
-    /// their own fixed step limits.
+    /// Sets the limits of the check. The default counts search steps, so that the verdict is the
+    /// same on every machine; the command line uses `Options::within` with 60 seconds. Time and
+    /// memory limits also apply to the checks of transactions and of weaker guarantees. Without a
+    /// time limit, those checks use their own fixed step limits.
     #[must_use]
     pub fn limits(self, limits: Options) -> Self {
         Spec { limits, ..self }
@@ -167,14 +170,14 @@ impl Spec {
         Spec { certify, ..self }
     }
 
-    /// Sets which further properties are checked for information.
+    /// Sets additional properties to check and report without affecting the verdict.
     #[must_use]
     pub fn extra(self, extra: Extra) -> Self {
         Spec { extra, ..self }
     }
 
-    /// Makes [`Report::history`] complete for plain files of transactions too, which are otherwise read by a
-    /// faster reader that keeps no operations.
+    /// Keeps all operations in [`Report::history`]. Without this, a file that holds only
+    /// transactions may be read by a faster reader that leaves that field empty.
     #[must_use]
     pub fn keep_operations(self) -> Self {
         Spec { keeps_operations: true, ..self }
@@ -265,7 +268,8 @@ impl Spec {
         load_mapped(Rotated::open(path).map_err(unreadable)?, &name, self.read, map)
     }
 
-    /// Whether a plain file of transactions may be read by the fast reader.
+    /// Returns whether the settings allow the fast reader for files of transactions, which supports
+    /// no format options.
     fn can_scan(&self) -> bool {
         let ReadOptions { format, keyed, share } = self.read;
         let is_plain = format.is_none() && keyed.is_none() && share.is_none() && self.map.is_none();
@@ -277,26 +281,30 @@ impl Spec {
             && self.model.as_ref().is_none_or(ModelChoice::is_transactional)
     }
 
-    /// Returns the format whose conventions apply. Records that need a mapping were not written by Jepsen.
+    /// Returns the format whose conventions, such as the meaning of `nil`, apply to the history.
+    /// JSON that needs a field mapping was not written by Jepsen, so Jepsen's conventions do not
+    /// apply to it.
     fn dialect(&self, format: Format) -> Format {
         if self.map.is_some() && format == Format::Json { Format::Jsonl } else { format }
     }
 
-    /// Returns the subject that the specification names, without guessing from the operations.
+    /// Returns the model that was set explicitly or by [`Self::system`], without detecting one from
+    /// the operations.
     pub(super) fn named_subject(&self, history: &History, format: Format) -> Option<Subject> {
         let chosen =
             self.model.as_ref().and_then(|choice| choice.resolve(history, self.dialect(format)));
         chosen.or_else(|| self.system.as_ref().map(|(subject, _)| subject.clone()))
     }
 
-    /// Returns the subject that the specification names, or else the one that the operations indicate.
+    /// Returns the model that was set, or else the one detected from the operations.
     pub(super) fn subject(&self, history: &History, format: Format) -> Option<Subject> {
         let subject = self
             .named_subject(history, format)
             .or_else(|| detect::suggest(history, self.dialect(format)));
         match subject {
             Some(Subject::Transactions(_)) => subject,
-            // Explicitly requested isolation levels must not be ignored.
+            // The user asked for isolation levels, so treat the history as transactions even if it
+            // does not look like that.
             _ if self.has_levels() => Some(Subject::Transactions(Transactions::RwRegister)),
             _ => subject,
         }
@@ -309,19 +317,21 @@ impl Spec {
         if self.has_levels() {
             self.levels.clone()
         } else if is_long_fork && self.guarantees.is_none() && self.system.is_none() {
-            // Jepsen's checker of this name looks for long forks only.
+            // Jepsen's `long-fork` checker looks only for long forks, so require only prefix
+            // consistency, which forbids them.
             vec![Level::new(Isolation::PrefixConsistency, Order::Free)]
         } else {
             self.required().level().into_iter().collect()
         }
     }
 
-    /// Whether isolation levels were named.
+    /// Returns whether the user requested any isolation levels.
     pub(super) fn has_levels(&self) -> bool {
         !self.levels.is_empty() || !self.elle_levels.is_empty()
     }
 
-    /// Returns the checker that the model names, if it is one of those without a [`Subject`].
+    /// Returns the checker for elle-cli's `comments` or `sequential` model, if one of those was
+    /// chosen.
     pub(super) fn visibility(&self) -> Option<Visibility> {
         self.model.as_ref().and_then(ModelChoice::visibility)
     }

@@ -1,6 +1,6 @@
-//! The subject of a check: single objects, a collection, or transactions.
+//! The kind of data that a history is checked as: single objects, a collection, or transactions.
 //!
-//! A workload specifies its subject. For a recorded history, `--model` does.
+//! In a test run, the workload determines this. For a history file, `--model` does.
 
 use std::fmt;
 use std::str::FromStr;
@@ -41,7 +41,7 @@ impl Transactions {
         (Transactions::LongFork, "long-fork"),
     ];
 
-    /// Returns the names of all kinds.
+    /// Returns the model names of all transactional workloads.
     pub fn names() -> [&'static str; 3] {
         Self::ALL.map(|(_, name)| name)
     }
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn no_model_hides_a_collection_of_the_same_name() {
+    fn collection_names_are_not_shadowed_by_object_models() {
         for name in Collection::NAMES {
             assert!(matches!(name.parse(), Ok(Subject::Collection(_))), "{name}");
         }

@@ -1,7 +1,9 @@
-//! elle-cli's models `comments` and `sequential`: no read sees a write without the writes that preceded it.
+//! Checkers for elle-cli's models `comments` and `sequential`. Both require that a read which sees
+//! a write also sees the writes that preceded that write.
 //!
-//! Both come from Jepsen's tests of CockroachDB. They are not a [`Collection`](crate::collections::Collection),
-//! because that enum is exhaustive.
+//! Both come from Jepsen's tests of CockroachDB. They are not variants of
+//! [`Collection`](crate::collections::Collection), because adding a variant to that public enum
+//! would be a breaking change.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -13,11 +15,12 @@ use crate::history::{History, Operation, Outcome, Value, ValueId};
 /// A checker of the order in which writes become visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Visibility {
-    /// `write` inserts an id and `read` returns all ids. A read that sees a write must also see
-    /// every write that was acknowledged before that write was invoked.
+    /// Jepsen's `comments` workload: `write` inserts an ID and `read` returns all IDs. If write A
+    /// was acknowledged before write B was invoked, a read that sees B must also see A.
     Comments,
-    /// `write` inserts a key's subkeys in order, and `read` returns `[key subkeys]` in reverse order, with `nil` for
-    /// a missing one. No `nil` follows a subkey.
+    /// Jepsen's `sequential` workload: `write` inserts a key's subkeys in order. `read` returns
+    /// `[key subkeys]` with the subkeys in reverse order, and `nil` for a missing one. A `nil`
+    /// after a subkey is a violation, because a later insert is visible without an earlier one.
     Sequential,
 }
 
@@ -67,7 +70,8 @@ fn violated(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> Findin
 }
 
 fn comments(history: &History) -> Result<Finding, CollectionError> {
-    // The first attempt to write each id, and for each key the acknowledged writes by completion.
+    // Collect the first attempt to write each ID, and each key's acknowledged writes in completion
+    // order.
     let mut attempts = FxHashMap::default();
     let mut acknowledged: FxHashMap<_, Vec<Operation<'_>>> = FxHashMap::default();
     for write in history.operations().filter(|it| it.f() == "write") {
@@ -110,7 +114,8 @@ fn sequential(history: &History) -> Result<Finding, CollectionError> {
         let subkeys = match (read.key_id(), output.as_list()) {
             (None, Some([_, subkeys])) => subkeys.as_list(),
             (None, _) => None,
-            // The reader has already split the pair.
+            // The history parser has already split `[key subkeys]` into the operation's key and
+            // value.
             (Some(_), subkeys) => subkeys,
         };
         let subkeys = subkeys.ok_or_else(|| malformed(read, "a pair of a key and its subkeys"))?;

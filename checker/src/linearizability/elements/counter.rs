@@ -1,11 +1,12 @@
-//! Engine for a counter whose additions all have the same amount, so that only their number
-//! matters.
+//! Linearizability check for a counter whose additions all have the same amount, so that only their
+//! number matters.
 //!
-//! The engine scans the events, and increments the counter only when a completion requires it: that
-//! of an addition that has not been applied, or of a read of a higher value. Additions are applied
-//! in order of completion, and pending reads are linearized when the counter reaches their value.
-//! Different amounts are not supported, because matching a read would be the subset-sum problem.
-//! Additions that return the sum are left to the general search, which their results guide.
+//! The engine scans the events, and increments the counter only when it must: when an addition
+//! completes that has not been applied, or when a read of a higher value completes. Additions are
+//! applied in order of completion, and pending reads are linearized when the counter reaches their
+//! value. Different amounts are not supported, because matching a read would be the subset-sum
+//! problem. Additions that return the sum are left to the general search, which their results make
+//! fast.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,7 +21,8 @@ use crate::model::{Call, Counter, CounterOperation, Sum};
 
 use CounterOperation::{Add, AddAndTell, Read};
 
-/// Checks a counter. Returns `None` if the amounts differ, or if additions return the sum.
+/// Checks a counter's history for linearizability. Returns `None` (unsupported) if the additions
+/// have different amounts, or if they return the sum.
 pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<Outcome<Sum>> {
     let calls = problem.calls;
     if calls.iter().any(|call| matches!(call.operation, AddAndTell { .. })) {
@@ -40,8 +42,8 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
         let height = usize::try_from(above / step).ok();
         height.filter(|&height| height <= calls.len() && above % step == 0)
     };
-    // Per operation: two events, an entry in the order, and at most one entry in the heap or among
-    // the waiting reads.
+    // Memory needed per operation: two events, an entry in the linearization, and at most one entry
+    // among the pending additions or reads.
     let bytes = calls.len() * (3 * size_of::<u32>() + size_of::<(u32, u32)>());
     run_engine(budget, bytes, |meter| {
         let mut scan = Scan { done: vec![false; calls.len()], ..Scan::default() };
@@ -62,8 +64,9 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
                     None => {}
                 },
                 (_, true) => {
-                    // If the value read is too low or unreachable, no increment satisfies it, and
-                    // this runs out of additions.
+                    // Apply pending additions until this operation is linearized. A read of a value
+                    // that is too low or unreachable never is, so the additions run out, which is a
+                    // violation.
                     while !scan.done[index as usize] {
                         if !scan.increment() {
                             return Ok(Some(Err(index)));
@@ -76,14 +79,15 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
     })
 }
 
-/// State of the scan.
+/// State of the single pass over a counter's history.
 #[derive(Default)]
 struct Scan {
     /// Number of additions applied.
     height: usize,
     /// Pending additions, earliest completion first.
     pending: BinaryHeap<Reverse<(u32, u32)>>,
-    /// Pending reads, by the number of additions that they need.
+    /// Pending reads, keyed by the number of additions that must be applied to reach the value that
+    /// they returned.
     waiting: FxHashMap<usize, Vec<u32>>,
     done: Vec<bool>,
     order: Vec<u32>,

@@ -1,21 +1,23 @@
-//! Counts the spans that cover each point of a range, as spans are removed.
+//! Counts how many intervals cover each point of a range, while intervals are removed. The stack
+//! checker uses this to find instants at which the stack may be empty.
 //!
-//! This is a segment tree over the points. Each node stores the minimum coverage in its subtree,
-//! and the number of removed spans that covered the whole subtree. Removing a span and finding the
-//! next uncovered point both take logarithmic time.
+//! This is a segment tree over the points. Each node stores the minimum count in its subtree, and
+//! the number of removed intervals that covered the whole subtree. Removing an interval and finding
+//! the next uncovered point both take logarithmic time.
 
 use std::ops::Range;
 
-/// The number of spans that cover each point.
+/// A segment tree that counts the intervals that cover each point.
 #[derive(Debug)]
 pub(super) struct Coverage {
     /// Number of leaves, a power of two. Node 1 is the root, and nodes from `width` on are the
     /// points.
     width: usize,
-    /// Minimum coverage in each subtree, ignoring removals recorded at its ancestors.
+    /// For each node, the minimum number of intervals that cover a point in its subtree, ignoring
+    /// removals recorded at its ancestors.
     min_coverage: Vec<u32>,
-    /// Number of removed spans recorded at each node, each of which covered the node's whole
-    /// subtree.
+    /// For each node, the number of removed intervals that covered its whole subtree and were
+    /// recorded there.
     removed: Vec<u32>,
 }
 
@@ -31,7 +33,7 @@ impl Coverage {
         Coverage { width, min_coverage, removed: vec![0; width] }
     }
 
-    /// Removes a span that covers `points`.
+    /// Removes one interval that covers `points`.
     pub(super) fn uncover(&mut self, points: Range<usize>) {
         if points.is_empty() {
             return;
@@ -73,8 +75,8 @@ impl Coverage {
             return None;
         }
         let mut node = from + self.width;
-        // Sum the removals recorded at ancestors. A subtree has an uncovered point if its minimum
-        // equals that sum.
+        // Sum the removals recorded at the node's ancestors. A subtree has an uncovered point if
+        // its `min_coverage` equals that sum.
         let above = |node: usize| std::iter::successors(Some(node / 2), |node| Some(node / 2));
         let mut removed: u32 =
             above(node).take_while(|&node| node > 0).map(|node| self.removed[node]).sum();

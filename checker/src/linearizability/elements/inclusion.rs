@@ -1,11 +1,11 @@
-//! Engine for a grow-only set. The results of reads must form a chain under inclusion, which
-//! determines the order.
+//! Linearizability check for a grow-only set. The results of reads must be totally ordered by set
+//! inclusion, which determines the linearization.
 //!
-//! Reads are sorted by size, and each must include the previous one. Between two reads goes one
-//! addition for each element that only the later read has. Further additions of an element change
-//! nothing, and only need to follow the first. Elements that no read returned are added after all
-//! reads. Finally, the order respects real time if, for each operation, the latest invocation up to
-//! it precedes its completion.
+//! Reads are sorted by size, and each must include the previous one. For each element that only the
+//! later of two reads has, one addition is placed between them. Further additions of an element
+//! change nothing, and only need to follow the first. Elements that no read returned are added
+//! after all reads. Finally, the order respects real time if no operation completed before an
+//! earlier operation in the order was invoked.
 
 use std::sync::Arc;
 
@@ -18,12 +18,12 @@ use crate::model::{GrowOnlySet, GrowOnlySetOperation};
 
 use GrowOnlySetOperation::{Add, Read};
 
-/// Checks a grow-only set. Supports every history.
+/// Checks a grow-only set's history for linearizability. Supports every history.
 pub(crate) fn decide(
     problem: &Problem<'_, GrowOnlySet>,
     budget: &Budget,
 ) -> Option<Outcome<Arc<[ValueId]>>> {
-    // Per operation: an entry in the order, its sort key, and an element.
+    // Memory needed per operation: an entry in the linearization, its sort key, and an element.
     let bytes = problem.calls.len() * 16 * size_of::<u32>();
     run_engine(budget, bytes, |meter| {
         if let Some(order) = order(problem, NEVER) {
@@ -33,8 +33,8 @@ pub(crate) fn decide(
             problem.calls.iter().zip(0..).map(|(call, index)| (call.ret, index)).collect();
         returns.retain(|&(ret, _)| ret != NEVER);
         returns.sort_unstable();
-        // Binary search. The history is linearizable before the completion at index `first`, and
-        // not linearizable up to the one at `last`.
+        // Binary search for the first completion that makes the history non-linearizable. Its index
+        // in `returns` is always in `first..=last`.
         let (mut first, mut last) = (0, returns.len() - 1);
         while first < last {
             meter.tick()?;
@@ -56,8 +56,8 @@ struct Element {
     is_certain: bool,
 }
 
-/// Returns a valid order of the operations invoked before the rank `end`, if there is one.
-/// Operations that complete later are treated as indeterminate.
+/// Returns a linearization of the operations invoked before the history position `end`, if there is
+/// one. Operations that complete later are treated as indeterminate.
 fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
     let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < end)];
     let ret = |index: u32| match calls[index as usize].ret {
@@ -103,18 +103,20 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
         let first = point_of[elements[&value].first as usize];
         (first.max(calls[index as usize].call), index)
     }));
-    // The sort must be stable, so that operations at the same point keep the order of `steps`.
+    // The sort must be stable, so that operations with the same linearization point keep the order
+    // of `steps`.
     points.sort_by_key(|&(point, _)| point);
     let in_time = points.iter().all(|&(point, index)| point < ret(index));
     in_time.then(|| points.into_iter().map(|(_, index)| index).collect())
 }
 
-/// Sort key of an operation: its level in the chain, whether it is a read (reads follow the
-/// additions of their level), and its index.
+/// Sort key of an operation: the version of the set that it reads or helps to create, whether it is
+/// a read (reads follow the additions of their version), and its index.
 type Step = (u32, bool, u32);
 
-/// Returns the completed reads ordered by inclusion, and the level at which each element first
-/// appears. Returns `None` if the reads do not form a chain.
+/// Orders the completed reads by set inclusion, and numbers the distinct results as versions of the
+/// set. Also returns the version in which each element first appears. Returns `None` if two results
+/// are not subsets of one another.
 fn chain(
     problem: &Problem<'_, GrowOnlySet>,
     calls: usize,

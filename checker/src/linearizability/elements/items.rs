@@ -1,18 +1,19 @@
-//! Preprocessing shared by the engines for queues, stacks and priority queues.
+//! Preprocessing shared by the linearizability checks for queues, stacks and priority queues. A
+//! *put* is an enqueue or a push, and a *take* is a dequeue or a pop.
 //!
 //! If each item is put at most once, every take identifies its put, and a history is a list of
 //! items with two intervals each (Lee & Mathur, "Efficient decrease-and-conquer linearizability
 //! monitoring", OOPSLA 2025). An item is *definitely present* from the completion of its put to the
-//! invocation of its take. Items are normalised so that no crashed (indeterminate) operations
-//! remain:
+//! invocation of its take. Items are normalised so that no indeterminate operations remain:
 //!
 //! - An item that is never taken counts as taken after everything else.
 //! - A put completes no later than its take, and a take is invoked no earlier than its put.
-//! - A crashed put whose item was never taken did not take effect.
-//! - A crashed take may have removed any item. It is assumed to remove the item that the container
-//!   would return among those that no other take removes. For a queue, this finds a valid order
-//!   whenever one exists. For other containers it is a heuristic, and the engine declines if
-//!   neither the heuristic nor the definite operations decide the result.
+//! - An indeterminate put whose item was never taken did not take effect.
+//! - An indeterminate take may have removed any item. Among the items that no other take removes,
+//!   it is assumed to remove the one that the container would return first. For a queue, this finds
+//!   a valid order whenever one exists. For other containers it is a heuristic. If the heuristic
+//!   fails and the completed operations alone show no violation, the history is left to another
+//!   engine.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
@@ -27,30 +28,32 @@ use crate::model::{Call, Container, ContainerOperation, Discipline};
 
 use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
-/// Bytes used per operation: its events, its item in recorded and normalised form, a hash table
-/// entry, and the engine's sorted lists.
+/// Estimated memory use per operation, in bytes. It covers the operation's events, two
+/// representations of its item, a hash table entry, and entries in sorted lists.
 const BYTES_PER_CALL: usize = 96;
 
-/// Sentinel for no operation.
+/// Sentinel index that means "no operation" or "no item".
 pub(super) const NONE: u32 = u32::MAX;
 
-/// An item that is put once. Times are positions in the timeline, and [`NEVER`] is later than all
-/// of them.
+/// An item of a queue or stack, with the operations that inserted (`put`) and removed (`take`) it.
+/// Times are indices into the list of events, and [`NEVER`] is later than all of them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Item<T> {
     pub(super) value: T,
-    /// Invocation and completion of the put.
+    /// Times at which the item's insertion was invoked and completed.
     pub(super) put_call: u32,
     pub(super) put_ret: u32,
-    /// Invocation and completion of the take.
+    /// Times at which the item's removal was invoked and completed.
     pub(super) take_call: u32,
     pub(super) take_ret: u32,
-    /// Indices of the put and the take. `take` is `NONE` if the item is never taken.
+    /// Indices of the operations that inserted and removed the item. `take` is `NONE` if the item
+    /// is never removed.
     pub(super) put: u32,
     pub(super) take: u32,
 }
 
-/// A take that found the container empty: its invocation, completion and index.
+/// A dequeue or pop that found the container empty: its invocation time, completion time and
+/// operation index.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Empty {
     pub(super) call: u32,
@@ -58,20 +61,20 @@ pub(super) struct Empty {
     pub(super) index: u32,
 }
 
-/// The normalised history of a container.
+/// The history of a queue or stack, grouped by item, with indeterminate operations resolved.
 #[derive(Debug)]
 pub struct Items<T> {
-    /// The items, ordered by the invocation of their put.
+    /// The items, in the order in which their insertions were invoked.
     pub(super) list: Vec<Item<T>>,
-    /// Takes that found the container empty, in invocation order.
+    /// Dequeues or pops that found the container empty, in invocation order.
     pub(super) empties: Vec<Empty>,
-    /// Number of positions in the timeline.
+    /// Number of events (invocations and completions) in the history.
     pub(super) places: u32,
 }
 
 impl<T> Items<T> {
-    /// Returns the items' indices sorted by a timeline position, which must be unique per item.
-    /// Items whose position is [`NEVER`] come last.
+    /// Returns the items' indices, sorted by the event index that `place` returns for each item. No
+    /// two items may have the same event index, except [`NEVER`], which sorts last.
     pub(super) fn by(&self, place: impl Fn(&Item<T>) -> u32) -> Vec<u32> {
         let mut at = vec![NONE; self.places as usize];
         let mut last = Vec::new();
@@ -87,8 +90,9 @@ impl<T> Items<T> {
     }
 }
 
-/// Checks a container. Returns `None` if an item is put twice, if the container does not start
-/// empty, or if the heuristic for crashed takes is inconclusive.
+/// Checks the history of a queue, stack or priority queue for linearizability. Returns `None`
+/// (unsupported) if an item is inserted twice, if the container does not start empty, or if the
+/// result depends on which items the indeterminate removals took.
 pub(crate) fn decide<D: Discipline>(
     problem: &Problem<'_, Container<D>>,
     budget: &Budget,
@@ -107,8 +111,8 @@ pub(crate) fn decide<D: Discipline>(
             Some(true) => return Ok(Some(Err(recorded.timeline[end as usize].call()))),
             Some(false) => {}
         }
-        // Binary search. The prefix before `good` is linearizable, and the prefix before `bad` is
-        // not.
+        // Binary search for the first event that makes the history non-linearizable. The events
+        // before index `good` are linearizable, and those before index `bad` are not.
         let (mut good, mut bad) = (0, end.min(recorded.timeline.len() as u32));
         while good + 1 < bad {
             meter.tick()?;
@@ -123,35 +127,37 @@ pub(crate) fn decide<D: Discipline>(
     })
 }
 
-/// A container's history before normalisation.
+/// The history of a queue or stack as it was recorded, grouped by item. Indeterminate operations
+/// are not yet resolved.
 #[derive(Debug)]
 struct Recorded<T> {
     timeline: Vec<Event>,
-    /// The items, ordered by the invocation of their put.
+    /// The items, in the order in which their insertions were invoked.
     recorded_items: Vec<RecordedItem<T>>,
     empties: Vec<Empty>,
-    /// Timeline positions at which crashed takes are invoked.
+    /// Event indices at which indeterminate dequeues or pops are invoked.
     crashed_takes: Vec<u32>,
-    /// Position of the first completion that is impossible in any order, such as a second take of
-    /// an item.
+    /// Event index of the first completion that no order could explain, such as a second removal of
+    /// the same item.
     impossible: u32,
 }
 
-/// The recorded put and takes of one item, as timeline positions.
+/// The recorded insertion and removals of one item. Times are indices into the list of events.
 #[derive(Clone, Copy, Debug)]
 struct RecordedItem<T> {
     value: T,
     put_call: u32,
     put_ret: u32,
-    /// Invocation and completion of the take that completes first.
+    /// Invocation and completion time of the item's removal. If there are several removals, this is
+    /// the one that completes first.
     take_call: u32,
     take_ret: u32,
-    /// The earliest invocation of any take of this item.
+    /// The earliest invocation time of any removal of this item.
     first_take: u32,
 }
 
 impl<T: Copy + Eq + Hash> Recorded<T> {
-    /// Indexes a history by item. Returns `None` if an item is put twice.
+    /// Groups the operations of a history by item. Returns `None` if an item is inserted twice.
     fn read(calls: &[Call<ContainerOperation<T>>]) -> Option<Self> {
         let timeline = timeline(calls);
         let (mut begins, mut ends) = (vec![NEVER; calls.len()], vec![NEVER; calls.len()]);
@@ -194,7 +200,8 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
         Some(recorded)
     }
 
-    /// Records a take of item `number`. Takes must be recorded in invocation order.
+    /// Records a dequeue or pop that returned the item with index `number`. Calls must be made in
+    /// invocation order.
     fn take(&mut self, number: u32, call: u32, ret: u32) {
         let item = &mut self.recorded_items[number as usize];
         let mut impossible_at = ret;
@@ -211,9 +218,9 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
         self.impossible = self.impossible.min(impossible_at);
     }
 
-    /// Returns whether the events before position `end` are linearizable, and if so writes the
-    /// order to `order`. Operations that complete later are treated as indeterminate. Returns
-    /// `None` if the heuristic is inconclusive.
+    /// Returns whether the events before index `end` are linearizable, and if so writes the
+    /// linearization to `order`. Operations that complete later are treated as indeterminate.
+    /// Returns `None` if guessing the items of indeterminate removals does not settle the question.
     fn check_prefix<D: Discipline<Item = T>>(
         &self,
         discipline: &D,
@@ -233,7 +240,8 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
         if !D::TAKES_IN_ORDER && has_order(&items) {
             return Some(true);
         }
-        // An item whose take is still pending could also be removed by a crashed take.
+        // If an item's removal is still pending, an indeterminate removal could have taken the item
+        // instead. Such items cannot prove a violation, so leave them out.
         let mut certain = self.until(end);
         certain
             .list
@@ -246,7 +254,7 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
         if has_order(&certain) { None } else { Some(false) }
     }
 
-    /// Returns the normalised items for the events before position `end`.
+    /// Returns the history of the events before index `end`, grouped by item.
     fn until(&self, end: u32) -> Items<T> {
         let invoked =
             &self.recorded_items[..self.recorded_items.partition_point(|item| item.put_call < end)];
@@ -275,8 +283,9 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
         Items { list, empties, places: self.timeline.len() as u32 }
     }
 
-    /// Assigns items that no other take removes to the crashed takes. Each take gets the item that
-    /// the container would return, as soon as one is available.
+    /// Guesses which item each indeterminate dequeue or pop removed. Among the items that no other
+    /// operation removes, each gets the one that the container would return first, as soon as one
+    /// is available.
     fn assign_crashed_takes<D: Discipline<Item = T>>(
         &self,
         discipline: &D,

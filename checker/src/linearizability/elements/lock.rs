@@ -1,10 +1,10 @@
-//! Engine for a lock that tracks its owner.
+//! Linearizability check for a lock that tracks its owner.
 //!
 //! From the completion of an `acquire` to the invocation of the next `release`, the process holds
-//! the lock in every order. These spans must not overlap, and if they do not, ordering them by
-//! start gives a valid order. A crashed `acquire` is the last operation of its process, and need
-//! not have taken effect. This is the theory of zones (Gibbons & Korach, SIAM J. Comput. 1997) with
-//! one reader per value.
+//! the lock in every order. These intervals must not overlap, and if they do not, ordering them by
+//! start gives a valid order. An indeterminate `acquire` is the last operation of its process, and
+//! need not have taken effect. This is the algorithm of Gibbons & Korach (SIAM J. Comput. 1997) for
+//! registers with unique values, with one reader per value.
 
 use rustc_hash::FxHashMap;
 
@@ -15,7 +15,8 @@ use crate::model::{OwnerLock, OwnerLockOperation};
 
 use OwnerLockOperation::{Acquire, Release, Renew};
 
-/// Checks a lock with owners. Returns `None` if an owner has concurrent operations.
+/// Checks the history of a lock with owners for linearizability. Returns `None` (unsupported) if an
+/// owner has concurrent operations.
 pub(crate) fn decide(
     problem: &Problem<'_, OwnerLock>,
     budget: &Budget,
@@ -28,12 +29,12 @@ pub(crate) fn decide(
             return None;
         }
     }
-    // Per operation: two events and an entry in the order.
+    // Memory needed per operation: two events and an entry in the linearization.
     let bytes = calls.len() * (2 * size_of::<u32>() + size_of::<u32>());
     run_engine(budget, bytes, |meter| {
         let mut order = Vec::with_capacity(calls.len());
         let mut done = vec![false; calls.len()];
-        // The process that holds the lock in every possible order.
+        // The process that must hold the lock at the current event, in every linearization.
         let mut holder = *problem.start;
         for event in timeline(calls) {
             meter.tick()?;

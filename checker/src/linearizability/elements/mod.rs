@@ -1,20 +1,20 @@
-//! Specialised engines that each check one data type without a search.
+//! Specialised linearizability checks, each for one data type and without a search.
 //!
 //! Checking linearizability is NP-complete in general, but not for the most commonly tested
 //! objects. Each of these engines scans the events once or a few times:
 //!
 //! | object | method | time |
 //! |---|---|---|
-//! | mutex, set element | flip between two states as late as possible, earliest deadline first ([`toggle`]) | n log n |
+//! | mutex, set element | flip between two states as late as possible, earliest deadline first ([`two_state`]) | n log n |
 //! | counter with equal increments | increment as late as possible, earliest deadline first ([`counter`]) | n log n |
-//! | queue | scan the puts and the takes in lockstep ([`queue`]) | n |
+//! | queue | scan the enqueues and the dequeues in lockstep ([`queue`]) | n |
 //! | stack | repeatedly find an item that can be at the bottom ([`stack`]) | n log n |
-//! | priority queue | take each item at its first possible instant, highest priority first ([`priority`]) | n log n |
-//! | lock with owner, lease | check that the spans of definite ownership do not overlap ([`lock`]) | n |
-//! | fencing tokens | order by token ([`token`]) | n log n |
-//! | grow-only set | order reads by inclusion ([`inclusion`]) | n log n + size of all reads |
+//! | priority queue | dequeue each item as early as possible, highest priority first ([`priority_queue`]) | n log n |
+//! | lock with owner, lease | check that the intervals of definite ownership do not overlap ([`owner_lock`]) | n |
+//! | fencing tokens | order by token ([`fencing_token`]) | n log n |
+//! | grow-only set | order reads by inclusion ([`grow_only_set`]) | n log n + size of all reads |
 //!
-//! Each engine is tested against the brute-force oracle on small random histories.
+//! Each engine is tested against the brute-force check on small random histories.
 
 mod counter;
 mod coverage;
@@ -41,11 +41,12 @@ pub(crate) use stack::order as order_stack;
 pub(crate) use toggle::{decide_mutex, decide_set};
 pub(crate) use token::decide as decide_fencing_token;
 
-/// An engine's result: a valid order, or the operation whose completion no valid order gets past.
+/// A linearization as a list of operation indices, or else the index of the operation whose
+/// completion first makes the history non-linearizable.
 type Answer = Result<Vec<u32>, u32>;
 
-/// Reserves `bytes` of memory, runs the engine `find`, and converts its result. Returns `None` if
-/// the engine declines.
+/// Reserves `bytes` of memory, runs the check `find`, and converts its result to an [`Outcome`].
+/// Returns `None` if `find` does not support the history.
 fn run_engine<State>(
     budget: &Budget,
     bytes: usize,
@@ -74,8 +75,8 @@ mod tests {
     /// Number of random histories per data structure.
     const CASES: u64 = cases(100_000);
 
-    /// Visitor that checks the engine against the oracle, and counts the results: declined,
-    /// violation, linearizable.
+    /// Visitor that compares the engine's verdict with the brute-force check. `counts` tallies the
+    /// verdicts: unsupported, violation, linearizable.
     struct CompareWithOracle<'a> {
         seed: u64,
         context: &'a str,
@@ -102,10 +103,10 @@ mod tests {
                         assert_ne!(rank, NEVER, "{context}");
                         assert!(
                             !is_linearizable(&prefix(part, rank)),
-                            "{context} is not stuck at {stuck}"
+                            "{context} is still linearizable after operation {stuck}"
                         );
                         let before = prefix(part, rank - 1);
-                        assert!(is_linearizable(&before), "{context} is stuck before {stuck}");
+                        assert!(is_linearizable(&before), "{context} has a violation before operation {stuck}");
                         1
                     }
                     Some(Outcome::Linearizable(order)) => {
@@ -133,7 +134,8 @@ mod tests {
         })
     }
 
-    /// Returns the prefix of `part` that ends with the event at `rank`.
+    /// Returns the operations of `part` as they were known just after the event at history position
+    /// `rank`.
     fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
         let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
         let cut = invoked
@@ -166,8 +168,9 @@ mod tests {
         );
     }
 
-    /// Checks the engine for one data structure against the oracle. It may decline at most
-    /// `max_declined_percent` objects per hundred that it decides.
+    /// Compares the engine for one data structure with the brute-force check. For every hundred
+    /// histories that the engine decides, it may reject at most `max_declined_percent` as
+    /// unsupported.
     fn assert_agrees_with_oracle(of: Structure, max_declined_percent: u64) {
         let mut counts = [0u64; 3];
         for seed in 0..CASES {
@@ -188,27 +191,27 @@ mod tests {
     }
 
     #[test]
-    fn locks_agree_with_the_definition() {
+    fn locks_agree_with_brute_force() {
         assert_agrees_with_oracle(Structure::Mutex, 0);
         assert_agrees_with_oracle(Structure::OwnerLock, 0);
         assert_agrees_with_oracle(Structure::FencingToken, 0);
     }
 
     #[test]
-    fn sets_agree_with_the_definition() {
+    fn sets_agree_with_brute_force() {
         assert_agrees_with_oracle(Structure::Set, 10);
         assert_agrees_with_oracle(Structure::GrowOnlySet, 0);
     }
 
     #[test]
-    fn counters_agree_with_the_definition() {
-        // In half of the histories, additions return the sum, which this engine leaves to the
-        // search.
+    fn counters_agree_with_brute_force() {
+        // In half of the histories, additions return the sum. This engine does not support those,
+        // hence the high percentage.
         assert_agrees_with_oracle(Structure::Counter, 75);
     }
 
     #[test]
-    fn containers_agree_with_the_definition() {
+    fn containers_agree_with_brute_force() {
         for of in [Structure::Queue, Structure::Stack, Structure::PriorityQueue] {
             assert_agrees_with_oracle(of, 12);
         }

@@ -1,10 +1,10 @@
-//! Engine for priority queues.
+//! Linearizability check for priority queues.
 //!
-//! Items are processed from the highest priority down. An item can be taken at any instant at which
-//! no higher-priority item is present. It must be present from the completion of its put to the
-//! first such instant, and blocks lower-priority takes for that time. If an item has no such
-//! instant, there is no valid order. A take that found the queue empty counts as having the lowest
-//! priority.
+//! Items are processed from the highest priority down. An item can be dequeued at any instant at
+//! which no higher-priority item is present. The item is present from the completion of its enqueue
+//! to the first such instant, and blocks lower-priority dequeues for that time. If an item has no
+//! such instant, there is no valid order. A dequeue that found the queue empty counts as having the
+//! lowest priority.
 //!
 //! The set of blocked instants only grows, so a union-find structure finds the next free one.
 //! Processing items one at a time by priority is due to Lee & Mathur, "Efficient
@@ -14,7 +14,8 @@ use super::items::{Items, NONE};
 use crate::history::NEVER;
 use crate::model::Priority;
 
-/// Passes the operations on `items` to `emit` in a valid order. Returns `false` if there is none.
+/// Finds a linearization of a priority queue's history, and calls `emit` with each operation's
+/// index in that order. Returns `false` if there is none.
 pub(crate) fn order(priority: Priority, items: &Items<i64>, mut emit: impl FnMut(u32)) -> bool {
     let mut by_priority: Vec<u32> = (0..items.list.len() as u32).collect();
     let value = |index: u32| items.list[index as usize].value;
@@ -43,22 +44,23 @@ pub(crate) fn order(priority: Priority, items: &Items<i64>, mut emit: impl FnMut
     true
 }
 
-/// The instant assigned to each operation. Instant `i` lies just after timeline position `i`.
+/// The instant at which each priority queue operation takes effect. Instant `i` lies just after the
+/// event with index `i`.
 struct Plan {
-    /// Linked lists of the items taken at each instant, highest priority first: the heads, and each
-    /// item's successor.
+    /// The items dequeued at each instant, as linked lists with the highest priority first.
+    /// `taken_at` holds the head of each list, and `next_taken` each item's successor.
     taken_at: Vec<u32>,
     next_taken: Vec<u32>,
-    /// For each position, the item that is put just before it. Omits items that are put and taken
-    /// at the same instant.
+    /// For each event, the item that is enqueued just before it. Omits items that are enqueued and
+    /// dequeued at the same instant.
     put_at: Vec<u32>,
-    /// The instant of each take that found the queue empty.
+    /// The linearization point of each dequeue that found the queue empty.
     empty_at: Vec<u32>,
 }
 
 impl Plan {
-    /// Assigns each take its earliest instant, highest priority first. Returns `None` if a take has
-    /// none.
+    /// Assigns each dequeue its earliest possible linearization point, highest priority first.
+    /// Returns `None` if a dequeue has no possible point.
     fn new(items: &Items<i64>, by_priority: &[u32]) -> Option<Self> {
         let places = items.places as usize;
         let mut free = Instants::new(items.places);
@@ -94,11 +96,11 @@ impl Plan {
     }
 }
 
-/// Union-find over instants, for finding the next unoccupied one (Tarjan, "Efficiency of a good but
-/// not linear set union algorithm", J. ACM 1975).
+/// Union-find structure that finds the next instant at which no higher-priority item is in the
+/// queue (Tarjan, "Efficiency of a good but not linear set union algorithm", J. ACM 1975).
 struct Instants {
-    /// For each instant, itself if it is free, or else a later instant that may be. The last entry
-    /// is a sentinel.
+    /// Union-find parent pointers. A free instant points to itself, and an occupied one to a later
+    /// instant. The last entry is a sentinel.
     next: Vec<u32>,
 }
 
@@ -128,7 +130,8 @@ impl Instants {
         instant
     }
 
-    /// Marks the instants in `from..until` as occupied.
+    /// Marks the instants in `from..until` as occupied by an item, so that no lower-priority item
+    /// can be dequeued then.
     fn occupy(&mut self, from: u32, until: u32) {
         let end = self.next.len() as u32 - 1;
         let mut instant = self.find(from);

@@ -1,19 +1,20 @@
-//! Engine for FIFO queues.
+//! Linearizability check for FIFO queues.
 //!
-//! Items are taken in the order in which they were put, so one order of items serves for both. It
-//! exists unless one item was put strictly before another but taken strictly after it. The engine
-//! finds it by scanning the put events and the take events in lockstep (Lee & Mathur, "Efficient
-//! decrease-and-conquer linearizability monitoring", OOPSLA 2025). Each scan stops at the
-//! completion of an item that is not yet in the order. An item is appended once both scans have
-//! passed its invocation.
+//! Items are dequeued in the order in which they were enqueued, so one order of items serves for
+//! both. That order exists unless one item was enqueued strictly before another but dequeued
+//! strictly after it. The engine finds the order by scanning the enqueue events and the dequeue
+//! events in lockstep (Lee & Mathur, "Efficient decrease-and-conquer linearizability monitoring",
+//! OOPSLA 2025). Each scan stops at the completion of an item that is not yet in the order. An item
+//! is appended once both scans have passed its invocation.
 //!
-//! A take that found the queue empty needs an instant at which no item was definitely present.
-//! Items put before that instant are also taken before it, and the rest come later. Such instants
-//! (*cuts*) therefore split the items into consecutive sections.
+//! A dequeue that found the queue empty needs an instant at which no item was definitely present.
+//! Items enqueued before that instant are also dequeued before it, and the rest come later. Such
+//! instants therefore split the items into consecutive *sections*.
 
 use super::items::{Item, Items, NONE};
 
-/// Passes the operations on `items` to `emit` in a valid order. Returns `false` if there is none.
+/// Finds a linearization of a queue's history, and calls `emit` with each operation's index in that
+/// order. Returns `false` if there is none.
 pub(crate) fn order<T>(items: &Items<T>, mut emit: impl FnMut(u32)) -> bool {
     let Some(cuts) = cuts(items) else { return false };
     let Some(order) = order_of_items(items, &sections(items, &cuts)) else { return false };
@@ -29,9 +30,9 @@ pub(crate) fn order<T>(items: &Items<T>, mut emit: impl FnMut(u32)) -> bool {
     true
 }
 
-/// Returns the earliest possible instant and the index of each take that found the queue empty. An
-/// instant lies just after the timeline position with its number. Returns `None` if a take has no
-/// such instant.
+/// For each dequeue that found the queue empty, returns the earliest instant at which the queue
+/// could have been empty, and the operation's index. Instant `i` lies just after event `i`. Returns
+/// `None` if the queue was never empty during one of these dequeues.
 fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     let mut cuts = Vec::with_capacity(items.empties.len());
     if items.empties.is_empty() {
@@ -39,8 +40,8 @@ fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     }
     let by_put_ret = items.by(|item| item.put_ret);
     let mut arrivals = by_put_ret.iter().map(|&index| &items.list[index as usize]).peekable();
-    // `until` is the time until which an item put so far is definitely present, and `instant` is
-    // the candidate.
+    // `instant` is the candidate time for the queue to be empty. Some item that was enqueued by
+    // then is definitely in the queue up to time `until`.
     let (mut until, mut instant) = (0, 0);
     for empty in &items.empties {
         instant = empty.call.max(instant);
@@ -56,14 +57,16 @@ fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     Some(cuts)
 }
 
-/// Returns the number of cuts that precede each item.
+/// Returns each item's section number: how many dequeues found the queue empty before the item was
+/// enqueued.
 fn sections<T>(items: &Items<T>, cuts: &[(u32, u32)]) -> Vec<u32> {
     let section = |item: &Item<T>| cuts.partition_point(|&(instant, _)| instant < item.put_ret);
     items.list.iter().map(|item| section(item) as u32).collect()
 }
 
-/// A scan over the puts or over the takes: their invocations and completions, sorted by section and
-/// position.
+/// A cursor over the invocations and completions of either all enqueues or all dequeues, in time
+/// order. Items separated by a moment at which the queue was empty are scanned one section after
+/// the other.
 struct Scan<'a, T> {
     items: &'a Items<T>,
     sections: &'a [u32],
@@ -85,7 +88,8 @@ impl<'a, T> Scan<'a, T> {
         let by = |place: fn(&Item<T>) -> u32| {
             let mut order = items.by(place);
             if !items.empties.is_empty() {
-                // The sort must be stable, so that each section stays ordered by position.
+                // The sort must be stable, so that items with the same section number stay in time
+                // order.
                 order.sort_by_key(|&index| sections[index as usize]);
             }
             order
@@ -99,8 +103,8 @@ impl<'a, T> Scan<'a, T> {
     }
 
     /// Advances over invocations up to the completion of the first item that is not yet in `order`.
-    /// `seen` counts the scans that have passed each item's invocation. Returns `false` if it made
-    /// no progress.
+    /// An item joins `order` once both the enqueue scan and the dequeue scan have passed its
+    /// invocation, which `seen` counts. Returns `false` if the scan made no progress.
     fn advance(&mut self, seen: &mut [u8], order: &mut Vec<u32>) -> bool {
         let before = self.next_begin;
         let is_done = |index: &u32| seen[*index as usize] == 2;
@@ -108,7 +112,7 @@ impl<'a, T> Scan<'a, T> {
             self.ends[self.next_end..].iter().take_while(|index| is_done(index)).count();
         let stop = self.ends.get(self.next_end).map(|&index| self.key(index, self.end));
         while let Some(&index) = self.begins.get(self.next_begin)
-            // The two keys are equal only if both positions are `NEVER`.
+            // An invocation and a completion compare equal only if both are at `NEVER`.
             && stop.is_some_and(|stop| self.key(index, self.begin) <= stop)
         {
             seen[index as usize] += 1;
@@ -121,7 +125,8 @@ impl<'a, T> Scan<'a, T> {
     }
 }
 
-/// Returns the order in which the items are put and taken, if there is one.
+/// Returns an order of the items that is valid both for their enqueues and for their dequeues, if
+/// there is one.
 fn order_of_items<T>(items: &Items<T>, sections: &[u32]) -> Option<Vec<u32>> {
     let mut puts = Scan::new(items, sections, |item| item.put_call, |item| item.put_ret);
     let mut takes = Scan::new(items, sections, |item| item.take_call, |item| item.take_ret);
@@ -131,7 +136,8 @@ fn order_of_items<T>(items: &Items<T>, sections: &[u32]) -> Option<Vec<u32>> {
     (order.len() == items.list.len()).then_some(order)
 }
 
-/// Emits the puts and takes of the items in `order`, each as early as possible.
+/// Merges the enqueues and dequeues of the items in `order` into one sequence, each as early as
+/// possible, and passes their indices to `emit`.
 fn interleave<T>(items: &Items<T>, order: &[u32], emit: &mut impl FnMut(u32)) {
     let item = |index: &u32| &items.list[*index as usize];
     let mut puts = order.iter().map(item).enumerate().peekable();
@@ -145,7 +151,7 @@ fn interleave<T>(items: &Items<T>, order: &[u32], emit: &mut impl FnMut(u32)) {
             emit(next_put.put);
         }
         if next.take == NONE {
-            // All puts have been emitted, and the remaining items are never taken.
+            // All enqueues have been emitted, and the remaining items are never dequeued.
             return;
         }
         emit(next.take);

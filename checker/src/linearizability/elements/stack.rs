@@ -1,14 +1,15 @@
-//! Engine for stacks.
+//! Linearizability check for stacks.
 //!
-//! Consider the spans during which items are definitely present. The stack may be empty in the gaps
-//! between spans, so each stretch between two gaps is an independent problem. Within a stretch the
-//! stack is never empty, so one item stays at the bottom throughout: an item that can be pushed
-//! before all others and popped after them. If several qualify, the choice does not matter, because
-//! the others then fit anywhere above it. The engine puts that item at the bottom, removes its
-//! span, and recurses on the new gaps. If no item qualifies, there is no valid order.
+//! An item is definitely on the stack from the completion of its push to the invocation of its pop.
+//! That interval is the item's *span*. The stack may be empty in the gaps between spans, so each
+//! stretch between two gaps is an independent problem. Within a stretch the stack is never empty,
+//! so one item stays at the bottom throughout: an item that can be pushed before all others and
+//! popped after them. If several qualify, the choice does not matter, because the others then fit
+//! anywhere above it. The engine puts that item at the bottom, removes its span, and recurses on
+//! the new gaps. If no item qualifies, there is no valid order.
 //!
-//! An item that is never definitely present can be pushed and popped at a single instant, in any
-//! state. A pop that found the stack empty must lie in one of the top-level gaps.
+//! An item whose push and pop overlap can be pushed and popped at a single instant, in any state. A
+//! pop that found the stack empty must lie in one of the top-level gaps.
 //!
 //! The result that the spans alone decide linearizability is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
@@ -17,7 +18,8 @@ use super::coverage::Coverage;
 use super::items::{Empty, Items, NONE};
 use crate::history::NEVER;
 
-/// Passes the operations on `items` to `emit` in a valid order. Returns `false` if there is none.
+/// Finds a linearization of a stack's history, and calls `emit` with each operation's index in that
+/// order. Returns `false` if there is none.
 pub(crate) fn order<T>(items: &Items<T>, emit: impl FnMut(u32)) -> bool {
     let mut stack = Stack::new(items);
     let mut emitter = Emitter::new(items, emit);
@@ -43,33 +45,37 @@ pub(crate) fn order<T>(items: &Items<T>, emit: impl FnMut(u32)) -> bool {
     emitter.finish(is_empty)
 }
 
-/// An item that is definitely present for some time.
+/// The interval during which an item is definitely on the stack: from the completion of its push to
+/// the invocation of its pop.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     put_ret: u32,
     take_ret: u32,
     put: u32,
     take: u32,
-    /// Indices into `Stack::ends`: the first span end after this span's start, and this span's own
-    /// end.
+    /// The range `from..to` of indices into `SimulatedStack::ends` that lie inside this interval.
+    /// `to` is the index of this interval's own end.
     from: u32,
     to: u32,
 }
 
-/// The simulated stack, and the spans that have yet to be pushed.
+/// The stack as the linearization builds it, and the items that have yet to be pushed.
 struct Stack {
-    /// All spans, ordered by the completion of their put.
+    /// The interval during which each item is definitely on the stack, ordered by start time.
     spans: Vec<Span>,
     seen: Vec<bool>,
-    /// The timeline positions at which spans end. `coverage` counts the spans that continue past
-    /// each of them.
+    /// The event index at which each interval in `spans` ends, in ascending order. `coverage`
+    /// counts the intervals that continue past each of these events.
     ends: Vec<u32>,
     coverage: Coverage,
-    /// Spans whose put has not been invoked yet, as `(invocation, span)` in invocation order.
+    /// Items whose push has not been invoked yet, as `(invocation time, index into spans)` in
+    /// invocation order.
     arrivals: std::iter::Peekable<std::vec::IntoIter<(u32, u32)>>,
-    /// Spans whose put has been invoked, but that are not on the stack yet.
+    /// Indices into `spans` of the items whose push has been invoked, but that are not on the stack
+    /// yet.
     pending: Vec<u32>,
-    /// Spans on the stack, each with the position after which it can be popped.
+    /// The items on the stack, as indices into `spans`, each with the event after which it can be
+    /// popped.
     on_stack: Vec<(u32, u32)>,
 }
 
@@ -109,15 +115,16 @@ impl Stack {
         }
     }
 
-    /// Pops the top item if it is due before position `place`. Returns its position and the index
-    /// of its take.
+    /// Pops the top item if it is scheduled to be popped before the event `place`. Returns the
+    /// scheduled event and the index of the pop operation.
     fn pop_before(&mut self, place: u32) -> Option<(u32, u32)> {
         let (span, end) = self.on_stack.pop_if(|&mut (_, end)| end < place)?;
         Some((end, self.spans[span as usize].take))
     }
 
-    /// Pushes an item that can stay at the bottom from the span `first` to the next gap. Returns
-    /// the index of its put, or `None` if no item qualifies.
+    /// Pushes an item that can stay below all others from the start of the interval `spans[first]`
+    /// until the next instant at which no unpushed item has to be on the stack. Returns the index
+    /// of the push operation, or `None` if no item qualifies.
     fn push_bottom(&mut self, first: usize) -> Option<u32> {
         let Span { put_ret: start, from, .. } = self.spans[first];
         while let Some((_, span)) = self.arrivals.next_if(|&(call, _)| call < start) {
@@ -142,7 +149,8 @@ impl Stack {
     }
 }
 
-/// Returns the number of spans that continue past each span end.
+/// For each of the `ends` events at which an interval in `spans` ends, returns the number of
+/// intervals that continue past that event.
 fn counts(spans: &[Span], ends: usize) -> Vec<u32> {
     let mut counts = vec![0_i32; ends + 1];
     for span in spans {
@@ -157,14 +165,15 @@ fn counts(spans: &[Span], ends: usize) -> Vec<u32> {
     running.collect()
 }
 
-/// Emits operations in order, inserting those that leave the stack unchanged: items that are pushed
-/// and popped at one instant, and pops that found the stack empty.
+/// Outputs the linearization of a stack's history. It also inserts the operations that leave the
+/// stack unchanged: a push with an immediate pop, and a pop that found the stack empty.
 struct Emitter<F> {
     emit: F,
-    /// Items that are pushed and popped at one instant, as `(position, put, take)`.
+    /// Items that are popped immediately after being pushed, as `(event index, push operation, pop
+    /// operation)`.
     transient: std::iter::Peekable<std::vec::IntoIter<(u32, u32, u32)>>,
     empties: std::iter::Peekable<std::vec::IntoIter<Empty>>,
-    /// The position after which the most recent item was popped.
+    /// Index of the event after which the most recent pop was linearized.
     last_end: u32,
 }
 
@@ -185,7 +194,8 @@ impl<F: FnMut(u32)> Emitter<F> {
         }
     }
 
-    /// Emits the items that can be pushed and popped at one instant before position `place`.
+    /// Emits a push and an immediate pop for each item whose push and pop are both pending at some
+    /// time before the event `place`.
     fn emit_transient_until(&mut self, place: u32) {
         while let Some((_, put, take)) = self.transient.next_if(|&(at, ..)| at < place) {
             (self.emit)(put);
@@ -193,21 +203,22 @@ impl<F: FnMut(u32)> Emitter<F> {
         }
     }
 
-    /// Emits a push just before position `place`.
+    /// Emits a push that is linearized just before the event with index `place`.
     fn put(&mut self, place: u32, put: u32) {
         self.emit_transient_until(place);
         (self.emit)(put);
     }
 
-    /// Emits a pop just after position `place`.
+    /// Emits a pop that is linearized just after the event with index `place`.
     fn take(&mut self, place: u32, take: u32) {
         self.emit_transient_until(place);
         (self.emit)(take);
         self.last_end = place;
     }
 
-    /// Emits the empty pops invoked before position `place`. The stack must be empty. Returns
-    /// `false` if one of them completed before the stack became empty.
+    /// Emits the pops that found the stack empty and were invoked before the event `place`. The
+    /// stack must be empty. Returns `false` if one of these pops completed before the stack became
+    /// empty.
     fn emit_empty_pops_until(&mut self, place: u32) -> bool {
         while let Some(empty) = self.empties.next_if(|empty| empty.call < place) {
             let instant = empty.call.max(self.last_end);
@@ -220,8 +231,8 @@ impl<F: FnMut(u32)> Emitter<F> {
         true
     }
 
-    /// Emits the remaining operations. Returns `false` if a remaining empty pop cannot be
-    /// linearized.
+    /// Emits the remaining operations. Returns `false` if one of them is a pop that found the stack
+    /// empty when it could not have been.
     fn finish(mut self, is_empty: bool) -> bool {
         let all_found = match is_empty {
             true => self.emit_empty_pops_until(NEVER),

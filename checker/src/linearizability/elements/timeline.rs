@@ -1,9 +1,10 @@
-//! Builds the timeline: all invocations and completions in rank order.
+//! Lists all invocations and completions of an object's operations in history order.
 
 use crate::history::NEVER;
 use crate::model::Call;
 
-/// An event: the index of its operation, and whether it is the completion.
+/// An invocation or a completion, packed into one word: the operation's index, and a low bit that
+/// is set for a completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Event(u32);
 
@@ -23,11 +24,12 @@ impl Event {
     }
 }
 
-/// Maximum number of ranks per operation for which events are bucketed by rank instead of sorted.
+/// Events are ordered by bucket sort if the history positions that they span number at most this
+/// many per operation. Sparser events are ordered by a comparison sort.
 const MAX_RANKS_PER_CALL: usize = 8;
 
-/// Returns the events of `calls`, which must be in invocation order. Crashed operations have no
-/// completion event.
+/// Returns the invocations and completions of `calls` in history order. `calls` must be in
+/// invocation order. Indeterminate operations have no completion event.
 pub(super) fn timeline<O>(calls: &[Call<O>]) -> Vec<Event> {
     let Some(first) = calls.first().map(|call| call.call) else { return Vec::new() };
     let ends = calls.iter().map(|call| if call.ret == NEVER { call.call } else { call.ret });

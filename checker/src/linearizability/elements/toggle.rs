@@ -1,9 +1,10 @@
-//! Engine for two-state objects whose operations either observe or flip the state: a mutex, or one
-//! element of a set.
+//! Linearizability check for objects with two states, such as a mutex (free or held) or one element
+//! of a set (absent or present). Each operation either reads the state or flips it.
 //!
-//! The engine scans the events, and flips the state only when a completion requires it. It uses the
-//! pending flip with the earliest completion, and crashed ones last, which is safe because equal
-//! operations are interchangeable. A pending observer is linearized as soon as the state matches.
+//! The engine scans the events, and flips the state only when an operation completes that could not
+//! be linearized otherwise. It then applies the pending flip that completes first, and
+//! indeterminate flips last. This choice is safe because equal operations are interchangeable. A
+//! pending read is linearized as soon as the state matches its result.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,16 +15,16 @@ use crate::history::NEVER;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Call, Mutex, MutexOperation, Set, SetOperation};
 
-/// An operation's effect on the state.
+/// An operation's effect on an object with two states, such as a mutex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Effect {
-    /// Observes this state.
+    /// Reads the state, and finds this value.
     Observe(bool),
-    /// Changes the opposite state to this one.
+    /// Sets the state to this value. The state must have had the opposite value.
     Flip(bool),
 }
 
-/// Checks a mutex. Supports every history.
+/// Checks a mutex's history for linearizability. Supports every history.
 pub(crate) fn decide_mutex(problem: &Problem<'_, Mutex>, budget: &Budget) -> Option<Outcome<bool>> {
     let effect = |call: &Call<MutexOperation>| match call.operation {
         MutexOperation::Acquire => Effect::Flip(true),
@@ -32,9 +33,9 @@ pub(crate) fn decide_mutex(problem: &Problem<'_, Mutex>, budget: &Budget) -> Opt
     decide(problem.calls, *problem.start, effect, budget)
 }
 
-/// Checks one element of a set. Returns `None` if a completed update does not report whether it
-/// changed the set. A crashed update need not report that, because it only matters if it did change
-/// the set.
+/// Checks the history of one set element for linearizability. Returns `None` (unsupported) if a
+/// completed add or remove does not report whether it changed the set. An indeterminate one need
+/// not report that, because it only matters if it did change the set.
 pub(crate) fn decide_set(problem: &Problem<'_, Set>, budget: &Budget) -> Option<Outcome<bool>> {
     let is_ambiguous = |call: &Call<SetOperation>| {
         matches!(call.operation, SetOperation::Made(_)) && call.ret != NEVER
@@ -55,7 +56,8 @@ fn decide<O>(
     effect: impl Fn(&Call<O>) -> Effect,
     budget: &Budget,
 ) -> Option<Outcome<bool>> {
-    // Per operation: two events, an entry in the order, and at most one heap entry.
+    // Memory needed per operation: two events, an entry in the linearization, and at most one heap
+    // entry.
     let bytes = calls.len() * (2 * size_of::<u32>() + size_of::<u32>() + size_of::<(u32, u32)>());
     run_engine(budget, bytes, |meter| {
         let mut toggle = Toggle::new(start, calls.len());
@@ -73,12 +75,13 @@ fn decide<O>(
     })
 }
 
-/// State of the scan.
+/// State of the single pass over the history of a two-state object.
 struct Toggle {
     state: bool,
-    /// Pending flips by target state, earliest completion first.
+    /// Pending operations that flip the state, indexed by the state that they set, earliest
+    /// completion first.
     flips: [BinaryHeap<Reverse<(u32, u32)>>; 2],
-    /// Pending observers, by the state that they need.
+    /// Pending reads that are not linearized yet, indexed by the state that they returned.
     waiting: [Vec<u32>; 2],
     done: Vec<bool>,
     order: Vec<u32>,
@@ -109,11 +112,12 @@ impl Toggle {
         }
     }
 
-    /// Flips the state until the completing operation `index` has taken effect. Returns `false` if
-    /// that is impossible.
+    /// Handles the completion of the operation `index`: applies pending flips of the state until
+    /// that operation is linearized. Returns `false` if that is impossible.
     fn end(&mut self, index: u32) -> bool {
-        // An observer needs one flip, and a flip needs at most two, because no pending operation
-        // has an earlier deadline.
+        // This loop is short. A read is linearized after one flip of the state. An update is
+        // linearized after at most two, because it completes first of all pending updates and so is
+        // chosen first.
         while !self.done[index as usize] {
             if !self.flip() {
                 return false;

@@ -1,5 +1,6 @@
-//! Engine for fencing tokens. Tokens increase in only one order, and that order must respect real
-//! time.
+//! Linearizability check for a source of fencing tokens. Tokens must increase, so sorting the
+//! operations by token gives the only possible linearization. It remains to check that this order
+//! respects real time.
 
 use super::run_engine;
 use super::timeline::timeline;
@@ -7,7 +8,7 @@ use crate::history::NEVER;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Acquired, FencingToken};
 
-/// Checks a source of fencing tokens. Supports every history.
+/// Checks the history of a fencing token source for linearizability. Supports every history.
 pub(crate) fn decide(
     problem: &Problem<'_, FencingToken>,
     budget: &Budget,
@@ -17,7 +18,8 @@ pub(crate) fn decide(
         let Acquired(token) = calls[index as usize].operation;
         token
     };
-    // Per operation: two events, an entry in the order, and the highest token issued before it.
+    // Memory needed per operation: two events, an entry in the linearization, and the highest token
+    // issued before the operation's invocation.
     let bytes = calls.len() * (3 * size_of::<u32>() + size_of::<Option<i64>>());
     run_engine(budget, bytes, |meter| {
         let mut order: Vec<u32> = (0..calls.len() as u32).collect();

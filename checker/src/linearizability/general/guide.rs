@@ -1,16 +1,16 @@
-//! Infers a likely order of the writes from the results that contain their values.
+//! A search heuristic that infers a likely order of the writes from the results of reads.
 //!
 //! Two concurrent appends to a list or a queue are valid in either order, and only a much later
 //! result reveals which came first. A search that guesses wrong must undo everything in between.
 //! But tests usually write each value once, so the results reveal the order: writes took effect in
 //! the order in which their values were first returned.
 //!
-//! Writes listed in one result form a *chain*, such as a put and the appends after it. A write that
-//! erases the state ends the current chain. Writes that appear in no result can be linearized just
-//! before it.
+//! The writes whose values appear together in one result form a *write sequence*, such as a put and
+//! the appends after it. A write that overwrites the state ends the current sequence. Writes that
+//! appear in no result can be linearized just before such an overwrite.
 //!
-//! The guide only chooses what the search tries first. A wrong guide costs time, but never changes
-//! a verdict.
+//! The heuristic only chooses what the search tries first. A wrong guess costs time, but never
+//! changes a verdict.
 
 use std::collections::hash_map::Entry;
 
@@ -21,28 +21,34 @@ use super::steps::InternedModel;
 use crate::history::NEVER;
 use crate::linearizability::Resource;
 
-/// Sentinel for no operation, and the rank of a write that appears in no result.
+/// Sentinel that means "no operation". It is also the likely position of a write whose value was
+/// never returned, so that such a write sorts last.
 const NONE: u32 = u32::MAX;
 
-/// The order in which to try the operations of one object.
+/// A guess at the linearization order of one object's operations, which tells the search what to
+/// try first.
 #[derive(Debug)]
 pub(super) struct Guide {
     /// Whether each operation writes a unique value.
     is_write: Vec<bool>,
     ranks: Vec<u32>,
-    /// For a write, the write listed before it in the first result that shows it. For another operation, the last
-    /// write in its result.
+    /// The operation that probably precedes each operation. For a write, this is the write whose
+    /// value comes just before its own in the first result that contains it. For any other
+    /// operation, it is the write of the last value in its result.
     predecessors: Vec<u32>,
-    /// For a write, the last invocation among the writes of its chain and the operations that show them.
+    /// For each write, the history position before which it should not be overwritten. This is the
+    /// last invocation among the writes that were read together with it, and the reads that
+    /// returned them.
     last_calls: Vec<u32>,
 }
 
-/// Returns the state after an operation in a state, if the operation is possible there.
+/// The model's transition function on integer IDs: takes a state and an operation, and returns the
+/// next state, or `None` if the operation is impossible in that state.
 type Step<'a> = dyn FnMut(u32, u32) -> Result<Option<u32>, Resource> + 'a;
 
 impl Guide {
-    /// Returns the guide, or `None` if no result shows a unique value, or if writes need no guide because their own
-    /// results tell them apart.
+    /// Builds the heuristic. Returns `None` if it would not help: no result contains a uniquely
+    /// written value, or the writes' own results already reveal their order.
     pub(super) fn new(metadata: &Metadata, model: &dyn InternedModel) -> Option<Self> {
         let values = Values::of(metadata, model);
         let mut is_write = vec![false; metadata.len()];
@@ -52,7 +58,8 @@ impl Guide {
         let ops = 0..metadata.len() as u32;
         let writes = ops.clone().filter(|&op| is_write[op as usize] && !metadata.is_crashed(op));
         let writes: Vec<u32> = writes.collect();
-        // A write that only echoes its own value reveals nothing about the order.
+        // Ignore a write's own value in its result, because an echo reveals nothing about the
+        // order.
         let other_results = |op: u32| {
             let values = &values;
             values
@@ -67,8 +74,9 @@ impl Guide {
         }
         let (mut ranks, mut predecessors) =
             (vec![NONE; metadata.len()], vec![NONE; metadata.len()]);
-        // The first write in each write's chain. That write's entry in `last_calls` accumulates the
-        // value for the whole chain.
+        // Writes that were read together form a sequence, and `heads` maps each write to the first
+        // of its sequence. The first write's entry in `last_calls` accumulates the value for the
+        // whole sequence.
         let mut heads: Vec<u32> = ops.clone().collect();
         let mut last_calls: Vec<u32> = ops.clone().map(|op| metadata.call(op)).collect();
         let (mut rank, mut shows_a_write) = (0, false);
@@ -100,14 +108,16 @@ impl Guide {
         shows_a_write.then_some(Guide { is_write, ranks, predecessors, last_calls })
     }
 
-    /// Returns the position of `op` in the likely order. An operation that writes no unique value is placed where it
-    /// was invoked, and a write right before the first operation that shows it, or last if none does.
+    /// Returns the likely position of `op` in the linearization. A write of a unique value comes
+    /// just before the first operation that returned the value, or last if none did. Other
+    /// operations are in invocation order.
     pub(super) fn rank(&self, op: u32) -> u32 {
         self.ranks[op as usize]
     }
 
-    /// Returns the operation that should take effect next in `state`, where `returning` is about to return. `open`
-    /// lists the pending operations that have not taken effect, except reads.
+    /// Returns the operation that should be linearized next in `state`, when the operation
+    /// `returning` is about to complete. `open` lists the pending operations that have not taken
+    /// effect, except reads.
     pub(super) fn choose(
         &self,
         metadata: &Metadata,
@@ -132,8 +142,8 @@ impl Guide {
         if continues_chain(needed) {
             return Ok(needed);
         }
-        // Prefer the lowest-ranked operation, unless `needed` would erase it before all its
-        // observers are invoked.
+        // Prefer the operation that comes first in the likely order. But skip a write if `needed`
+        // would overwrite it before all reads of its value have been invoked.
         let mut next = needed;
         for op in open.iter().copied().filter(is_ready) {
             if self.rank(op) < self.rank(next)
@@ -146,8 +156,9 @@ impl Guide {
         if !is_write(next) || continues_chain(next) {
             return Ok(next);
         }
-        // This is the last chance to extend the chains that `next` erases. Try the current chain
-        // first.
+        // Writes that `next` overwrites must be linearized before it, so this is their last chance.
+        // First try those that are read together with earlier writes, such as appends to the
+        // current list.
         for is_current in [true, false] {
             for op in open.iter().copied().filter(|&op| op != next && is_write(op)).filter(is_ready)
             {
@@ -163,7 +174,8 @@ impl Guide {
     }
 }
 
-/// Whether `op` leads from `state` to the same state with and without `earlier` before it.
+/// Returns `true` if `op` hides the effect of `earlier`: starting from `state`, the state after
+/// `op` is the same whether or not `earlier` runs first.
 fn erases(op: u32, earlier: u32, state: u32, step: &mut Step<'_>) -> Result<bool, Resource> {
     let (Some(after), Some(between)) = (step(state, op)?, step(state, earlier)?) else {
         return Ok(false);
@@ -171,15 +183,18 @@ fn erases(op: u32, earlier: u32, state: u32, step: &mut Step<'_>) -> Result<bool
     Ok(step(between, op)? == Some(after))
 }
 
-/// The hashes of the values in arguments and results.
+/// Hashes of the values that appear in the operations' arguments and results, for matching reads
+/// with writes.
 #[derive(Default)]
 struct Values {
-    /// The first operation with each value in its argument; [`NONE`] if operations of several classes have it.
+    /// Maps a value's hash to the first operation that has the value in its argument, or to
+    /// [`NONE`] if unequal operations have it.
     writers: FxHashMap<u64, u32>,
-    /// The values in the results of all classes, and where those of each class end.
+    /// The value hashes of all results, concatenated, with one result per class of equal
+    /// operations. `ends` holds the offset at which each result ends.
     results: Vec<u64>,
     ends: Vec<usize>,
-    /// Whether each class has several operations.
+    /// For each class of equal operations, whether it has more than one member.
     is_repeated: Vec<bool>,
 }
 
@@ -187,7 +202,8 @@ impl Values {
     fn of(metadata: &Metadata, model: &dyn InternedModel) -> Self {
         let (mut values, mut arguments) = (Values::default(), Vec::new());
         for op in 0..metadata.len() as u32 {
-            // Classes are numbered in the order of their first operations.
+            // Classes of equal operations are numbered in order of first appearance, so a class
+            // that is already in the table is a repeat.
             let class = metadata.class(op);
             if let Some(is_repeated) = values.is_repeated.get_mut(class as usize) {
                 *is_repeated = true;
@@ -207,7 +223,8 @@ impl Values {
         values
     }
 
-    /// Whether `writer`, an entry of `writers`, is the only operation with its value.
+    /// Returns `true` if `writer`, an entry of `writers`, is the only operation that writes its
+    /// value.
     fn is_unique(&self, writer: u32, metadata: &Metadata) -> bool {
         writer != NONE && !self.is_repeated[metadata.class(writer) as usize]
     }

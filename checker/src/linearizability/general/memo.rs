@@ -1,15 +1,16 @@
-//! The search's memo table: configurations that need not be explored again.
+//! The linearizability search's memo table: search configurations that need not be explored again.
 //!
-//! A configuration is a position in the timeline, a state, and the set of pending operations that
-//! have taken effect. Lowe (Concurrency & Computation 2017) stores the set of all linearized
-//! operations. Here the position implies all completed ones, so an entry's size depends on the
+//! A configuration is an index into the list of events, a state, and the set of pending operations
+//! that have taken effect. Lowe (Concurrency & Computation 2017) stores the set of all linearized
+//! operations. Here the event index implies all completed ones, so an entry's size depends on the
 //! number of pending operations, not on the length of the history.
 //!
-//! The table also detects dominance. Take two configurations with the same position, state and set
-//! of linearized non-crashed mutators. One dominates the other if it has used a subset of the
-//! other's crashed operations (which are optional) and has linearized a superset of its reads
-//! (which then impose no constraint). It can then repeat every step of the other. Entries with the
-//! same key are chained, and a new configuration is rejected if one of them dominates it.
+//! The table also detects dominance. Take two configurations with the same event index, the same
+//! state, and the same linearized updates, not counting indeterminate ones. A dominates B if A has
+//! used a subset of B's indeterminate operations (which are optional) and has linearized a superset
+//! of B's reads (which then impose no constraint). A can then repeat every step of B. Entries with
+//! the same key form a linked list, and a new configuration is rejected if one of them dominates
+//! it.
 
 use rustc_hash::FxHashSet;
 
@@ -19,53 +20,58 @@ use crate::linearizability::budget::{Meter, Resource};
 const EMPTY: u32 = u32::MAX;
 const INITIAL_SLOTS: usize = 64;
 
-/// A configuration, with two bit sets over the slots of the window.
+/// A point in the search: the current event, the model's state, and which pending operations have
+/// taken effect. The bit sets have one bit per pending operation.
 #[derive(Debug)]
 pub(super) struct Configuration<'a> {
-    /// The position in the timeline.
+    /// Index of the current event.
     pub(super) at: u32,
-    /// ID of the state.
+    /// Interned ID of the model's state.
     pub(super) state: u32,
-    /// Non-crashed mutators that have taken effect. Configurations are comparable only if these are
-    /// equal.
+    /// Bit set of the pending updates that have taken effect, not counting indeterminate ones. One
+    /// configuration can make another redundant only if these sets are equal.
     pub(super) exact: &'a [u64],
-    /// Linearized reads and unused crashed operations. A superset dominates.
+    /// Bit set of the reads that are already linearized, and of the indeterminate operations that
+    /// are still unused. Both leave the search more freedom, so a configuration with a superset
+    /// makes this one redundant.
     pub(super) good: &'a [u64],
 }
 
-/// The result of inserting a configuration.
+/// The result of inserting a search configuration into the memo table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Inserted {
     /// The configuration was stored in the entry with this index.
     New(u32),
-    /// An existing entry dominates the configuration. Holds the groups that caused that entry to
-    /// fail.
+    /// An explored configuration already covers this one. Holds the conflict set of that earlier
+    /// failure, for backjumping.
     Known(Groups),
 }
 
-/// An open-addressing hash table whose fixed-size entries are stored in one flat array.
+/// The explored search configurations, in an open-addressing hash table whose fixed-size entries
+/// are stored in one flat array.
 #[derive(Debug)]
 pub(super) struct Memo {
     words: usize,
     entries: Vec<u64>,
     slots: Vec<u32>,
-    /// Number of occupied slots, which is the number of chains.
+    /// Number of occupied hash table slots. Each holds a linked list of the entries with one key.
     taken: usize,
 }
 
 impl Memo {
-    /// Creates a table for bit sets of `words` words.
+    /// Creates an empty table for configurations whose bit sets are `words` 64-bit words long.
     pub(super) fn new(words: usize) -> Self {
         Memo { words, entries: Vec::new(), slots: vec![EMPTY; INITIAL_SLOTS], taken: 0 }
     }
 
-    /// Returns the number of words per entry: one for position and state, one for the blamed groups
-    /// and the chain link, and the two bit sets.
+    /// Returns the number of 64-bit words per entry: one for the event index and state, one for the
+    /// conflict set and the link to the next entry, and the two bit sets.
     fn stride(&self) -> usize {
         2 + 2 * self.words
     }
 
-    /// Stores `configuration`, unless an existing entry dominates it.
+    /// Stores `configuration`, unless a stored configuration allows every continuation that it
+    /// does.
     pub(super) fn insert(
         &mut self,
         configuration: &Configuration<'_>,
@@ -97,13 +103,15 @@ impl Memo {
         Ok(Inserted::New(entry))
     }
 
-    /// Adds `blame` to the groups that caused `entry` to fail.
+    /// Adds `blame` to the conflict set of `entry`: the groups of operations that caused the search
+    /// to fail from there.
     pub(super) fn blame(&mut self, entry: u32, blame: Groups) {
         let base = entry as usize * self.stride();
         self.entries[base + 1] |= u64::from(blame) << 32;
     }
 
-    /// Returns the distinct states of all entries at position `at`, in insertion order.
+    /// Returns the distinct model states that the search reached at the event with index `at`, in
+    /// insertion order.
     pub(super) fn states_at(&self, at: u32) -> Vec<u32> {
         let entries = self.entries.chunks_exact(self.stride());
         let here = entries.filter(|entry| (entry[0] >> 32) as u32 == at);
@@ -132,7 +140,8 @@ impl Memo {
         Ok(number)
     }
 
-    /// Returns the slot of the chain with this key, or the empty slot where that chain would start.
+    /// Returns the hash table slot whose entries have the key `(head, exact)`, or the empty slot
+    /// where such an entry would go.
     fn find(&self, head: u64, exact: &[u64]) -> usize {
         let mask = self.slots.len() - 1;
         let mut slot = hash(head, exact) as usize & mask;
@@ -198,14 +207,14 @@ mod tests {
             matches!(inserted, Inserted::New(_))
         };
         assert!(insert(1, 0, 0b01, 0b100));
-        assert!(!insert(1, 0, 0b01, 0b100), "the same");
-        assert!(!insert(1, 0, 0b01, 0b000), "worse");
-        assert!(insert(1, 0, 0b01, 0b1000), "neither better nor worse");
-        assert!(insert(1, 0, 0b01, 0b1100), "better");
-        assert!(!insert(1, 0, 0b01, 0b1000), "worse than the better");
-        assert!(insert(1, 0, 0b11, 0), "another set of mutators");
-        assert!(insert(1, 1, 0b01, 0), "another state");
-        assert!(insert(2, 0, 0b01, 0), "another place");
+        assert!(!insert(1, 0, 0b01, 0b100), "a duplicate must be rejected");
+        assert!(!insert(1, 0, 0b01, 0b000), "a dominated configuration must be rejected");
+        assert!(insert(1, 0, 0b01, 0b1000), "an incomparable configuration must be stored");
+        assert!(insert(1, 0, 0b01, 0b1100), "a dominating configuration must be stored");
+        assert!(!insert(1, 0, 0b01, 0b1000), "the dominating configuration must cover this one");
+        assert!(insert(1, 0, 0b11, 0), "the applied updates differ");
+        assert!(insert(1, 1, 0b01, 0), "the state differs");
+        assert!(insert(2, 0, 0b01, 0), "the event index differs");
     }
 
     #[test]

@@ -13,24 +13,26 @@ use crate::model::Specification;
 /// The per-operation metadata that the search uses.
 #[derive(Debug)]
 pub(super) struct Metadata {
-    /// The ranks of invocation and completion.
+    /// The history positions of each operation's invocation and completion.
     times: Vec<(u32, u32)>,
-    /// The class of each operation. Equal operations share a class.
+    /// The equivalence class of each operation. Equal operations (same function, argument and
+    /// result) share a class number.
     classes: Vec<u32>,
     reads: Vec<bool>,
-    /// Whether the search may prune, because it needs only one valid order and not every reachable
-    /// state.
+    /// Whether the search may prune branches. It may if the caller needs only one valid order, and
+    /// not every reachable state.
     pub(super) prune: bool,
-    /// Whether each operation is a crashed one that cannot affect the verdict.
+    /// Whether the search may skip each operation, because it is indeterminate and cannot affect
+    /// the verdict.
     pub(super) skip: Vec<bool>,
-    /// The parts of the state that each operation touches. `None` if they are unknown or pruning is
-    /// off.
+    /// The parts of the state, such as keys, that each operation touches. `None` if they are
+    /// unknown or pruning is off.
     pub(super) places: Option<Places>,
 }
 
 impl Metadata {
-    /// Returns the metadata, and one representative operation per class. With `prune`, operations
-    /// that the specification reports as unneeded are skipped.
+    /// Returns the metadata, and the distinct operations indexed by class number. With `prune`,
+    /// operations that the specification reports as unneeded are marked to be skipped.
     pub(super) fn of<'a, S: Specification>(
         problem: &Problem<'a, S>,
         prune: bool,
@@ -59,8 +61,9 @@ impl Metadata {
         (metadata, classes.into_keys().collect())
     }
 
-    /// Returns the operations that overlap the time from the invocation of `first` to the rank `end`, with `class` as
-    /// the class of `first`. Those that return after `end` count as crashed.
+    /// Returns the metadata of the operations that overlap the period from the invocation of
+    /// `first` to the history position `end`. `first` gets the class number `class`. Operations
+    /// that complete after `end` become indeterminate.
     pub(super) fn between(&self, first: u32, class: u32, end: u32) -> Metadata {
         let invoked = (0..self.len() as u32).take_while(|&op| self.call(op) < end);
         let ops: Vec<u32> = invoked.filter(|&op| self.ret(op) > self.call(first)).collect();
@@ -84,17 +87,17 @@ impl Metadata {
         self.times.len()
     }
 
-    /// Returns the rank of the invocation of `op`.
+    /// Returns the position of the invocation of `op` in the history.
     pub(super) fn call(&self, op: u32) -> u32 {
         self.times[op as usize].0
     }
 
-    /// Returns the rank of the completion of `op`.
+    /// Returns the position of the completion of `op` in the history.
     pub(super) fn ret(&self, op: u32) -> u32 {
         self.times[op as usize].1
     }
 
-    /// Returns the class of `op`. Equal operations share a class.
+    /// Returns the equivalence class of `op`: a number that it shares with all equal operations.
     pub(super) fn class(&self, op: u32) -> u32 {
         self.classes[op as usize]
     }

@@ -1,30 +1,31 @@
-//! The general engine, which works for every model using only `init` and `step`.
+//! The general linearizability search, which works for every model using only `init` and `step`.
 //!
 //! It is a depth-first search with *just-in-time* linearization (Lowe, "Testing for
 //! linearizability", Concurrency & Computation 2017). It scans the events, and branches only when
 //! an operation returns that has not taken effect yet. That operation must then be linearized,
-//! after any sequence of other pending ones. Configurations that were already visited, or are
-//! dominated by a visited one, are skipped ([`memo`]). If every branch fails, the furthest return
-//! reached is the first one that no valid order gets past.
+//! after any sequence of other pending ones. Search configurations that were already visited, or
+//! are dominated by a visited one, are skipped ([`memo`]). If every branch fails, the history stops
+//! being linearizable at the furthest return that the search reached.
 //!
-//! Six reductions prune branches that other branches cover. A *crashed* operation is an
-//! indeterminate one: it never returns, and may or may not take effect.
+//! Six reductions prune branches that other branches cover. An indeterminate operation never
+//! returns, and may or may not take effect.
 //!
 //! - *Reads first.* A read that matches the state takes effect at once. Moving it earlier changes
 //!   no state, and can only remove a constraint.
 //! - *Earliest deadline first.* Equal operations are interchangeable, so the one that returns first
-//!   is tried first. Crashed ones come last, in invocation order.
-//! - *No redundant crashed operations.* A crashed operation is dropped if the state after the next
-//!   operation is the same without it.
+//!   is tried first. Indeterminate ones come last, in invocation order.
+//! - *No redundant indeterminate operations.* An indeterminate operation is dropped if the state
+//!   after the next operation is the same without it.
 //! - *Defer commuting operations.* If the operation just linearized commutes with the returning
 //!   one, it can equally be linearized after that return.
-//! - *Prune hopeless states*, if the model knows that a result is unreachable from a state.
+//! - *Prune dead ends*, if the model knows that a result is unreachable from a state.
 //! - *Skip independent operations*, if the model reports which parts of the state each operation
-//!   touches. This applies both before a return and when backtracking ([`places`]).
+//!   touches. This applies both before a return and when backtracking ([`independence`]).
 //!
 //! A search that goes wrong early takes too long to recover, so [`decide`] first makes a few short
-//! attempts: in the order that the results suggest ([`guide`]), on the operations since a recent
-//! overwrite ([`suffix`]), and by repairing a likely order ([`repair`]).
+//! attempts. It searches in the order that the results suggest ([`order_heuristic`]), looks for a
+//! violation among the operations since a recent overwrite ([`local_violation`]), and repairs a
+//! likely order ([`order_repair`]).
 
 mod guide;
 mod memo;
@@ -49,8 +50,9 @@ use crate::model::Specification;
 
 /// Checks whether the operations are linearizable.
 ///
-/// If `complete` is set, a violation lists every possible state. Otherwise it may list none, and
-/// crashed operations that the specification reports as unneeded are skipped.
+/// If `complete` is set, a violation lists every state that the object could have been in at that
+/// point. Otherwise the list may be empty, and indeterminate operations that the specification
+/// reports as unneeded are skipped.
 pub(crate) fn decide<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
@@ -65,8 +67,8 @@ pub(crate) fn decide<S: Specification>(
     outcome.map_states(|state| states.get(state))
 }
 
-/// Tries the methods that are usually fast, and then the full search. Each attempt counts its own
-/// steps, so that the full search still gets the whole step limit.
+/// Tries the heuristics that are usually fast, and then the exhaustive search. Each heuristic
+/// counts its own steps, so that the exhaustive search still gets the whole step limit.
 fn decide_in_stages(
     metadata: &Metadata,
     states: &mut dyn InternedModel,
@@ -106,19 +108,21 @@ fn decide_in_stages(
     }
 }
 
-/// A configuration that an object can be in at some point of its history.
+/// A state that an object can be in at some point of its history, together with the pending
+/// operations that have already taken effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reachable<State> {
-    /// The state.
+    /// The object's state.
     pub(crate) state: State,
     /// Indices of the pending operations that have already taken effect and complete later.
     pub(crate) effective: Vec<u32>,
-    /// One order that leads to this configuration, as operation indices.
+    /// One linearization of the earlier operations that leads to this state, as operation indices.
     pub(crate) order: Vec<u32>,
 }
 
-/// Returns all configurations just before `rank` in which no operation took effect earlier than
-/// necessary. Any continuation of a valid order of the prefix is also possible from one of them.
+/// Returns the possible states just before the history position `rank`, each with the pending
+/// operations that have taken effect. Only orders that linearize each operation as late as possible
+/// are considered. That loses nothing, because the other orders allow no further continuations.
 pub(crate) fn configurations<S: Specification>(
     problem: &Problem<'_, S>,
     rank: u32,
@@ -137,8 +141,10 @@ pub(crate) fn configurations<S: Specification>(
     Ok(ends.into_iter().map(resolve_state).collect())
 }
 
-/// Step limit of each short attempt: a base amount, plus an amount per operation.
+/// Step limit of each quick search that runs before the exhaustive one: a base amount, plus an
+/// amount per operation.
 const ATTEMPT_STEPS: u64 = 1_000;
 const ATTEMPT_STEPS_PER_CALL: u64 = 10;
-/// Step limit of the last attempt on a suffix.
+/// Step limit for trying to prove a violation from only the operations since a recent overwrite.
+/// This is the last shortcut before the exhaustive search.
 const SUFFIX_STEPS: u64 = 2_000_000;

@@ -7,37 +7,41 @@
 //! - *Persistent sets* (Godefroid, "Partial-order methods for the verification of concurrent
 //!   systems", 1996). Only pending operations that share a place with the returning operation,
 //!   directly or transitively, need to be tried before it. All others can follow it. Pending reads
-//!   count too: a read of two places may constrain the order of a mutator on each.
+//!   count too: a read of two places may constrain the order of an update on each.
 //! - *Conflict-directed backjumping* (Prosser, "Hybrid algorithms for the constraint satisfaction
 //!   problem", 1993). Operations are partitioned into groups that never share a place. If every
-//!   branch from a configuration fails, the failure is *blamed* on the groups of the operations
-//!   that could not be linearized. A different choice in any other group would not have helped.
+//!   branch from a search configuration fails, its *conflict set* holds the groups of the
+//!   operations that could not be linearized. A different choice in any other group would not have
+//!   helped.
 
 use rustc_hash::FxHashMap;
 
 use super::timeline::{Window, has, ones, set};
 use crate::model::{Call, Specification};
 
-/// A bit set of groups. If there are more groups than bits, several groups share a bit.
+/// A bit set of operation groups, where operations in different groups touch disjoint parts of the
+/// state. If there are more groups than bits, several groups share a bit.
 pub(super) type Groups = u32;
 
-/// The set of all groups.
+/// The bit set that contains every group of operations.
 pub(super) const ALL: Groups = Groups::MAX;
 
-/// The parts of the state that each operation touches.
+/// The parts of the state, such as keys, that each operation touches.
 #[derive(Debug)]
 pub(super) struct Places {
-    /// The places of all operations, concatenated, and the offset at which each operation's places
-    /// start.
+    /// IDs of the parts of the state that the operations touch, concatenated. `first` holds the
+    /// offset at which each operation's IDs start.
     touched: Vec<u32>,
     first: Vec<u32>,
-    /// The group of each operation, as a one-element set.
+    /// The group of each operation, as a bit set with one bit. Operations in different groups are
+    /// independent.
     groups: Vec<Groups>,
 }
 
 impl Places {
-    /// Collects the places of `calls`. Returns `None` if an operation touches the whole state, or
-    /// if there are fewer than two places.
+    /// Collects the parts of the state that each of `calls` touches. Returns `None` if an operation
+    /// touches the whole state, or if there are fewer than two parts, because no operations are
+    /// independent then.
     pub(super) fn new<S: Specification>(
         specification: &S,
         calls: &[Call<S::Operation>],
@@ -56,8 +60,8 @@ impl Places {
         (numbers.len() > 1).then_some(places)
     }
 
-    /// Returns each operation's group, using union-find to merge places that one operation touches
-    /// together.
+    /// Partitions the operations into mutually independent groups, and returns each operation's
+    /// group. Union-find merges the parts of the state that one operation touches together.
     fn find_groups(&self, operations: usize, places: usize) -> Vec<Groups> {
         let mut parent: Vec<u32> = (0..places as u32).collect();
         let root = |parent: &mut [u32], mut place: u32| {
@@ -81,18 +85,19 @@ impl Places {
         (0..operations as u32).map(group).collect()
     }
 
-    /// Returns the places that `op` touches.
+    /// Returns the IDs of the parts of the state that `op` touches.
     fn of(&self, op: u32) -> &[u32] {
         &self.touched[self.first[op as usize] as usize..self.first[op as usize + 1] as usize]
     }
 
-    /// Returns the group of `op`.
+    /// Returns the group of `op`, as a bit set with one bit. Operations in other groups are
+    /// independent of `op`.
     pub(super) fn group(&self, op: u32) -> Groups {
         self.groups[op as usize]
     }
 
-    /// Returns the slots of the pending, unlinearized operations that share a place with `op`,
-    /// directly or transitively.
+    /// Returns the bit set of the pending, unlinearized operations that touch a part of the state
+    /// in common with `op`, directly or through other such operations.
     pub(super) fn related(&self, op: u32, window: &Window, mask: &[u64]) -> Vec<u64> {
         let mut related = vec![0; mask.len()];
         let mut places = self.of(op).to_vec();

@@ -19,13 +19,14 @@ use super::steps::{InternedModel, START, TransitionCache};
 use crate::history::NEVER;
 use crate::linearizability::budget::{Budget, Meter, Resource};
 
-/// A strategy for repairing the order at an impossible operation.
+/// A way to reorder the candidate linearization when one of its operations is impossible in the
+/// model.
 #[derive(Clone, Copy, Debug)]
 enum Strategy {
-    /// Tries all orders of the last `before` operations that differ from the current order by at
-    /// most `changes` changes.
+    /// Tries permutations of the last `before` operations that deviate from the current order in at
+    /// most `changes` places.
     Permute { before: usize, changes: u32, steps: u32 },
-    /// Swaps two nearby operations, at any distance before the failure.
+    /// Swaps two operations that are close to each other, anywhere before the impossible operation.
     Swap { steps: u32 },
 }
 
@@ -40,9 +41,9 @@ const STRATEGIES: [Strategy; 6] = [
     Strategy::Permute { before: 24, changes: 9, steps: 300_000 },
 ];
 
-/// Number of operations after a failure that a repair may move.
+/// Number of operations after the impossible one that a repair may move in front of it.
 const MAX_LOOKAHEAD: usize = 16;
-/// Number of most recent crashed operations that a repair may insert.
+/// Number of most recent indeterminate operations that a repair may insert into the order.
 const MAX_CRASHED: usize = 32;
 /// Maximum distance between two operations that are swapped.
 const MAX_SWAP_DISTANCE: usize = 24;
@@ -65,7 +66,7 @@ struct Repair<'a> {
     /// The state before each operation in the valid prefix of `order`, followed by the state after
     /// that prefix.
     states: Vec<u32>,
-    /// Crashed operations that are not in the order, in invocation order.
+    /// Indeterminate operations that have not been inserted into `order`, in invocation order.
     unused_crashed: Vec<u32>,
     /// Steps remaining for the current repair strategy.
     steps_left: u32,
@@ -76,8 +77,8 @@ impl<'a> Repair<'a> {
         let all = 0..metadata.len() as u32;
         let (mut unused_crashed, mut order): (Vec<u32>, Vec<u32>) =
             all.partition(|&op| metadata.is_crashed(op));
-        // Sorting by midpoint respects real time: an operation that precedes another also has the
-        // earlier midpoint.
+        // Sort by the midpoint between invocation and completion. This respects real time: an
+        // operation that precedes another also has the earlier midpoint.
         crate::sort::by_key(&mut order, |&op| {
             u64::from(metadata.call(op)) + u64::from(metadata.ret(op))
         });
@@ -105,7 +106,8 @@ impl<'a> Repair<'a> {
         Ok(true)
     }
 
-    /// Changes the order so that its valid prefix grows. Returns `false` if every strategy fails.
+    /// Reorders operations so that a longer prefix of the order is valid for the model. Returns
+    /// `false` if every strategy fails.
     fn repair_failure(&mut self) -> Result<bool, Resource> {
         for strategy in STRATEGIES {
             let is_repaired = match strategy {
@@ -131,13 +133,13 @@ impl<'a> Repair<'a> {
         self.steps.step(state, op, &mut self.meter)
     }
 
-    /// Returns the earliest completion among the operations from `position` on. An operation
-    /// invoked after it cannot be moved before them.
+    /// Returns the earliest completion among the operations in `order[position..]`. An operation
+    /// invoked after that completion cannot be moved in front of them.
     fn first_return(&self, position: usize) -> u32 {
         let mut first = NEVER;
         for &op in &self.order[position..] {
-            // All following operations complete after this one was invoked, so none of them can
-            // lower `first`.
+            // The order respects real time, so all later operations complete after `op` was
+            // invoked. None of them can lower `first`.
             if self.metadata.call(op) > first {
                 break;
             }
@@ -146,7 +148,8 @@ impl<'a> Repair<'a> {
         first
     }
 
-    /// Searches for a permutation of the last `before` operations that gets past the failure.
+    /// Searches for a permutation of the last `before` operations that makes a longer prefix of the
+    /// order valid.
     fn permute(&mut self, before: usize, changes: u32) -> Result<bool, Resource> {
         let failed = self.states.len() - 1;
         let first = (failed + 1).saturating_sub(before);
@@ -185,8 +188,8 @@ impl<'a> Repair<'a> {
         Ok(true)
     }
 
-    /// Extends the permutation depth first, until it contains the required number of completed
-    /// operations.
+    /// Extends the permutation depth first, until it is longer than the valid prefix that it
+    /// replaces. Returns `true` on success.
     fn choose(&mut self, permutation: &mut Permutation, chosen: Chosen) -> Result<bool, Resource> {
         if (chosen.ops & permutation.completed).count_ones() == permutation.required {
             return Ok(true);
@@ -196,8 +199,8 @@ impl<'a> Repair<'a> {
             return Ok(false);
         }
         let possible = permutation.possible(chosen.ops);
-        // A read does not change the state, so linearizing it as soon as it is possible loses no
-        // order.
+        // A read does not change the state, so it is always safe to linearize it as soon as its
+        // result matches.
         for position in ones(possible & permutation.reads) {
             if let Some(after) = self.step(state, permutation.ops[position])? {
                 let ops = chosen.ops | 1 << position;
@@ -236,8 +239,8 @@ impl<'a> Repair<'a> {
         Ok(is_found)
     }
 
-    /// Tries swapping two operations or inserting a crashed one, working backwards from the
-    /// failure.
+    /// Tries swapping two operations or inserting an indeterminate one, working backwards from the
+    /// impossible operation.
     fn swap(&mut self) -> Result<bool, Resource> {
         let failed = self.states.len() - 1;
         let mut deadline = self.first_return(failed);
@@ -263,8 +266,9 @@ impl<'a> Repair<'a> {
         Ok(false)
     }
 
-    /// Tries moving the operation at `later` before the one at `first`, either by moving it earlier
-    /// with its real-time predecessors, or by moving the other later with its successors.
+    /// Tries to put the operation at index `later` before the one at index `first`. Either the
+    /// later one moves forward along with its real-time predecessors, or the first one moves back
+    /// along with its real-time successors.
     fn swap_two(&mut self, first: usize, later: usize) -> Result<bool, Resource> {
         let (one, other) = (self.order[first], self.order[later]);
         if self.metadata.ret(one) < self.metadata.call(other) {
@@ -282,8 +286,8 @@ impl<'a> Repair<'a> {
             || !is_same && self.replace(first, later, later_on)?)
     }
 
-    /// Replaces the operations in `first..=last` with `replacement`, if that extends the valid
-    /// prefix.
+    /// Replaces the operations in `order[first..=last]` with `replacement`, if that makes a longer
+    /// prefix of the order valid.
     fn replace(
         &mut self,
         first: usize,
@@ -298,7 +302,8 @@ impl<'a> Repair<'a> {
         }
         for position in last + 1..=failed {
             let state = states[states.len() - 1];
-            // The same state at the same position leads to the same failure.
+            // The replacement has led to the same state as the old order did here, so the same
+            // operation would be impossible again.
             if state == self.states[position] {
                 return Ok(false);
             }
@@ -315,39 +320,45 @@ impl<'a> Repair<'a> {
 /// A partial permutation of a few operations. Sets of operations are bit masks over indices into
 /// `ops`.
 struct Permutation {
-    /// The operations from the current order, followed by the crashed ones.
+    /// The operations to permute: a range of the current order, followed by indeterminate
+    /// operations that may be inserted.
     ops: Vec<u32>,
-    /// The invocation and completion rank of each operation.
+    /// The history positions of each operation's invocation and completion.
     times: Vec<(u32, u32)>,
     reads: u128,
-    /// Mask of the operations that come from the current order.
+    /// Bit mask of the operations in `ops` that come from the current order, and so are not newly
+    /// inserted.
     completed: u128,
-    /// Number of operations from `completed` that the permutation must contain.
+    /// Number of operations from `completed` that the permutation must contain to make the valid
+    /// prefix longer.
     required: u32,
     /// The earliest completion among the operations that follow the permuted range.
     deadline: u32,
     chosen: Vec<usize>,
     /// The states before, between and after the chosen operations.
     states: Vec<u32>,
-    /// The largest allowance of changes (plus one) with which each pair of chosen set and state was
-    /// visited, keyed by the pair's hash. A collision can miss an order, but cannot produce an
-    /// invalid one.
+    /// Visited set, keyed by the hash of the chosen operations and the resulting state. The value
+    /// is one more than the largest number of deviations that were still allowed on a visit. A hash
+    /// collision can miss a valid order, but cannot produce an invalid one.
     tried: FxHashMap<u64, u32>,
 }
 
-/// The choices made so far in a permutation.
+/// The operations chosen so far for a permutation, and how far it may still deviate from the
+/// current order.
 #[derive(Clone, Copy)]
 struct Chosen {
     ops: u128,
-    /// Operations that were skipped. Skipping counts as one change, however long they stay skipped.
+    /// Bit mask of the operations that a later one has overtaken. Skipping an operation counts as
+    /// one deviation from the current order, however long it stays skipped.
     skipped: u128,
-    /// Number of further changes allowed.
+    /// Number of further deviations from the current order that are allowed.
     changes: u32,
 }
 
 impl Permutation {
-    /// Returns `true` unless this configuration was already visited with at least as many changes
-    /// left.
+    /// Records a visit to this set of chosen operations and `state`. Returns `false` if an earlier
+    /// visit allowed at least as many further deviations, so that this one cannot find anything
+    /// new.
     fn is_new(&mut self, chosen: Chosen, state: u32) -> bool {
         let steps_left = chosen.changes + 1;
         let key = FxBuildHasher.hash_one((chosen.ops, state));
@@ -357,8 +368,8 @@ impl Permutation {
         is_new
     }
 
-    /// Returns the operations that can come next: those invoked before any unchosen operation
-    /// completed.
+    /// Returns a bit mask of the operations that real time allows next: those invoked before every
+    /// unchosen operation completed.
     fn possible(&self, chosen: u128) -> u128 {
         let returns = ones(self.completed & !chosen).map(|position| self.times[position].1);
         let deadline = returns.min().unwrap_or(NEVER).min(self.deadline);
@@ -491,10 +502,10 @@ mod tests {
     }
 
     /// Seven elements are enqueued concurrently, and then a dequeue returns one that was never
-    /// enqueued. A budget that suffices for the search alone must still suffice after the heuristic
-    /// has run.
+    /// enqueued. A step limit that suffices for the exhaustive search alone must still suffice when
+    /// the repair heuristic runs first.
     #[test]
-    fn repair_does_not_use_the_steps_of_the_search() {
+    fn repair_does_not_consume_the_step_limit_of_the_search() {
         let recorder: Recorder<Option<u32>, Option<u32>> = Recorder::new();
         let puts = (0..7).map(|number| recorder.client(number).invoke(Some(number as u32)));
         puts.collect::<Vec<_>>().into_iter().for_each(|put| put.ok(None));

@@ -1,4 +1,4 @@
-//! The general engine's depth-first search.
+//! The depth-first search for a linearization that works for any model.
 
 use super::Reachable;
 use super::guide::Guide;
@@ -29,7 +29,8 @@ pub(super) fn decide(
     }
 }
 
-/// Returns all configurations that are reachable just before `rank`.
+/// Returns the possible states just before the history position `rank`, each with the pending
+/// operations that have taken effect.
 pub(super) fn ends(
     metadata: &Metadata,
     states: &mut dyn InternedModel,
@@ -46,40 +47,44 @@ pub(super) fn ends(
     Ok(search.ends)
 }
 
-/// Sentinel for no operation, state or frame.
+/// Sentinel ID that means "no operation", "no state" or "no position".
 const NONE: u32 = u32::MAX;
 
-/// A configuration on the current search path.
+/// A stack frame of the depth-first search: a point at which it chooses which operation to
+/// linearize next.
 #[derive(Debug)]
 struct Frame {
-    /// Timeline position of the return of an operation that has not taken effect yet.
+    /// Index of the event at which this frame branches: the completion of `returning`, which has
+    /// not been linearized yet.
     at: u32,
     returning: u32,
     state: u32,
-    /// Length of the order when this frame was created.
+    /// Number of operations that were linearized when this frame was created.
     order: u32,
-    /// The operation that was linearized to reach this frame without advancing in the timeline, and
-    /// the state before it. `NONE` if this is the first configuration at this position.
+    /// The operation that the parent frame linearized to reach this frame, and the state before
+    /// that operation. Both are `NONE` if this is the first frame at this event.
     via: u32,
     before: u32,
-    /// Offset of this frame's candidates in the shared stack.
+    /// Offset in `Search::candidates` at which this frame's untried operations start.
     candidates: u32,
     stage: Stage,
-    /// This configuration's entry in the memo table.
+    /// Index of this frame's entry in the memo table.
     entry: u32,
-    /// The groups that caused the branches from this frame to fail so far.
+    /// Conflict set for backjumping: the groups of operations that have caused branches from this
+    /// frame to fail.
     blame: Groups,
-    /// Whether a branch was pruned because an earlier configuration at this position covers it.
+    /// Whether one of this frame's branches was skipped because an earlier frame at the same event
+    /// explores an equivalent one.
     is_pruned: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Try the returning operation first, unless the guide prefers another.
+    /// Try the operation that is completing first, unless the order heuristic prefers another.
     Returning,
-    /// The guide's choice was tried, but not the returning operation.
+    /// The order heuristic's choice has been tried, but the operation that is completing has not.
     Guided,
-    /// Try the other pending operations, which have not been listed yet.
+    /// The other pending operations are next, but have not been pushed on the candidate stack yet.
     Unlisted,
     /// The remaining operations to try are on the candidate stack.
     Listed,
@@ -94,7 +99,7 @@ struct Search<'a> {
     memo: Memo,
     meter: Meter<'a>,
     frames: Vec<Frame>,
-    /// The frames' saved copies of `mask`, concatenated.
+    /// One saved copy of `mask` per stack frame, concatenated, for backtracking.
     masks: Vec<u64>,
     candidates: Vec<u32>,
     /// The operations linearized so far, in order.
@@ -102,20 +107,21 @@ struct Search<'a> {
     /// Bit set of the pending operations that have taken effect.
     mask: Vec<u64>,
     state: u32,
-    /// The operation with the furthest return reached so far, and the position of that return.
+    /// The operation with the latest completion that the search has reached, and the index of that
+    /// event.
     furthest: Option<u32>,
     furthest_at: u32,
-    /// The timeline position at which the search stops.
+    /// Index of the event at which the search stops.
     end: usize,
-    /// Whether to collect every configuration at `end` into `ends`, instead of stopping at the
-    /// first.
+    /// Whether to collect into `ends` every way to reach the event `end`, instead of stopping at
+    /// the first one.
     collect: bool,
     ends: Vec<Reachable<u32>>,
     scratch: [Vec<u64>; 2],
-    /// Scratch space for the pending operations that the guide chooses from.
+    /// Scratch space for the pending operations that the order heuristic chooses from.
     open: Vec<u32>,
-    /// Each operation's position in the order when it was last linearized. Empty unless operations
-    /// have places.
+    /// Each operation's position in the linearization when it was last tried. Empty unless the
+    /// model reports which parts of the state operations touch.
     last_positions: Vec<u32>,
 }
 
@@ -148,10 +154,11 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Searches for a valid order up to `end`. Returns `false` if there is none.
+    /// Searches for a linearization of the events before `self.end`. Returns `false` if there is
+    /// none.
     fn run(&mut self) -> Result<bool, Resource> {
-        // Fixed memory per event: the event itself, half a slot, and its share of `metadata` and
-        // `order`.
+        // Reserve the memory that does not depend on the search: for each event, the event itself
+        // and its share of the per-operation tables.
         self.meter.reserve(self.timeline.len() * size_of::<[u32; 5]>())?;
         if self.advance(NONE, NONE)? {
             return Ok(true);
@@ -169,8 +176,9 @@ impl<'a> Search<'a> {
         Ok(false)
     }
 
-    /// Advances over events that need no decision. Returns `true` if the search is done. Otherwise
-    /// it has pushed a frame, or has reached a configuration that needs no exploration.
+    /// Advances over events until an operation completes that is not linearized yet, and pushes a
+    /// frame there unless the memo table covers it. Returns `true` if the search has reached the
+    /// last event and is done.
     fn advance(&mut self, mut via: u32, before: u32) -> Result<bool, Resource> {
         while self.window.at() < self.end {
             match self.timeline.event(self.window.at()) {
@@ -199,7 +207,8 @@ impl<'a> Search<'a> {
         Ok(!self.collect)
     }
 
-    /// Adds the current configuration to `ends`, unless it is already there.
+    /// Adds the current state and its linearized pending operations to `ends`, unless they are
+    /// already there.
     fn collect_end(&mut self) {
         let mut effective = Vec::new();
         for (word, &mask) in self.mask.iter().enumerate() {
@@ -224,8 +233,8 @@ impl<'a> Search<'a> {
         Ok(is_match)
     }
 
-    /// Pushes a frame for the current configuration, just before the return of an unlinearized
-    /// operation, unless the memo table already covers it.
+    /// Pushes a stack frame at the completion of `returning`, which is not linearized yet. Does
+    /// nothing if the memo table shows that this search configuration was already explored.
     fn push_frame(&mut self, returning: u32, via: u32, before: u32) -> Result<(), Resource> {
         let at = self.window.at() as u32;
         let [exact, good] = &mut self.scratch;
@@ -276,24 +285,26 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Returns `true` if `returning` can never be linearized from the current state. Always `false`
-    /// if pruning is off.
+    /// Returns `true` if the operation `returning` is impossible in the current state and in every
+    /// state reachable from it. Always `false` if pruning is off.
     fn is_past(&self, returning: u32) -> bool {
         self.metadata.prune && self.steps.is_past(self.state, returning)
     }
 
-    /// Returns the group of `op`, or all groups if groups are unknown.
+    /// Returns the group of dependent operations that `op` belongs to, or all groups if the model
+    /// does not report dependencies.
     fn group(&self, op: u32) -> Groups {
         self.metadata.places.as_ref().map_or(ALL, |places| places.group(op))
     }
 
-    /// Pops the top frame, and backjumps over the frames that are unrelated to its failure.
+    /// Pops the top frame after all its branches failed, and backjumps over the frames whose
+    /// choices could not have caused that failure.
     fn pop(&mut self) {
         let Some(mut last) = self.frames.pop() else { return };
         let blame = last.blame;
         loop {
-            // If a branch was pruned, the blame is incomplete, so the memo entry must blame every
-            // group.
+            // If a branch was pruned, the conflict set is incomplete, so the memo entry must
+            // conservatively list every group of operations.
             self.memo.blame(last.entry, if last.is_pruned { ALL } else { blame });
             self.candidates.truncate(last.candidates as usize);
             match self.frames.last_mut() {
@@ -352,7 +363,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the pending operation that should take effect next according to the guide, if there is a guide.
+    /// Returns the pending operation that the order heuristic would linearize next, or `None` if
+    /// the search runs without the heuristic.
     fn guided(&mut self, returning: u32) -> Result<Option<u32>, Resource> {
         let Some(guide) = self.guide else { return Ok(None) };
         self.open.clear();
@@ -364,7 +376,7 @@ impl<'a> Search<'a> {
         guide.choose(self.metadata, returning, &self.open, self.state, step).map(Some)
     }
 
-    /// Returns the likely position of `op` in the order, for sorting candidates.
+    /// Returns the likely position of `op` in the linearization, for sorting candidates.
     fn position(&self, op: u32) -> u32 {
         match self.guide {
             Some(guide) => guide.rank(op),
@@ -372,7 +384,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Restores the configuration of the top frame.
+    /// Backtracks to the top frame: restores its event index, state and linearized operations.
     fn restore(&mut self) {
         if let Some(frame) = self.frames.last() {
             self.window.rewind(frame.at as usize, &self.timeline, self.metadata);
@@ -383,13 +395,14 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns `true` if the returning operation can be linearized now, and no other branch covers
-    /// that.
+    /// Returns `true` if `op`, the operation that is completing, is possible in the top frame's
+    /// state, and no other branch explores an equivalent order.
     fn should_try_returning(&mut self, op: u32) -> Result<bool, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(false) };
         let (state, via, before) = (frame.state, frame.via, frame.before);
         let Some(after) = self.steps.step(state, op, &mut self.meter)? else { return Ok(false) };
-        // Follow the guide's order even if another branch covers an equivalent one.
+        // With the order heuristic, follow its order even if another branch explores an equivalent
+        // one.
         if via == NONE || self.guide.is_some() {
             return Ok(true);
         }
@@ -403,17 +416,18 @@ impl<'a> Search<'a> {
         Ok(!is_covered)
     }
 
-    /// Records that a branch of the top frame was pruned because an earlier frame covers it.
+    /// Records that a branch of the top frame was skipped because an earlier frame explores an
+    /// equivalent one.
     fn mark_pruned(&mut self) {
         if let Some(frame) = self.frames.last_mut() {
             frame.is_pruned = true;
         }
     }
 
-    /// Pushes the possible pending operations on the candidate stack, best last. They are ranked by
-    /// their likely position, then by how little of the state they make unobservable, then by
-    /// whether the returning operation can follow, and then by return time. The returning operation
-    /// is included if `with_returning` is set.
+    /// Pushes the pending operations that are possible now on the candidate stack, best last. The
+    /// sort criteria are, in order: likely position in the linearization, how little of the state
+    /// becomes unobservable, whether the completing operation is possible afterwards, and
+    /// completion time. The completing operation itself is included if `with_returning` is set.
     fn list_candidates(&mut self, with_returning: bool) -> Result<(), Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(()) };
         frame.stage = Stage::Listed;
@@ -426,8 +440,8 @@ impl<'a> Search<'a> {
         }
         let returning_class = self.metadata.class(returning);
         for (class, ret, op, after) in self.possible()? {
-            // Skip the returning operation's class, because that operation has the earliest
-            // deadline in it.
+            // Skip operations that are equal to the completing one. They are interchangeable with
+            // it, and it has the earliest deadline.
             if class != returning_class {
                 let follows = self.steps.step(after, returning, &mut self.meter)?.is_some();
                 let lost = self.steps.lost(after);
@@ -439,9 +453,10 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Returns the other pending operations that are possible in the top frame and related to the
-    /// returning one, as `(class, return, operation, next state)`. Keeps one per class: the first
-    /// to return or, among crashed ones, the first invoked.
+    /// Returns the pending operations worth trying before the completing one: those that are
+    /// possible in the top frame's state and not independent of it. Each is `(class, completion,
+    /// operation, next state)`. Of equal operations, only the first to complete is kept or, if all
+    /// are indeterminate, the first invoked.
     fn possible(&mut self) -> Result<Vec<(u32, u32, u32, u32)>, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(Vec::new()) };
         let (state, returning) = (frame.state, frame.returning);
@@ -473,23 +488,24 @@ impl<'a> Search<'a> {
         Ok(possible)
     }
 
-    /// Returns how much of the state is unobservable after `op`, or in `state` itself if `op` is
-    /// impossible.
+    /// Returns [how much of the state no operation can observe](crate::model::Specification::lost)
+    /// after applying `op` to `state`. If `op` is impossible, returns that amount for `state`
+    /// itself.
     fn unobservable_after(&mut self, state: u32, op: u32) -> Result<usize, Resource> {
         let after = self.steps.step(state, op, &mut self.meter)?.unwrap_or(state);
         Ok(self.steps.lost(after))
     }
 
-    /// Returns `true` if `op` makes more of the state unobservable, so that another operation
-    /// should be tried first.
+    /// Returns `true` if `op` would increase the part of the state that no operation can observe.
+    /// That suggests a wrong choice, so other operations should be tried first.
     fn hides_state(&mut self, op: u32) -> Result<bool, Resource> {
         let lost = self.steps.lost(self.state);
         Ok(self.unobservable_after(self.state, op)? > lost)
     }
 
-    /// Returns `true` if a related pending operation preceded `returning` when both were last
-    /// linearized. Backjumping also undoes choices that did not cause the failure, and those should
-    /// be repeated.
+    /// Returns `true` if, on the previous attempt, a pending operation that is not independent of
+    /// `returning` was linearized before it. Backjumping also undoes choices that did not cause the
+    /// failure, and the search should make those choices again.
     fn had_predecessor(&self, returning: u32) -> bool {
         let Some(places) = &self.metadata.places else { return false };
         let related = places.related(returning, &self.window, &self.mask);
@@ -501,8 +517,8 @@ impl<'a> Search<'a> {
         slots.any(|slot| self.last_positions[self.window.owner(slot) as usize] < limit)
     }
 
-    /// Linearizes `op` in the top frame's configuration, and advances. Returns `true` if the search
-    /// is done.
+    /// Backtracks to the top frame, linearizes `op`, and advances to the next branch point. Returns
+    /// `true` if the search is done.
     fn linearize(&mut self, op: u32) -> Result<bool, Resource> {
         self.restore();
         let before = self.state;
@@ -519,8 +535,8 @@ impl<'a> Search<'a> {
                 satisfied_read |= self.try_read(self.window.owner(slot))?;
             }
         }
-        // The pruning rules compare with the state before `op`, which is only sound if `op`
-        // satisfied no read.
+        // The next frame prunes by testing whether `op` could be dropped or deferred. That is
+        // unsound if a read has just observed `op`, so do not pass `op` on in that case.
         if satisfied_read { self.advance(NONE, NONE) } else { self.advance(op, before) }
     }
 

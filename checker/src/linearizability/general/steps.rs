@@ -24,19 +24,22 @@ pub(super) const START: u32 = 0;
 pub(super) trait InternedModel: Debug {
     /// Forgets all states except the starting state.
     fn reset(&mut self);
-    /// Returns the state after an operation of `class`, or `None` if the operation is impossible.
+    /// Returns the state after the operation with ID `class`, or `None` if the operation is
+    /// impossible in `state`.
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
-    /// See [`Specification::is_past`].
+    /// Returns `true` if the operation is impossible in `state` and in every state reachable from
+    /// it. See [`Specification::is_past`].
     fn is_past(&self, state: u32, class: u32) -> bool;
-    /// See [`Specification::lost`].
+    /// Returns how much of `state` no operation can observe. See [`Specification::lost`].
     fn lost(&self, state: u32) -> usize;
-    /// See [`Specification::size`].
+    /// Returns the memory use of `state` in bytes. See [`Specification::size`].
     fn size(&self, state: u32) -> usize;
-    /// See [`Specification::overwrites`].
+    /// Returns `true` if the operation replaces the whole state. See [`Specification::overwrites`].
     fn overwrites(&self, _class: u32) -> bool {
         false
     }
-    /// See [`Specification::values`].
+    /// Appends hashes of the values in the operation's argument and result. See
+    /// [`Specification::values`].
     fn values(&self, _class: u32, _arguments: &mut Vec<u64>, _results: &mut Vec<u64>) {}
 }
 
@@ -44,7 +47,7 @@ pub(super) trait InternedModel: Debug {
 #[derive(Debug)]
 pub(super) struct States<'a, S: Specification> {
     specification: &'a S,
-    /// One representative operation per class.
+    /// The distinct operations, indexed by their ID.
     operations: &'a [&'a S::Operation],
     states: IndexSet<S::State, FxBuildHasher>,
 }
@@ -130,7 +133,8 @@ impl<'a> TransitionCache<'a> {
                     meter.reserve(self.states.size(next) + 2 * size_of::<usize>())?;
                     self.count = next + 1;
                 }
-                // A hash table entry of 12 bytes with its control byte, at its average load.
+                // Reserve memory for one cache entry: 12 bytes and a control byte, scaled by the
+                // hash table's average load factor.
                 meter.reserve(24)?;
                 self.cache.insert((state, class), next);
                 next
@@ -144,7 +148,8 @@ impl<'a> TransitionCache<'a> {
         self.states.is_past(state, self.metadata.class(op))
     }
 
-    /// Returns how much of `state` no operation can observe.
+    /// Returns the amount of data in `state` that no operation can observe, which the search uses
+    /// to sort its candidates.
     pub(super) fn lost(&self, state: u32) -> usize {
         self.states.lost(state)
     }

@@ -1,24 +1,29 @@
-//! Proves a violation from the operations since a recent overwrite, without searching the history before it.
+//! Proves a violation from the operations since a recent overwrite, without searching the history
+//! before it.
 //!
-//! To prove that no order passes a return, the search must try every order of everything before it, and one hard
-//! spot anywhere makes that impossible. But in every legal order, what follows an overwriting operation, the
-//! *anchor*, is legal from the state that the anchor leaves. So the search may begin in a wildcard state, in which
-//! every operation is legal and which only the anchor ends. Operations that returned before the anchor was invoked
-//! can only take effect in that state, and are left out. If even this has no legal order, the history has none.
+//! To prove a violation, the normal search must try every order of all earlier operations, and one
+//! hard stretch anywhere makes that infeasible. But the state after an overwrite, such as a put,
+//! does not depend on anything earlier. So the search may begin in a wildcard state, in which every
+//! operation is legal and which only the chosen overwrite (the *anchor*) ends. Operations that
+//! completed before the anchor was invoked can only take effect in the wildcard state, and are left
+//! out. If even this relaxed problem has no legal order, the whole history has none.
 
 use super::metadata::Metadata;
 use super::search;
 use super::steps::{InternedModel, START};
 use crate::linearizability::{Budget, Outcome};
 
-/// The anchors to try, counted back from the operation in question. A later anchor is cheaper, but the wildcard state
-/// lets more orders pass.
+/// The overwrites from which to start a search: the 1st, 2nd, 4th, ... most recent one before the
+/// suspect operation. A more recent start is cheaper, but ignores more of the history and so proves
+/// fewer violations.
 const ANCHORS: [usize; 5] = [1, 2, 4, 8, 16];
 
-/// The class of the anchor, which differs from that of equal operations.
+/// Reserved operation ID for the overwrite at which the search starts, to distinguish that one
+/// operation from equal ones.
 const ANCHOR: u32 = u32::MAX - 1;
 
-/// Returns `true` if it finds that no order passes the return of `stuck`.
+/// Returns `true` if the operations since a recent overwrite prove that the history is not
+/// linearizable by the completion of `stuck`. `false` is inconclusive.
 pub(super) fn refutes(
     metadata: &Metadata,
     model: &mut dyn InternedModel,
@@ -45,12 +50,13 @@ pub(super) fn refutes(
     false
 }
 
-/// A model that starts in the wildcard state. The state IDs of the wrapped model are shifted up by
-/// one.
+/// Wraps a model so that it starts in a wildcard state, which accepts every operation until one
+/// chosen overwrite is applied. The wildcard state has ID 0, and the wrapped model's state IDs are
+/// shifted up by one.
 #[derive(Debug)]
 struct Wildcard<'a> {
     model: &'a mut dyn InternedModel,
-    /// The class of the anchor in `model`.
+    /// The ID, in `model`, of the overwrite that ends the wildcard state.
     anchor: u32,
 }
 

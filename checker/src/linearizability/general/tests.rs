@@ -1,4 +1,5 @@
-//! Tests of the guided search and of proofs from a suffix.
+//! Tests of the order heuristic, and of proving a violation from the operations since a recent
+//! overwrite.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::support::{WORKLOADS, history};
 use crate::thorough::cases;
 use crate::{Options, Recorder, SequentialModel, TypedHistory, Verdict, machines};
 
-/// A list that is also a queue.
+/// Test model: a list that supports put, append and get, and also dequeueing its first element.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct List(Vec<u32>);
 
@@ -25,7 +26,7 @@ enum Op {
     Append(u32),
     Get,
     Take,
-    /// An append that claims to overwrite the list.
+    /// An append that the model wrongly declares to be an overwrite.
     FalsePut(u32),
 }
 
@@ -81,7 +82,8 @@ fn run(mix: &Mix, count: u32, rng: &mut ChaCha8Rng) -> Run {
     (0..count).map(apply).collect()
 }
 
-/// Records `run` with about `overlap` operations pending at a time. Also returns the id of each operation.
+/// Records the sequential execution `run` as a concurrent history, with about `overlap` operations
+/// pending at a time. Also returns the ID of each operation.
 fn record(
     run: &Run,
     overlap: usize,
@@ -109,7 +111,8 @@ fn record(
     (recorder.history(), ids)
 }
 
-/// Returns a history that the oracle can decide, with unknown outcomes and often with a wrong result.
+/// Returns a random history that is short enough for the brute-force check. Some operations are
+/// indeterminate, and often one result is wrong.
 fn short_history(seed: u64) -> TypedHistory<Op, Vec<u32>> {
     let rng = &mut ChaCha8Rng::seed_from_u64(seed);
     let mut run = run(BOTH, brute::LIMIT as u32, rng);
@@ -124,7 +127,7 @@ fn short_history(seed: u64) -> TypedHistory<Op, Vec<u32>> {
 }
 
 #[test]
-fn a_guided_search_agrees_with_the_oracle() {
+fn search_with_the_order_heuristic_agrees_with_brute_force() {
     let (mut valid, mut invalid) = (0, 0);
     for seed in 0..cases(15_000) {
         let history = short_history(seed);
@@ -161,7 +164,8 @@ fn a_guided_search_agrees_with_the_oracle() {
     assert!(valid > 200 && invalid > 200, "{valid} valid and {invalid} invalid histories");
 }
 
-/// Tries a suffix for every operation, checks each refutation with the oracle, and counts them.
+/// Visitor that tries to prove a violation at each operation from a recent overwrite. It confirms
+/// each proof by brute force, and counts the proofs.
 struct Refutations(u64);
 
 impl Visitor for Refutations {
@@ -185,7 +189,7 @@ impl Visitor for Refutations {
 }
 
 #[test]
-fn a_suffix_refutes_only_violations_of_custom_models() {
+fn local_violation_proofs_are_sound_for_custom_models() {
     let (mut lists, mut random) = (0, 0);
     for seed in 0..cases(6_000) {
         let parts = short_history(seed).parts(&List::default(), true, &Arc::default());
@@ -197,7 +201,7 @@ fn a_suffix_refutes_only_violations_of_custom_models() {
 }
 
 #[test]
-fn a_suffix_refutes_only_violations_of_built_in_models() {
+fn local_violation_proofs_are_sound_for_built_in_models() {
     let mut count = 0;
     for seed in 0..cases(3_000) {
         for workload in WORKLOADS {
@@ -215,13 +219,14 @@ fn a_suffix_refutes_only_violations_of_built_in_models() {
 }
 
 #[test]
-fn lists_and_queues_take_a_few_steps_for_each_operation() {
+fn lists_and_queues_are_checked_in_a_few_search_steps_per_operation() {
     for (seed, mix, unknown) in [(1, LIST, 0.0), (2, QUEUE, 0.0), (3, LIST, 0.02)] {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let mut run = run(mix, 2_000, rng);
         run.iter_mut().filter(|_| rng.random_bool(unknown)).for_each(|(_, ret)| *ret = None);
         let (history, _) = record(&run, 12, rng);
-        // Only the allowance of ten steps for each operation is left.
+        // With a limit of zero, the search gets only its fixed allowance of ten steps per
+        // operation.
         let options = Options { limit: Limit::Steps(0), ..Options::default() };
         let verdict = history.check(&List::default(), &options);
         let Verdict::Valid(witness) = verdict else { panic!("seed {seed}: {verdict:?}") };
@@ -233,7 +238,8 @@ fn lists_and_queues_take_a_few_steps_for_each_operation() {
 fn a_late_violation_is_proved_and_minimised_from_a_recent_overwrite() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     let mut run = run(LIST, 2_000, rng);
-    // A read of the first list, after enough puts to be stale in any order.
+    // Repeat the history's first read at the end, after enough puts to make its result stale in any
+    // order.
     let stale = run.iter().find(|(op, _)| *op == Op::Get).expect("a read").clone();
     run.extend((2_000..2_008).map(|value| (Op::Put(value), Some(vec![]))).chain([stale]));
     let (history, ids) = record(&run, 4, rng);
@@ -246,7 +252,7 @@ fn a_late_violation_is_proved_and_minimised_from_a_recent_overwrite() {
 }
 
 #[test]
-fn an_undecided_check_reports_how_far_the_guided_search_got() {
+fn an_undecided_check_reports_how_far_the_heuristic_search_got() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     let mut run = run(QUEUE, 400, rng);
     run.extend((400..420).map(|value| (Op::Append(value), Some(vec![]))));
@@ -259,7 +265,7 @@ fn an_undecided_check_reports_how_far_the_guided_search_got() {
 
 #[test]
 #[should_panic(expected = "the model says that FalsePut(2) overwrites the state")]
-fn a_false_claim_to_overwrite_is_noticed() {
+fn a_model_that_wrongly_declares_an_overwrite_panics() {
     let recorder = Recorder::new();
     recorder.client(0).invoke(Op::Append(1)).ok(vec![]);
     recorder.client(0).invoke(Op::FalsePut(2)).ok(vec![]);

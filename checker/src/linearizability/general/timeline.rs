@@ -1,4 +1,5 @@
-//! The timeline of events, and the window of operations that are pending at one position in it.
+//! The list of an object's events, and a cursor that tracks which operations are pending at one of
+//! them.
 
 use super::metadata::Metadata;
 
@@ -13,8 +14,9 @@ pub(super) enum Event {
     Return(u32),
 }
 
-/// Invocations and completions in rank order, and the window slot that each operation occupies
-/// while it is pending. Crashed operations never release their slots.
+/// Invocations and completions in history order. Each operation is also assigned a *slot*: its bit
+/// index in the search's bit sets while it is pending. Slots are reused, except those of
+/// indeterminate operations.
 #[derive(Debug)]
 pub(super) struct Timeline {
     events: Vec<Event>,
@@ -53,7 +55,7 @@ impl Timeline {
         self.events.len()
     }
 
-    /// Returns the position of the first event at or after `rank`.
+    /// Returns the index of the first event whose position in the whole history is at least `rank`.
     pub(super) fn position_of(&self, rank: u32, metadata: &Metadata) -> usize {
         self.events.partition_point(|event| match *event {
             Event::Call(op) => metadata.call(op) < rank,
@@ -61,7 +63,7 @@ impl Timeline {
         })
     }
 
-    /// Returns the number of words in a bit set over the slots.
+    /// Returns the number of 64-bit words in a bit set of pending operations.
     pub(super) fn words(&self) -> usize {
         self.words
     }
@@ -75,17 +77,17 @@ impl Timeline {
     }
 }
 
-/// The operations that are pending at one timeline position. It can move in both directions, so
-/// backtracking needs no copies.
+/// A cursor into the list of events that tracks which operations are pending there. It can move in
+/// both directions, so backtracking needs no copies.
 #[derive(Debug)]
 pub(super) struct Window {
     at: usize,
     owner: Vec<u32>,
-    /// Slots in use.
+    /// Bit set of all pending operations.
     pub(super) pending: Vec<u64>,
-    /// Slots of reads.
+    /// Bit set of the pending reads.
     pub(super) reads: Vec<u64>,
-    /// Slots of operations that never return.
+    /// Bit set of the indeterminate operations that have been invoked. They stay pending forever.
     pub(super) crashed: Vec<u64>,
 }
 
@@ -96,12 +98,12 @@ impl Window {
         Window { at: 0, owner: vec![0; words * WORD], pending, reads, crashed }
     }
 
-    /// Returns the current position. All earlier events have been applied.
+    /// Returns the index of the next event. All earlier events have been applied.
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    /// Returns the operation that occupies `slot`.
+    /// Returns the pending operation that has the bit index `slot`.
     pub(super) fn owner(&self, slot: usize) -> u32 {
         self.owner[slot]
     }
@@ -115,7 +117,7 @@ impl Window {
         self.at += 1;
     }
 
-    /// Moves back to the earlier position `at`.
+    /// Moves back to the earlier event with index `at`.
     pub(super) fn rewind(&mut self, at: usize, timeline: &Timeline, metadata: &Metadata) {
         while self.at > at {
             self.at -= 1;

@@ -1,4 +1,4 @@
-//! Register operations over values that are numbered densely within one part.
+//! Register operations in the form that the search uses, with values numbered 0, 1, 2, ...
 
 use rustc_hash::FxHashMap;
 
@@ -21,8 +21,9 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// Returns `true` if the operation can be linearized at `value` without changing it: a matching
-    /// read or mismatch, or a write of the same value.
+    /// Returns `true` if the operation is valid when the register holds `value`, and leaves the
+    /// register unchanged: a read or a write of that value, or a failed compare-and-set that
+    /// expected another one.
     pub(super) fn is_satisfied_by(self, value: u32) -> bool {
         match self {
             Action::Nothing => true,
@@ -32,8 +33,8 @@ impl Action {
         }
     }
 
-    /// Returns the new value after applying a mutator to `value`. Returns `None` if it cannot apply
-    /// or is not a mutator.
+    /// Returns the register's new value if this write or compare-and-set is applied to `value`.
+    /// Returns `None` if the compare-and-set does not match, or if the operation does not write.
     pub(super) fn apply(self, value: u32) -> Option<u32> {
         match self {
             Action::Write(new) => Some(new),
@@ -42,7 +43,8 @@ impl Action {
         }
     }
 
-    /// Returns the value that a mutator writes.
+    /// Returns the value that the operation writes, if it is a write or a successful
+    /// compare-and-set.
     pub(super) fn produces(self) -> Option<u32> {
         match self {
             Action::Write(new) | Action::Cas(_, new) => Some(new),
@@ -75,7 +77,7 @@ impl Action {
     }
 }
 
-/// Dense IDs for the values of one part, starting at 0.
+/// Numbers the values of one register consecutively from 0.
 #[derive(Debug, Default)]
 pub(super) struct Values {
     numbers: FxHashMap<ValueId, u32>,
@@ -91,8 +93,8 @@ impl Values {
         self.numbers.len()
     }
 
-    /// Converts an operation to an action. A compare-and-set that writes its expected value becomes
-    /// a read.
+    /// Converts an operation to use the consecutive value numbers. A compare-and-set that writes
+    /// its expected value becomes a read.
     pub(super) fn action(&mut self, operation: RegisterOperation) -> Action {
         match operation {
             RegisterOperation::ReadUnknown => Action::Nothing,

@@ -1,17 +1,17 @@
-//! The search's memo table: for each event, a set of configurations of which none dominates
-//! another.
+//! The register search's memo table. For each event it stores visited search configurations, none
+//! of which dominates another (an antichain).
 //!
-//! Of two configurations with the same value at the same event, one dominates the other if
+//! Of two configurations with the same register value at the same event, A dominates B if
 //!
-//! - every pending operation that may return in the other may also return in it (satisfied reads,
-//!   writes that have taken effect or could be absorbed, and compare-and-sets that have taken
-//!   effect),
-//! - no pending write has taken effect in it that has not in the other, and
-//! - it has used no more crashed operations of any kind.
+//! - every pending operation that may return in B may also return in A (reads whose value has been
+//!   seen, writes that have taken effect or could have been overwritten unobserved, and
+//!   compare-and-sets that have taken effect),
+//! - every pending write that has taken effect in A has also taken effect in B, and
+//! - A has used no more indeterminate operations of any kind than B.
 //!
-//! It can then repeat every move of the other. A compare-and-set may return if and only if it has
-//! taken effect, so the first two conditions force those to be equal. That is necessary, because an
-//! applied compare-and-set is neither better nor worse than an unapplied one.
+//! A can then repeat every move of B. A compare-and-set may return if and only if it has taken
+//! effect, so the first two conditions force A and B to agree on those. That is necessary, because
+//! an applied compare-and-set is neither better nor worse than an unapplied one.
 //!
 //! When a configuration turns out to be a dead end, the search knows which of its constraints
 //! caused the failure (conflict-directed learning, as in constraint solvers: Dechter, "Enhancement
@@ -23,47 +23,50 @@ use crate::linearizability::budget::{Meter, Resource};
 
 const NONE: u32 = u32::MAX;
 
-/// The sizes of a configuration's bit sets and counters, in words.
+/// The sizes of the parts of a search configuration, in 64-bit words.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Widths {
-    /// Number of words in each bit set.
+    /// Number of words in each bit set of pending operations.
     pub(super) slots: usize,
-    /// Number of words for the counters.
+    /// Number of words for the counters of indeterminate operations that have taken effect.
     pub(super) spent: usize,
 }
 
 impl Widths {
-    /// Returns the number of words in a configuration: the *free* set, the *used* set and the
-    /// counters.
+    /// Returns the number of words in a search configuration: the bit set of operations that may
+    /// return, the bit set of operations that have taken effect, and the counters of indeterminate
+    /// operations.
     pub(super) fn total(self) -> usize {
         2 * self.slots + self.spent
     }
 }
 
-/// Index of a stored configuration.
+/// Index of a search configuration in the memo table.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry(u32);
 
-/// The result of inserting a configuration.
+/// The result of inserting a search configuration into the memo table.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Inserted {
     /// The configuration was stored in this entry.
     New(Entry),
-    /// This existing entry dominates the configuration.
+    /// The configuration need not be explored, because this existing entry allows every
+    /// continuation that it does.
     Covered(Entry),
 }
 
-/// The visited configurations, in one linked list per event.
+/// The search configurations visited so far, in one linked list per event.
 #[derive(Debug)]
 pub(super) struct Antichains {
-    /// Number of entries examined so far, which counts as search effort.
+    /// Number of entries examined by all lookups so far. The search counts these as steps when
+    /// deciding to pause.
     pub(super) compared: u64,
     widths: Widths,
     spare: Vec<u64>,
-    /// Head of each event's list.
+    /// For each event, the index of the first entry in its linked list.
     first: Vec<u32>,
-    /// The entries, concatenated. Each is one word with the value and the next entry, followed by
-    /// the configuration.
+    /// The entries, concatenated. An entry's first word packs the register's value and the index of
+    /// the next entry. The search configuration follows.
     entries: Vec<u64>,
 }
 
@@ -78,7 +81,8 @@ impl Antichains {
         }
     }
 
-    /// Stores a configuration, unless an entry for the event `at` dominates it.
+    /// Stores a search configuration for the event `at`, unless a stored one allows every
+    /// continuation that it does.
     pub(super) fn insert(
         &mut self,
         at: usize,
@@ -124,10 +128,12 @@ impl Antichains {
         &self.entries[base + 1..base + stride]
     }
 
-    /// Generalises the entry of a dead end by dropping all constraints except those in `blame`. Any
-    /// configuration that shares those constraints is a dead end too.
+    /// Generalises the memo entry of a failed search configuration by dropping all constraints
+    /// except those in the conflict set `blame`. Any configuration with those constraints fails
+    /// too, so the entry then prunes more.
     pub(super) fn learn(&mut self, entry: Entry, configuration: &[u64], blame: &[u64]) {
-        // A dominating configuration may have replaced the entry.
+        // The entry may have been replaced by a more permissive configuration, to which this
+        // conflict set does not apply.
         if self.get(entry) != configuration {
             return;
         }
@@ -161,7 +167,7 @@ mod tests {
         let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 20);
         let mut meter = budget.meter();
         let widths = Widths { slots: 1, spent: 1 };
-        // Two counters of two bits.
+        // The mask describes two counters of two bits, each with a guard bit above it.
         let mut known = Antichains::new(2, widths, &[0b100_100]);
         let mut insert = |at, value, free: u64, used: u64, spent: u64| {
             let configuration = [free, used, spent];
@@ -169,14 +175,14 @@ mod tests {
             matches!(inserted.expect("in budget"), Inserted::New(_))
         };
         assert!(insert(0, 0, 0b011, 0b001, 0b001_000));
-        assert!(!insert(0, 0, 0b011, 0b001, 0b001_000), "the same");
-        assert!(!insert(0, 0, 0b001, 0b001, 0b001_000), "fewer operations are free");
-        assert!(!insert(0, 0, 0b011, 0b011, 0b001_000), "more mutators are used");
-        assert!(!insert(0, 0, 0b011, 0b001, 0b010_000), "more crashed operations are used");
-        assert!(insert(0, 0, 0b111, 0b001, 0b010_000), "neither");
-        assert!(insert(0, 0, 0b111, 0b000, 0b000_000), "better");
-        assert!(!insert(0, 0, 0b111, 0b000, 0b000_001), "worse than the better");
-        assert!(insert(0, 1, 0, 0, 0), "another value");
-        assert!(insert(1, 0, 0, 0, 0), "another event");
+        assert!(!insert(0, 0, 0b011, 0b001, 0b001_000), "a duplicate must be rejected");
+        assert!(!insert(0, 0, 0b001, 0b001, 0b001_000), "fewer operations may return");
+        assert!(!insert(0, 0, 0b011, 0b011, 0b001_000), "more updates have taken effect");
+        assert!(!insert(0, 0, 0b011, 0b001, 0b010_000), "more indeterminate operations are used");
+        assert!(insert(0, 0, 0b111, 0b001, 0b010_000), "an incomparable one must be stored");
+        assert!(insert(0, 0, 0b111, 0b000, 0b000_000), "a dominating one must be stored");
+        assert!(!insert(0, 0, 0b111, 0b000, 0b000_001), "the dominating one must cover this");
+        assert!(insert(0, 1, 0, 0, 0), "the register's value differs");
+        assert!(insert(1, 0, 0, 0, 0), "the event differs");
     }
 }

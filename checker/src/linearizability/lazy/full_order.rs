@@ -1,8 +1,8 @@
-//! Expands the mutators that the search chose into a complete order.
+//! Expands the writes and compare-and-sets that the search chose into a complete linearization.
 //!
-//! The other operations need no choice. A read is linearized as soon as the value matches it. An
-//! absorbed write is linearized just before the first chosen write that takes effect while it is
-//! pending, or when the register already holds its value.
+//! The other operations need no choice. A read is linearized as soon as the register's value
+//! matches it. A write that nothing observes is linearized just before the first chosen write that
+//! takes effect while it is pending, or when the register already holds its value.
 
 use super::action::Action;
 use super::plan::{Event, Plan, START};
@@ -10,7 +10,8 @@ use super::search::Taken;
 use super::window::Window;
 use super::{bit, ones};
 
-/// Returns the complete order, as operation indices.
+/// Returns the linearization of all operations, as indices, given the updates `taken` that the
+/// search chose.
 pub(super) fn full_order(plan: &Plan, taken: &[Taken]) -> Vec<u32> {
     let mut builder = OrderBuilder {
         plan,
@@ -43,8 +44,9 @@ struct OrderBuilder<'a> {
 }
 
 impl OrderBuilder<'_> {
-    /// Appends the mutator `op`, with the writes that it absorbs and the operations that it
-    /// satisfies. Returns the new value.
+    /// Appends the update `op` to the linearization, and returns the register's new value. If `op`
+    /// is a write, pending unobserved writes go just before it. Pending operations that match the
+    /// new value go just after it.
     fn take(&mut self, op: u32, value: u32) -> u32 {
         let action = self.plan.actions[op as usize];
         let Some(next) = action.apply(value) else { return value };
@@ -60,8 +62,8 @@ impl OrderBuilder<'_> {
         next
     }
 
-    /// Appends the operations in `slots` that are neither in the order already nor chosen by the
-    /// search.
+    /// Appends the pending operations whose bits are set in `slots` to the linearization. Skips
+    /// those already in it, and those that the search placed explicitly.
     fn place(&mut self, slots: u64, word: usize) {
         for slot in ones(slots & !self.placed[word], word) {
             let op = self.window.owner(slot);
@@ -72,7 +74,8 @@ impl OrderBuilder<'_> {
         }
     }
 
-    /// Advances past the event at position `at`.
+    /// Advances past the event with index `at`. If it invokes an operation that matches the
+    /// register's `value`, that operation is linearized at once.
     fn pass(&mut self, at: usize, value: u32) {
         self.window.forward(self.plan);
         match self.plan.events[at] {

@@ -1,22 +1,24 @@
-//! The lazy engine, for registers with repeated values, compare-and-set and crashed (indeterminate)
-//! operations.
+//! The lazy engine: a linearizability search for registers with repeated values, compare-and-set
+//! and indeterminate operations.
 //!
 //! Like the general engine, it linearizes *just in time* (Lowe, "Testing for linearizability",
 //! Concurrency & Computation 2017): it scans the events depth first, and branches only when an
 //! unlinearized operation returns. It also exploits the fact that most register writes are never
 //! observed, and so need no decision:
 //!
-//! - *Absorption.* An unobserved write can be linearized just before any other write that takes
-//!   effect while it is pending, or whenever the register already holds its value. A pending write
-//!   therefore only records that such a moment existed, and may return without choosing one
+//! - *Unobserved writes.* A write that nothing observes can be linearized just before any other
+//!   write that takes effect while it is pending, or whenever the register already holds its value.
+//!   The search only records that such a moment existed, and then lets the write return
 //!   ([`search`]).
-//! - *Need.* A write takes effect early only if a pending read or compare-and-set needs its value
-//!   at that moment. The last point at which each value is needed is precomputed ([`plan`]).
-//! - *Dominance.* A configuration consists of a value, the pending operations that may return, and
-//!   those that have been used. One in which more may return and fewer are used can repeat every
-//!   move of another, so only an antichain is kept per event ([`antichain`]).
-//! - *Counting.* Identical crashed operations differ only in their invocation time, so a
-//!   configuration just counts how many it has used ([`spent`]).
+//! - *Writes on demand.* A write takes effect early only if a pending read or compare-and-set needs
+//!   its value at that moment. The last point at which each value is needed is precomputed
+//!   ([`preprocess`]).
+//! - *Dominance.* A search configuration consists of the register's value, the pending operations
+//!   that may return, and those that have taken effect. If more operations may return and fewer
+//!   have taken effect, a configuration can repeat every move of another, which is then skipped
+//!   ([`dominance_memo`]).
+//! - *Counting.* Identical indeterminate operations differ only in their invocation time, so a
+//!   configuration just counts how many have taken effect ([`packed_counters`]).
 //!
 //! The search chooses only which writes and compare-and-sets take effect, and before which return.
 //! The rest of the order is derived once the search succeeds ([`full_order`]).
@@ -65,7 +67,7 @@ pub(crate) fn decide<O>(
 /// Number of bits in one word of a bit set.
 const WORD: usize = u64::BITS as usize;
 
-/// Returns the word index and the bit mask for `slot`.
+/// Returns the word index and the mask that select bit number `slot` of a bit set.
 fn bit(slot: u32) -> (usize, u64) {
     (slot as usize / WORD, 1 << (slot as usize % WORD))
 }

@@ -1,44 +1,48 @@
-//! Move generation: which mutators may take effect at a return, and which configurations are dead
-//! ends.
+//! Move generation for the register search: which updates (writes and compare-and-sets) to try
+//! before an operation returns, and which search configurations are dead ends.
 //!
-//! These mutators may take effect before the returning operation:
+//! These updates may take effect before the returning operation:
 //!
-//! - every non-crashed compare-and-set that matches the current value, because it may get no other
-//!   chance;
-//! - a write of a different value that a pending operation needs now: the returning operation, an
-//!   unsatisfied read or failed compare-and-set, or an unapplied compare-and-set. Crashed
-//!   compare-and-sets propagate such a need, and take effect only to meet one;
-//! - a write of the current value, if it lets another write be absorbed before a compare-and-set
-//!   changes the value (a compare-and-set absorbs nothing).
+//! - every compare-and-set that matches the current value and is not indeterminate, because it may
+//!   get no other chance;
+//! - a write of a different value that a pending operation needs now: the returning operation, a
+//!   read or failed compare-and-set that is not linearized yet, or an unapplied compare-and-set. An
+//!   indeterminate compare-and-set takes effect only to meet such a need, and then needs its own
+//!   expected value;
+//! - a write of the current value, if another write can be overwritten by it, unobserved, before a
+//!   compare-and-set changes the value. (A compare-and-set cannot hide a write in this way.)
 //!
-//! Among identical operations, only the first to return is tried. All other mutators can equally
+//! Among identical operations, only the first to return is tried. All other updates can equally
 //! take effect later.
 //!
 //! Writes are restricted further. Suppose that a read and a write of its value are both pending,
 //! and that no other operation can ever observe that write. The pair then fits before any other
-//! write at no cost. Such an *interlude* is linearized first, before any other write. The possible
-//! observers of a write are precomputed: an operation cannot observe it if a complete mutator lies
-//! between them in real time.
+//! write at no cost, so it is linearized first. The possible observers of a write are precomputed:
+//! an operation cannot observe the write if another update lies entirely between them in real time.
 //!
-//! If a constraint of the configuration rules out a move (an operation is not free, is used, or a
-//! counter is exhausted), that constraint is *blamed* in case all moves fail. Nothing is blamed for
-//! moves that are ruled out for other reasons, or added.
+//! Three kinds of constraint can rule out a move: an operation may not return yet, an operation has
+//! already taken effect, or all indeterminate operations of a kind are used up. Such a constraint
+//! is *blamed*: it is added to the frame's conflict set, which explains the failure if all moves
+//! fail. Nothing is blamed for moves that are ruled out for other reasons, or added.
 
 use super::action::Action;
 use super::search::Search;
 use super::window::Pending;
 use super::{bit, ones};
 
-/// A mutator that could take effect now. Better candidates compare lower.
+/// A write or compare-and-set that the search could linearize next. Candidates that should be tried
+/// first compare lower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Candidate {
-    /// Whether the candidate is an operation other than the returning one.
+    /// `false` if the candidate is the operation that is about to return, which is tried first.
     is_other: bool,
-    /// Whether the returning operation is impossible directly after the candidate.
+    /// `true` if the operation that is about to return would be impossible directly after this
+    /// candidate.
     is_detour: bool,
     ret: u32,
     op: u32,
-    /// Whether the candidate is a compare-and-set that may return without taking effect.
+    /// Whether the candidate is a compare-and-set that may return without taking effect now. That
+    /// is only possible in a relaxed search that starts in the middle of the history.
     is_optional: bool,
 }
 
@@ -60,8 +64,9 @@ impl Search<'_> {
         is_choice && !self.is_used(op)
     }
 
-    /// Pushes the operations that could take effect now on the candidate stack, best last. The
-    /// returning operation is best, followed by those that enable it, and then by return time.
+    /// Pushes the updates that could be linearized now on the candidate stack, best last. The
+    /// operation `returning` is best, then the updates that make it possible. Ties go to the
+    /// earliest completion.
     pub(super) fn list_candidates(&mut self, returning: u32) {
         let interlude = self.interlude();
         let mut listed: Vec<Candidate> = Vec::new();
@@ -92,11 +97,12 @@ impl Search<'_> {
         self.candidates.extend(listed.iter().rev().map(|candidate| candidate.op));
     }
 
-    /// Adds `op` to `listed`, unless an identical operation returns earlier.
+    /// Adds `op` to the candidates in `listed`. Of identical operations, only the one that returns
+    /// first is kept.
     fn add_candidate(&mut self, op: u32, returning: u32, listed: &mut Vec<Candidate>) {
         let action = self.plan.actions[op as usize];
-        // An optional compare-and-set cannot stand in for a required one, so the two are listed
-        // separately.
+        // A compare-and-set that may be skipped is not interchangeable with one that must take
+        // effect, so the two are listed separately.
         let is_optional =
             matches!(action, Action::Cas(..)) && !self.plan.is_crashed(op) && self.is_free(op);
         let returning_action = self.plan.actions[returning as usize];
@@ -122,7 +128,8 @@ impl Search<'_> {
         *other = candidate.min(*other);
     }
 
-    /// Returns `true` if `op` can take effect now, and cannot equally be deferred.
+    /// Returns `true` if the search must try linearizing `op` now: `op` is possible, and postponing
+    /// it could lose a linearization.
     fn should_try(&mut self, op: u32, returning: u32, interlude: Option<u32>) -> bool {
         let action = self.plan.actions[op as usize];
         let returning_action = self.plan.actions[returning as usize];
@@ -133,7 +140,8 @@ impl Search<'_> {
         }
         match action {
             _ if op == returning => true,
-            // The returning operation can stand in for any identical one.
+            // The operation that is about to return is tried anyway, so an identical one adds
+            // nothing.
             _ if action == returning_action => false,
             Action::Write(_) if value == self.value => self.is_absorber_wanted(),
             Action::Cas(..) if !self.plan.is_crashed(op) => true,
@@ -141,18 +149,20 @@ impl Search<'_> {
         }
     }
 
-    /// Returns one word of the complement of the *used* set.
+    /// Returns one word of the bit set of operations that have not taken effect. Unassigned bits
+    /// are set too.
     fn unused(&self, word: usize) -> u64 {
         !self.current[self.plan.widths.slots + word]
     }
 
-    /// Returns one word of the complement of the *free* set: operations that may not return yet,
-    /// and vacant slots.
+    /// Returns one word of the bit set of operations that may not return yet, because they are not
+    /// linearized. Unassigned bits are set too.
     fn waiting(&self, word: usize) -> u64 {
         !self.current[word]
     }
 
-    /// Returns the next crashed operation of `kind` that has been invoked and has not taken effect.
+    /// Among the identical indeterminate operations in group `kind`, returns the next one that has
+    /// been invoked and has not taken effect.
     fn next_of_kind(&self, kind: u32) -> Option<u32> {
         let spent = &self.current[2 * self.plan.widths.slots..];
         let (invoked, kind) = (self.window.invoked(kind), &self.plan.kinds[kind as usize]);
@@ -160,8 +170,8 @@ impl Search<'_> {
         (spent < invoked).then(|| kind.members[spent as usize])
     }
 
-    /// Returns `true` if a crashed operation of one of `kinds` has been invoked and has not taken
-    /// effect. Otherwise blames the exhausted counters.
+    /// Returns `true` if one of the groups `kinds` has an indeterminate operation that has been
+    /// invoked and has not taken effect. Otherwise adds the used-up groups to the conflict set.
     fn has_unspent(&mut self, kinds: &[u32]) -> bool {
         let has_unspent = kinds.iter().any(|&kind| self.next_of_kind(kind).is_some());
         for &kind in kinds {
@@ -172,8 +182,8 @@ impl Search<'_> {
         has_unspent
     }
 
-    /// Finds a write that can precede all other writes at no cost: a pending read waits for its
-    /// value, and no other operation could ever observe it.
+    /// Finds a write that can safely be linearized before all other writes: a pending read returned
+    /// its value, and no other operation could ever observe it.
     fn interlude(&mut self) -> Option<u32> {
         let mut first: Option<(u32, u32)> = None;
         for word in 0..self.plan.widths.slots {
@@ -201,7 +211,7 @@ impl Search<'_> {
         Some(op)
     }
 
-    /// Returns the slot of a pending, unsatisfied read of `value`.
+    /// Returns the bit index of a pending read that returned `value` and is not linearized yet.
     fn first_waiting_read(&self, value: u32) -> Option<u32> {
         let mut slots = (0..self.plan.widths.slots)
             .flat_map(|word| ones(self.window.of(value, word).reads & self.waiting(word), word));
@@ -226,15 +236,16 @@ impl Search<'_> {
         first < self.plan.overwritten[op as usize]
     }
 
-    /// Returns `true` if a pending write could be absorbed now, but not after a compare-and-set
-    /// changes the value.
+    /// Returns `true` if it is useful to write the register's current value again. That lets
+    /// another pending write be overwritten unobserved, while a pending compare-and-set that
+    /// expects the current value can still succeed afterwards.
     fn is_absorber_wanted(&mut self) -> bool {
         let waits = |word| self.window.writes(word) & self.waiting(word) != 0;
         (0..self.plan.widths.slots).any(waits) && self.has_cas_from(self.value)
     }
 
-    /// Returns `true` if an unapplied compare-and-set expects `value`. Otherwise blames the used
-    /// ones.
+    /// Returns `true` if a pending compare-and-set expects `value` and has not taken effect.
+    /// Otherwise adds those that have taken effect to the conflict set.
     fn has_cas_from(&mut self, value: u32) -> bool {
         let is_unused = |word| self.window.of(value, word).cas & self.unused(word) != 0;
         if (0..self.plan.widths.slots).any(is_unused) {
@@ -254,8 +265,9 @@ impl Search<'_> {
         }
     }
 
-    /// Returns `true` if a pending operation waits for `value`, or for a value that crashed
-    /// compare-and-sets can derive from it. Otherwise blames the constraints that prevent this.
+    /// Returns `true` if a pending operation needs the register to hold `value`, or a value that
+    /// indeterminate compare-and-sets can derive from it. Otherwise adds the constraints that
+    /// prevent this to the conflict set.
     fn is_needed_now(&mut self, value: u32, returning_action: Action) -> bool {
         let plan = self.plan;
         let mut reachable = vec![value];
@@ -275,11 +287,12 @@ impl Search<'_> {
         false
     }
 
-    /// Returns `true` if the returning operation, whose action is `returning_action`, or another
-    /// pending operation waits for `value`.
+    /// Returns `true` if a pending operation needs the register to hold `value` in order to be
+    /// linearized. `returning_action` is the operation that is about to return.
     fn is_awaited(&mut self, value: u32, returning_action: Action) -> bool {
         if value == self.value {
-            // Returning to the current value is useful only to absorb a write on the way.
+            // The register already holds `value`. Writing it again helps only to overwrite another
+            // pending write before anything observes that write.
             return self.is_absorber_wanted();
         }
         let is_wanted_by_returning = match returning_action {
@@ -299,8 +312,9 @@ impl Search<'_> {
         is_awaited
     }
 
-    /// Returns `true` if every operation that needs `value` can still observe it. Otherwise records
-    /// the return that is bound to fail.
+    /// Returns `true` unless an operation needs the register to hold `value`, and nothing can write
+    /// that value in time. In that case the search is at a dead end, and that operation's
+    /// completion is recorded in `failing_return`.
     pub(super) fn is_still_obtainable(&mut self, value: Option<u32>) -> bool {
         let starved = match value {
             Some(value) if value != self.value => self.starved(value),
@@ -310,8 +324,9 @@ impl Search<'_> {
         starved.is_none()
     }
 
-    /// Returns the return rank of an operation that needs `value` but can never observe it, because
-    /// no pending or future mutator writes it in time. The register must not hold `value`.
+    /// Finds an operation that needs the register to hold `value`, although no pending or future
+    /// update writes that value in time. Returns the history position of its completion. The
+    /// register must not currently hold `value`.
     fn starved(&mut self, value: u32) -> Option<u32> {
         let plan = self.plan;
         let slots = 0..plan.widths.slots;

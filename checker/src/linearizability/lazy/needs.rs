@@ -1,7 +1,8 @@
-//! Computes the last point at which each value is needed.
+//! Computes, for each register value, the last point in the history at which an operation could
+//! observe it.
 //!
 //! A value is needed by a read of it, by a compare-and-set that expects it, and by a failed
-//! compare-and-set that expected a different value, each until it returns. A crashed
+//! compare-and-set that expected a different value, each until it returns. An indeterminate
 //! compare-and-set needs its expected value only as long as its new value is needed. After that
 //! point, a write of the value is unobservable, because only another write could follow it.
 
@@ -9,18 +10,19 @@ use std::collections::BinaryHeap;
 
 use super::action::Action;
 
-/// Sentinel rank for a value that is never needed.
+/// Sentinel history position for a value that no operation ever observes.
 pub(super) const UNNEEDED: u32 = 0;
 
-/// Returns, for each value, the rank of the last return that needs it. Return ranks are always
-/// above 0, because an invocation comes first.
+/// Returns, for each value, the history position of the last completion of an operation that could
+/// observe the value. Such positions are always above 0, because an invocation comes first.
 pub(super) fn last_needs(
     values: usize,
     completed: impl Iterator<Item = (Action, u32)>,
     crashed: impl Iterator<Item = Action>,
 ) -> Vec<u32> {
     let mut last = vec![UNNEEDED; values];
-    // The last mismatch, and the rank of the last mismatch with a different value.
+    // `latest` is the expected value and completion of the last failed compare-and-set. `other` is
+    // the completion of the last one that expected a different value.
     let (mut latest, mut other): (Option<(u32, u32)>, u32) = (None, UNNEEDED);
     for (action, ret) in completed {
         match action {
@@ -49,8 +51,9 @@ pub(super) fn last_needs(
     last
 }
 
-/// Propagates needs through crashed compare-and-sets: the expected value is needed as long as the
-/// new value is.
+/// Extends the times in `last` through indeterminate compare-and-sets. Such an operation can turn
+/// its expected value into its new value, so the expected value is needed for as long as the new
+/// one is.
 fn propagate_needs(last: &mut [u32], crashed: impl Iterator<Item = Action>) {
     let mut expected_for: Vec<Vec<u32>> = vec![Vec::new(); last.len()];
     for action in crashed {
@@ -58,7 +61,7 @@ fn propagate_needs(last: &mut [u32], crashed: impl Iterator<Item = Action>) {
             expected_for[new as usize].push(expected);
         }
     }
-    // Process the latest need first, so that each value is propagated once.
+    // Process the value that is needed longest first, so that each value is processed only once.
     let mut open: BinaryHeap<(u32, u32)> = last.iter().copied().zip(0..).collect();
     while let Some((rank, new)) = open.pop() {
         for expected in std::mem::take(&mut expected_for[new as usize]) {
@@ -75,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mismatch_needs_every_value_but_one() {
+    fn a_failed_cas_can_observe_every_value_except_the_expected_one() {
         let mismatch = |value, ret| (Action::Mismatch(value), ret);
         let needs = |completed: &[(Action, u32)]| {
             last_needs(3, completed.iter().copied(), std::iter::empty())
@@ -87,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn needs_propagate_through_crashed_compare_and_sets() {
+    fn an_indeterminate_cas_keeps_its_expected_value_needed() {
         let crashed = [Action::Cas(0, 1), Action::Cas(1, 2), Action::Cas(3, 0)];
         let completed = [(Action::Read(2), 5), (Action::Cas(0, 3), 2)];
         let needs = last_needs(4, completed.into_iter(), crashed.into_iter());

@@ -1,5 +1,5 @@
-//! Data that is precomputed for the search: the timeline, the slot of each pending operation in the
-//! bit sets, and how long each value is needed.
+//! Preprocesses a register's history for the search. Computes the list of events, each pending
+//! operation's index in the bit sets, and how long each value can be observed.
 
 use rustc_hash::FxHashMap;
 
@@ -20,14 +20,15 @@ pub(super) enum Event {
     Call(u32),
     /// The completion of an operation.
     Return(u32),
-    /// The invocation of a crashed operation of this kind.
+    /// The invocation of an indeterminate operation. Holds the index of its group of identical
+    /// operations.
     Crash(u32),
-    /// The point after which no operation needs the value that crashed operations of this kind
-    /// write.
+    /// The point after which nothing can observe the value that this group of identical
+    /// indeterminate operations writes. The search then stops tracking the group.
     Retire(u32),
 }
 
-/// A group of crashed operations with the same action.
+/// A group of identical indeterminate operations, which the search treats as interchangeable.
 #[derive(Debug)]
 pub(super) struct CrashedKind {
     pub(super) action: Action,
@@ -36,14 +37,16 @@ pub(super) struct CrashedKind {
     pub(super) counter: Counter,
 }
 
-/// Lookahead for one value, over the operations that have not been invoked yet.
+/// The next uses of one register value by operations that have not been invoked yet, as history
+/// positions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lookahead {
-    /// The earliest return among the non-crashed operations that need the value.
+    /// The earliest completion among the future operations that read or expect the value, not
+    /// counting indeterminate ones.
     pub(super) need: u32,
-    /// The next invocation of an operation that needs the value.
+    /// The next invocation of an operation that reads or expects the value.
     pub(super) observer: u32,
-    /// The next invocation of a mutator that writes the value.
+    /// The next invocation of a write or compare-and-set that writes the value.
     pub(super) source: u32,
 }
 
@@ -51,32 +54,34 @@ impl Lookahead {
     const NOTHING: Lookahead = Lookahead { need: NEVER, observer: NEVER, source: NEVER };
 }
 
-/// The operations of one part, preprocessed for the search.
+/// The history of one register, preprocessed for the linearizability search.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) events: Vec<Event>,
-    /// The action of each operation, by index.
+    /// Each operation's function and values, by operation index.
     pub(super) actions: Vec<Action>,
-    /// The invocation rank and the return rank of each operation.
+    /// The history positions of each operation's invocation and completion.
     pub(super) calls: Vec<u32>,
     pub(super) returns: Vec<u32>,
-    /// The slot of each non-crashed operation, or the kind of each crashed one.
+    /// For each completed operation, its bit index in the sets of pending operations. For each
+    /// indeterminate operation, the index of its group in `kinds`.
     pub(super) places: Vec<u32>,
     pub(super) kinds: Vec<CrashedKind>,
-    /// Kinds of crashed mutators by the value that they write, and kinds of crashed
-    /// compare-and-sets by the value that they expect.
+    /// Groups of indeterminate operations (indices into `kinds`), by value. `crashed_sources` lists
+    /// the groups that write each value, and `crashed_cas` the compare-and-sets that expect it.
     pub(super) crashed_sources: Vec<Vec<u32>>,
     pub(super) crashed_cas: Vec<Vec<u32>>,
-    /// The initial lookahead of each value, and for each operation the lookahead of its values once
-    /// it is invoked.
+    /// The next uses of each value at the start of the history. `ahead` holds, for each operation,
+    /// the next uses of its values after its invocation.
     pub(super) initial_lookahead: Vec<Lookahead>,
     pub(super) ahead: Vec<Lookahead>,
-    /// The first invocation of a failed compare-and-set.
+    /// The history position at which the first failed compare-and-set is invoked.
     pub(super) mismatch: u32,
-    /// For each write, the rank from which it cannot be observed: the earliest return among the
-    /// mutators invoked after it returned.
+    /// For each write, the history position by which it has definitely been overwritten: the
+    /// earliest completion among the updates invoked after the write completed.
     pub(super) overwritten: Vec<u32>,
-    /// For each value, the rank of the last return that needs it.
+    /// For each value, the history position of the last completion of an operation that could
+    /// observe the value.
     pub(super) last_needs: Vec<u32>,
     pub(super) values: Values,
     pub(super) widths: Widths,
@@ -95,8 +100,8 @@ impl Plan {
         as_register: impl Fn(&O) -> Option<RegisterOperation>,
         meter: &mut Meter<'_>,
     ) -> Result<Option<Plan>, Resource> {
-        // Per operation: two events (temporarily with their ranks), an action, two ranks and a
-        // lookahead.
+        // Reserve memory for each operation: two events with their sort keys, the operation itself,
+        // its invocation and completion, and the next uses of its values.
         meter.reserve(calls.len() * 96)?;
         let mut values = Values::default();
         values.number(start);
@@ -105,7 +110,8 @@ impl Plan {
             let Some(operation) = as_register(&call.operation) else { return Ok(None) };
             actions.push(values.action(operation));
         }
-        // Per value: its ID, its lookahead, its last need and its lists of crashed operations.
+        // Reserve memory for each value: its ID, its next and last uses, and its lists of
+        // indeterminate operations.
         meter.reserve(values.len() * 96)?;
         let returns: Vec<u32> = calls.iter().map(|call| call.ret).collect();
         let of = |is_crashed: bool| {
@@ -138,18 +144,20 @@ impl Plan {
         Ok(Some(plan))
     }
 
-    /// Returns `true` if the crashed mutator `op` could affect the verdict.
+    /// Returns `true` if the indeterminate update `op` could affect the verdict, because some
+    /// operation could observe its value.
     fn is_needed<O>(&self, op: u32, calls: &[Call<O>]) -> bool {
         let action = self.actions[op as usize];
         action.produces().is_some_and(|value| self.last_need(value) > calls[op as usize].call)
     }
 
-    /// Returns the rank of the last return that needs `value`.
+    /// Returns the history position of the last completion of an operation that could observe
+    /// `value`.
     pub(super) fn last_need(&self, value: u32) -> u32 {
         self.last_needs[value as usize]
     }
 
-    /// Returns the operation that completes at `rank`.
+    /// Returns the operation that completes at the history position `rank`.
     pub(super) fn returning(&self, rank: u32) -> Option<u32> {
         let op = self.returns.iter().position(|&ret| ret == rank && ret != NEVER);
         op.map(|op| op as u32)
@@ -159,7 +167,7 @@ impl Plan {
         self.returns[op as usize] == NEVER
     }
 
-    /// Groups the crashed operations by action, omitting those that cannot affect the verdict.
+    /// Groups identical indeterminate operations, omitting those that cannot affect the verdict.
     fn group_crashed<O>(&mut self, calls: &[Call<O>]) {
         let mut numbers: FxHashMap<Action, u32> = FxHashMap::default();
         for op in 0..calls.len() as u32 {
@@ -187,7 +195,8 @@ impl Plan {
         }
     }
 
-    /// Computes the lookahead of each value, scanning the operations backwards.
+    /// Computes when each value is next read and written after each invocation, scanning the
+    /// operations backwards.
     fn compute_lookahead<O>(&mut self, calls: &[Call<O>]) {
         for op in (0..calls.len() as u32).rev() {
             let (action, index) = (self.actions[op as usize], op as usize);
@@ -213,7 +222,8 @@ impl Plan {
         }
     }
 
-    /// Computes `overwritten`, scanning the events backwards.
+    /// Computes the point by which each write has definitely been overwritten, scanning the events
+    /// backwards.
     fn compute_overwritten(&mut self) {
         let mut first = NEVER;
         for &event in self.events.iter().rev() {
@@ -227,8 +237,8 @@ impl Plan {
         }
     }
 
-    /// Builds the timeline, and assigns slots and counters to operations for as long as they need
-    /// them.
+    /// Builds the list of events. Also assigns a bit index to each completed operation, and a
+    /// counter to each group of indeterminate ones. Both are reused once they are free.
     fn build_timeline<O>(&mut self, calls: &[Call<O>]) {
         let mut points: Vec<(u32, Event)> = Vec::with_capacity(2 * calls.len());
         for (call, op) in calls.iter().zip(0..) {
@@ -250,7 +260,8 @@ impl Plan {
                 points.push((self.last_need(value), Event::Retire(number)));
             }
         }
-        // The sort must be stable, so that a kind retires after the last return that needs it.
+        // The sort must be stable, so that a `Retire` event stays after the completion with the
+        // same history position.
         points.sort_by_key(|&(rank, _)| rank);
         let (mut free, mut used) = (Vec::new(), 0);
         let (mut layout, mut invoked) = (Layout::default(), vec![0; self.kinds.len()]);

@@ -1,18 +1,20 @@
-//! The lazy engine's depth-first search.
+//! The depth-first search for a linearization of a register's history.
 //!
-//! A configuration consists of the register's value, two bit sets over the pending non-crashed
-//! operations, and a count of used crashed operations per kind. The bit sets are:
+//! A search configuration consists of the register's value, two bit sets over the pending
+//! operations that will complete, and a counter for each group of identical indeterminate
+//! operations. The counter holds how many of them have taken effect. The bit sets are:
 //!
-//! - *free*: operations that may return. These are reads and failed compare-and-sets that the value
-//!   has satisfied, writes and compare-and-sets that have taken effect, and writes that could have
-//!   been linearized unobserved since their invocation (just before another write, or while the
-//!   register already held their value).
-//! - *used*: mutators that have taken effect and cannot do so again. A write that is free but not
-//!   used may still take effect observably.
+//! - operations that *may return*. These are reads and failed compare-and-sets that the value has
+//!   matched, writes and compare-and-sets that have taken effect, and writes that could have been
+//!   linearized unobserved since their invocation (just before another write, or while the register
+//!   already held their value).
+//! - updates that *have taken effect*, and cannot do so again. A write that may return but is not
+//!   in this set can still take effect observably.
 //!
-//! The search branches at the return of an operation that is not free, and at the return of a free
-//! write that could still be observed. The options are to return as absorbed, to take effect now,
-//! or to let another pending operation take effect first ([`moves`](super::moves)).
+//! The search branches at the return of an operation that may not return yet, and at the return of
+//! a write that could still be observed. The options are to treat the write as unobserved, to apply
+//! the operation now, or to apply another pending operation first
+//! ([`move_generation`](super::move_generation)).
 
 use super::action::Action;
 use super::antichain::{Antichains, Entry, Inserted};
@@ -22,7 +24,8 @@ use super::window::Window;
 use super::{bit, ones};
 use crate::linearizability::budget::{Budget, Meter, Resource};
 
-/// A mutator `op` that takes effect just before the event at timeline position `at`.
+/// A write or compare-and-set `op` that the search linearized just before the event with index
+/// `at`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Taken {
     pub(super) at: u32,
@@ -32,94 +35,101 @@ pub(super) struct Taken {
 /// The status of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// A valid order up to the horizon was found.
+    /// A linearization of all events before the search's end position was found.
     Found,
-    /// No valid order reaches the horizon.
+    /// The events before the search's end position are not linearizable.
     Refuted,
     /// The search used up its steps without a result, and can be resumed.
     Paused,
 }
 
-/// The number of times that a crashed operation may take effect.
+/// How often the search lets one indeterminate operation take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Crashed {
     /// At most once, as linearizability requires.
     Once,
-    /// Any number of times after its invocation. This allows more orders, so it can only prove violations.
+    /// Any number of times after its invocation. This relaxation allows more orders than
+    /// linearizability does, so it can prove a violation but not validity.
     Repeatedly,
 }
 
-/// A configuration on the current search path.
+/// A stack frame of the depth-first search: a point at which it chooses which update to linearize
+/// next.
 #[derive(Debug)]
 struct Frame {
-    /// Timeline position of the return at which this frame branches.
+    /// Index of the completion event at which this frame branches.
     at: u32,
     value: u32,
-    /// Number of mutators that have taken effect.
+    /// Number of writes and compare-and-sets that the search had linearized when this frame was
+    /// created.
     taken: u32,
-    /// Offset of this frame's candidates in the shared stack.
+    /// Offset in `Search::candidates` at which this frame's untried operations start.
     candidates: u32,
     stage: Stage,
-    /// This configuration's entry in the memo table.
+    /// This frame's entry in the memo table.
     entry: Entry,
-    /// The rank of the return.
+    /// The history position of the completion at which this frame branches.
     ret: u32,
-    /// Whether this frame tries every move. If not, an earlier frame with no more constraints tries
-    /// the omitted ones.
+    /// Whether this frame tries every possible move. If not, it skips treating the returning write
+    /// as unobserved, because an earlier frame has already tried that.
     is_complete: bool,
 }
 
-/// The kind of move that a frame tries next.
+/// The kind of move that a stack frame of the search tries next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Absorb the returning write.
+    /// Treat the write that is about to return as overwritten before anything observed it.
     Absorb,
-    /// Apply mutators, which have not been listed yet.
+    /// Linearize a pending update. The candidates have not been pushed on the candidate stack yet.
     Take,
-    /// The remaining mutators to try are on the candidate stack.
+    /// The remaining updates to try are on the candidate stack.
     Listed,
 }
 
-/// A move at the return of an operation.
+/// A choice that the search can make when an operation is about to return.
 #[derive(Clone, Copy, Debug)]
 enum Move {
-    /// The returning write is absorbed: it returns without any observable effect.
+    /// The write that is about to return is treated as having had no observable effect.
     Absorb,
-    /// This mutator takes effect.
+    /// The write or compare-and-set with this index is linearized.
     Take(u32),
 }
 
-/// A resumable search along the timeline.
+/// A search for a linearization of a register's history, which can be paused and resumed.
 #[derive(Debug)]
 pub(super) struct Search<'a> {
     pub(super) plan: &'a Plan,
     pub(super) window: Window,
-    /// Only returns before this rank need to be linearized.
+    /// The history position at which the search ends. Only operations that complete before it need
+    /// to be linearized.
     pub(super) horizon: u32,
     known: Antichains,
     meter: Meter<'a>,
-    /// The starting position, the starting values still to try, and the starting configuration.
+    /// Where the search starts: the index of the first event (`from`), the register values still to
+    /// try there (`roots`), and the initial bit sets and counters (`root`).
     from: usize,
     roots: Vec<u32>,
     root: Vec<u64>,
     crashed: Crashed,
     frames: Vec<Frame>,
-    /// The frames' saved configurations, concatenated.
+    /// One saved copy of `current` per stack frame, concatenated, for backtracking.
     saved: Vec<u64>,
-    /// For each frame, the constraints that caused its branches to fail: operations that were not
-    /// free, operations that were used, and exhausted counters.
+    /// Each stack frame's conflict set, concatenated. It holds the constraints that made the
+    /// frame's branches fail: operations that could not return yet, operations that had already
+    /// taken effect, and used-up groups of indeterminate operations.
     blames: Vec<u64>,
     pub(super) candidates: Vec<u32>,
-    /// The mutators that have taken effect so far, in order.
+    /// The writes and compare-and-sets linearized so far, in order.
     taken: Vec<Taken>,
-    /// The current value, and the rest of the current configuration: the free set, the used set and
-    /// the counters.
+    /// The register's current value. `current` holds the rest of the search configuration: the bit
+    /// sets of operations that may return and that have taken effect, and the counters of
+    /// indeterminate operations.
     pub(super) value: u32,
     pub(super) current: Vec<u64>,
-    /// Position of the furthest return at which the search had to branch.
+    /// Index of the latest completion event at which the search had to branch.
     reached: usize,
-    /// Rank of the furthest return that lookahead showed to be impossible before the search reached
-    /// it.
+    /// The history position of the latest completion that was found to be impossible before the
+    /// search reached it, because nothing could write the required value in time.
     pub(super) failing_return: u32,
     steps: u64,
 }
@@ -130,13 +140,13 @@ pub(super) struct Root {
     pub(super) window: Window,
     /// The values that the register may hold.
     pub(super) values: Vec<u32>,
-    /// The rest of the configuration.
+    /// The initial bit sets of pending operations, and the counters of indeterminate ones.
     pub(super) configuration: Vec<u64>,
     pub(super) crashed: Crashed,
 }
 
 impl Root {
-    /// Returns the root at the start of the timeline.
+    /// Returns the starting point for a search of the whole history.
     pub(super) fn beginning(plan: &Plan) -> Self {
         let configuration = vec![0; plan.widths.total()];
         Root {
@@ -149,7 +159,7 @@ impl Root {
 }
 
 impl<'a> Search<'a> {
-    /// Creates a search for an order that gets past all returns before `horizon`.
+    /// Creates a search for a linearization of the events before the history position `horizon`.
     pub(super) fn new(
         plan: &'a Plan,
         horizon: u32,
@@ -182,12 +192,13 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Returns the mutators of the order that was found.
+    /// Returns the writes and compare-and-sets that the search linearized explicitly, in order.
     pub(super) fn chosen_mutators(&self) -> &[Taken] {
         &self.taken
     }
 
-    /// Returns the position and the rank of the furthest return reached, or zeros if there is none.
+    /// Returns the event index and the history position of the latest completion that the search
+    /// reached, or zeros if there is none.
     pub(super) fn reached(&self) -> (usize, u32) {
         match self.plan.events.get(self.reached) {
             Some(&Event::Return(op)) => (self.reached, self.plan.returns[op as usize]),
@@ -195,8 +206,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the rank of a return that no valid order gets past. Only meaningful after
-    /// [`Progress::Refuted`].
+    /// Returns the history position of a completion by which the history is certainly not
+    /// linearizable. Only meaningful after the search has returned [`SearchStatus::Refuted`].
     pub(super) fn end(&self) -> u32 {
         self.failing_return.max(self.reached().1)
     }
@@ -226,7 +237,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Restarts from the root with `value`. Returns `true` on reaching the horizon.
+    /// Restarts the search from its first event, with `value` in the register. Returns `true` if
+    /// that reaches the end without branching.
     fn begin(&mut self, value: u32) -> Result<bool, Resource> {
         self.window.rewind(self.from, self.plan);
         self.value = value;
@@ -235,7 +247,8 @@ impl<'a> Search<'a> {
         self.advance(true)
     }
 
-    /// Pops the top frame, and generalises its memo entry using the blamed constraints.
+    /// Pops the top frame after all its branches failed, and generalises its memo entry to the
+    /// constraints that caused the failure.
     fn pop_frame(&mut self) -> bool {
         let Some(frame) = self.frames.pop() else { return false };
         let base = self.frames.len() * self.current.len();
@@ -249,8 +262,8 @@ impl<'a> Search<'a> {
         false
     }
 
-    /// Adds the constraints in `blame` to the top frame's blame, for the operations that were
-    /// pending in that frame.
+    /// Adds the constraints in `blame` to the top frame's conflict set, ignoring operations that
+    /// were not yet pending in that frame.
     fn blame(&mut self, blame: &[u64]) {
         let slots = self.plan.widths.slots;
         for (word, &bits) in blame.iter().enumerate() {
@@ -266,7 +279,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Blames the failure on the operations in `bits` not being free.
+    /// Records in the top frame's conflict set that a move failed because the operations in `bits`
+    /// may not return yet.
     pub(super) fn blame_waiting(&mut self, word: usize, bits: u64) {
         let bits = self.pending_at_top_frame(word, bits);
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
@@ -274,7 +288,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Blames the failure on the operations in `bits` being used.
+    /// Records in the top frame's conflict set that a move failed because the operations in `bits`
+    /// have already taken effect.
     pub(super) fn blame_used(&mut self, word: usize, bits: u64) {
         let bits = self.pending_at_top_frame(word, bits);
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
@@ -282,7 +297,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Blames the failure on there being no unused crashed operation of `kind`.
+    /// Records in the top frame's conflict set that a move failed because all invoked indeterminate
+    /// operations in group `kind` have already taken effect.
     pub(super) fn blame_spent(&mut self, kind: u32) {
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             let spent = base + 2 * self.plan.widths.slots;
@@ -290,7 +306,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the subset of `bits` that was already pending at the top frame.
+    /// Returns the operations in the bit set `bits` that were already pending when the top frame
+    /// was created.
     fn pending_at_top_frame(&self, word: usize, bits: u64) -> u64 {
         let Some(frame) = self.frames.last() else { return 0 };
         let known = |&slot: &u32| self.plan.calls[self.window.owner(slot) as usize] < frame.ret;
@@ -298,8 +315,8 @@ impl<'a> Search<'a> {
         known.map(|slot| bit(slot).1).sum()
     }
 
-    /// Makes a move from the top frame, which is at position `at`. Returns `true` on reaching the
-    /// horizon.
+    /// Backtracks to the top frame, which is at the event `at`, and makes the move `next`. Returns
+    /// `true` if the search then reaches its end.
     fn make_move(&mut self, next: Move, at: usize) -> Result<bool, Resource> {
         self.restore();
         let Event::Return(returning) = self.plan.events[at] else { return Ok(false) };
@@ -310,8 +327,8 @@ impl<'a> Search<'a> {
                 Ok(self.is_still_obtainable(lost) && self.advance(true)?)
             }
             Move::Take(op) => {
-                // If the write could be absorbed before this step, there is no need to try
-                // absorbing it afterwards.
+                // If the returning write could already be treated as unobserved, this frame has
+                // tried that. The next frame need not try it again.
                 let was_free = self.is_free(returning);
                 let lost = Some(self.value);
                 self.take(op);
@@ -320,9 +337,10 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Advances over events that need no decision. Returns `true` on reaching the horizon.
-    /// Otherwise it has pushed a frame, or the configuration is a dead end or dominated.
-    /// `may_absorb` applies only to the next event.
+    /// Advances over events until the search must branch, and pushes a frame there. Stops early at
+    /// a dead end, or if the memo table covers the configuration. Returns `true` if the search has
+    /// reached its end. If `may_absorb` is `false`, a write that returns at the very next event is
+    /// not tried as unobserved.
     fn advance(&mut self, mut may_absorb: bool) -> Result<bool, Resource> {
         while let Some(&event) = self.plan.events.get(self.window.at()) {
             match event {
@@ -357,7 +375,7 @@ impl<'a> Search<'a> {
         Ok(true)
     }
 
-    /// Advances past the return of `op`, and clears its slot.
+    /// Advances past the completion of `op`, and clears its bits for reuse.
     fn pass_return(&mut self, op: u32) {
         let (word, bit) = bit(self.plan.places[op as usize]);
         self.current[word] &= !bit;
@@ -365,7 +383,8 @@ impl<'a> Search<'a> {
         self.window.forward(self.plan);
     }
 
-    /// Returns `true` if `op` may return.
+    /// Returns `true` if `op` may return now: it is linearized, or is a write that could have been
+    /// overwritten unobserved.
     pub(super) fn is_free(&self, op: u32) -> bool {
         let (word, bit) = bit(self.plan.places[op as usize]);
         self.current[word] & bit != 0
@@ -378,14 +397,15 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns `true` if the non-crashed mutator `op` has taken effect.
+    /// Returns `true` if the write or compare-and-set `op` has taken effect. `op` must not be
+    /// indeterminate.
     pub(super) fn is_used(&self, op: u32) -> bool {
         let (word, bit) = bit(self.plan.places[op as usize]);
         self.current[self.plan.widths.slots + word] & bit != 0
     }
 
-    /// Pushes a frame for the current configuration, just before the return of `op`, unless a
-    /// visited configuration dominates it.
+    /// Pushes a stack frame just before the completion of `op`, unless the memo table shows that
+    /// the current search configuration need not be explored.
     fn push_frame(&mut self, op: u32, may_absorb: bool) -> Result<(), Resource> {
         let at = self.window.at();
         self.reached = self.reached.max(at);
@@ -420,8 +440,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Blames the constraints of the dominating `entry`: without one of them, the current
-    /// configuration would not have been pruned.
+    /// Adds the constraints of the memo `entry` that pruned the current configuration to the top
+    /// frame's conflict set. They are the reason why this branch fails.
     fn blame_covering(&mut self, entry: Entry) {
         let slots = self.plan.widths.slots;
         let mut blame = self.known.get(entry).to_vec();
@@ -454,7 +474,8 @@ impl<'a> Search<'a> {
         next.map(Move::Take)
     }
 
-    /// Restores the configuration of the top frame.
+    /// Backtracks to the top frame: restores its event index, register value and linearized
+    /// operations.
     fn restore(&mut self) {
         if let Some(frame) = self.frames.last() {
             self.window.rewind(frame.at as usize, self.plan);
@@ -465,7 +486,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Applies the mutator `op` to the current configuration.
+    /// Linearizes the write or compare-and-set `op`, and marks the pending operations that may
+    /// return as a result.
     fn take(&mut self, op: u32) {
         let action = self.plan.actions[op as usize];
         let Some(value) = action.apply(self.value) else { return };

@@ -1,19 +1,21 @@
-//! Combines searches into a verdict.
+//! Runs the register search, and finds the first completion at which the history stops being
+//! linearizable.
 //!
 //! If a valid order exists, the search usually finds it quickly. To prove that none exists, it
 //! would have to try everything from the start of the history, although most violations are local.
-//! So a slow search is paused, and the events around the furthest return that it reached are
-//! searched in isolation. That search starts at an earlier position with every value that could
-//! matter, and with every pending operation free to return and to take effect. If even this relaxed
-//! search cannot get past some return, no valid order can.
+//! So a slow search is paused, and a *relaxed* search starts shortly before the furthest completion
+//! reached. The relaxed search starts with every register value that could matter, and lets every
+//! pending operation either return or take effect. If even that finds no order, the history is not
+//! linearizable.
 //!
-//! Even a short suffix has exponentially many ways to use the crashed operations invoked before it.
-//! So it is first searched with crashed operations that may take effect any number of times, which
-//! needs no counters. Only a violation that depends on their number needs the exact search.
+//! Even a short stretch of the history has exponentially many ways to use the indeterminate
+//! operations invoked before it. So the relaxed search first lets those take effect any number of
+//! times, which needs no counters. Only a violation that depends on their number needs exact
+//! counting.
 //!
-//! Both kinds of search only bound the first return that no valid order gets past. It is no earlier
-//! than the furthest return reached, and no later than the furthest return at which a branch
-//! failed. A binary search over the horizon narrows this range.
+//! Both kinds of search only give bounds on the first non-linearizable completion. It is no earlier
+//! than the furthest completion reached, and no later than the furthest completion at which a
+//! branch failed. A binary search over the length of the checked prefix narrows this range.
 
 use std::iter::successors;
 
@@ -29,13 +31,14 @@ use crate::history::{NEVER, ValueId};
 use crate::linearizability::Outcome;
 use crate::linearizability::budget::{Budget, Resource};
 
-/// Tuning for when the search is first paused, and for the length of the first suffix that is then
-/// searched.
+/// Settings for when to pause the search of the whole history, and look for a violation in the most
+/// recent events instead.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tuning {
-    /// Search steps per event before the first pause.
+    /// Search steps allowed per event before the search of the whole history is first paused.
     pub(super) steps: u64,
-    /// Number of events before the furthest return at which the first suffix starts.
+    /// Number of recent events that are first searched on their own, counted back from where the
+    /// paused search got stuck.
     pub(super) reach: usize,
 }
 
@@ -45,23 +48,26 @@ impl Default for Tuning {
     }
 }
 
-/// The result of searching up to a horizon.
+/// The result of searching for a linearization of a prefix of the history.
 enum HorizonResult {
-    /// A valid order up to the horizon.
+    /// A linearization of the prefix, as operation indices.
     Order(Vec<u32>),
-    /// No valid order exists. The first return that none gets past has a rank in `lower..=upper`.
+    /// The prefix is not linearizable. The first completion that makes it so has a history position
+    /// in `lower..=upper`.
     None { lower: u32, upper: u32 },
 }
 
-/// The limit that was hit, and the rank of the furthest return reached.
+/// The limit that stopped the search, and the history position of the latest completion that it
+/// reached.
 #[derive(Debug)]
 pub(super) struct Exhausted {
     pub(super) resource: Resource,
     pub(super) reached: u32,
 }
 
-/// Checks the plan's operations, and for a violation finds the first return that no valid order
-/// gets past. Reports a later return if the budget runs out while narrowing it down.
+/// Checks a register's history for linearizability. For a violation, finds the first completion at
+/// which the history stops being linearizable. If the budget runs out while narrowing that down,
+/// reports a later completion.
 pub(super) fn solve(
     plan: &Plan,
     tuning: Tuning,
@@ -71,7 +77,8 @@ pub(super) fn solve(
         HorizonResult::Order(order) => return Ok(Outcome::Linearizable(order)),
         HorizonResult::None { lower, upper } => (lower, upper),
     };
-    // The upper bound is usually the answer, so try it first.
+    // Binary search for the first non-linearizable completion. It is usually at the upper bound, so
+    // try that first.
     let mut horizon = upper;
     while lower < upper {
         match find(plan, horizon, tuning, budget) {
@@ -79,16 +86,17 @@ pub(super) fn solve(
             Ok(HorizonResult::None { lower: new_lower, upper: new_upper }) => {
                 (lower, upper) = (lower.max(new_lower), new_upper);
             }
-            // The violation is already proved, so report the best bound so far.
+            // The violation is already proved, so report the earliest non-linearizable completion
+            // found so far.
             Err(Exhausted { .. }) => break,
         }
         horizon = upper - upper.saturating_sub(lower) / 2;
     }
-    let stuck = plan.returning(upper).expect("the upper bound is the rank of a return");
+    let stuck = plan.returning(upper).expect("an operation completes at the upper bound");
     Ok(Outcome::Violation { stuck, states: Vec::new() })
 }
 
-/// Searches for a valid order of the events before `horizon`.
+/// Searches for a linearization of the events before the history position `horizon`.
 fn find(
     plan: &Plan,
     horizon: u32,
@@ -99,7 +107,9 @@ fn find(
     let mut search =
         Search::new(plan, horizon, Root::beginning, budget).map_err(exhausted_at_start)?;
     let mut effort = tuning.steps * plan.events.len() as u64;
-    // With repeated crashed operations, searches from this event on are known to reach the horizon, or add nothing.
+    // Searches that let indeterminate operations repeat are skipped if they start at or after this
+    // event. Either one from here has already found an order, or there are no indeterminate
+    // operations to repeat.
     let mut passes_from = if plan.kinds.is_empty() { 0 } else { usize::MAX };
     loop {
         let progress = search.run(effort);
@@ -122,7 +132,8 @@ fn find(
                 match search_from(from, Crashed::Repeatedly)? {
                     (Progress::Refuted, upper) => return Ok(HorizonResult::None { lower, upper }),
                     (Progress::Found, _) => passes_from = from,
-                    // An earlier start would take longer still.
+                    // This search ran out of steps, and one that starts earlier would need even
+                    // more.
                     (Progress::Paused, _) => break,
                 }
             }
@@ -136,8 +147,9 @@ fn find(
     }
 }
 
-/// Searches from the event `from` to `horizon`, for about `effort` steps. If the result is [`Progress::Refuted`], no
-/// order of the whole history passes the return whose rank comes with it.
+/// Runs a relaxed search from the event `from` to the history position `horizon`, for about
+/// `effort` steps. Returns its status and a history position. If the status is
+/// [`SearchStatus::Refuted`], the whole history is not linearizable by that position.
 pub(super) fn search_suffix(
     plan: &Plan,
     from: usize,
@@ -150,8 +162,8 @@ pub(super) fn search_suffix(
     Ok((search.run(effort)?, search.end()))
 }
 
-/// Returns a root at position `from` that allows at least every continuation that a search from the
-/// start would allow.
+/// Returns a starting point for a search that begins at the event `from`. It assumes nothing about
+/// earlier events, so it allows every continuation that a search of the whole history would.
 fn relaxed(plan: &Plan, from: usize, crashed: Crashed) -> Root {
     let mut window = Window::new(plan);
     let mut pending = FxHashSet::default();
@@ -176,9 +188,10 @@ fn relaxed(plan: &Plan, from: usize, crashed: Crashed) -> Root {
     Root { window, values, configuration, crashed }
 }
 
-/// Returns the values that pending or soon-invoked operations can distinguish, plus one
-/// representative of all other values. Once a mutator invoked after `from` has returned, the
-/// starting value cannot be observed.
+/// Returns the register values that a search starting at the event `from` must try: those that
+/// pending or soon-invoked operations mention, plus one representative of all others. Later
+/// operations do not matter, because the starting value is gone once an update invoked after `from`
+/// has completed.
 fn values_that_matter(plan: &Plan, from: usize, pending: impl Iterator<Item = u32>) -> Vec<u32> {
     let mut mentioned = vec![false; plan.values.len()];
     let mut mention = |op: u32| {

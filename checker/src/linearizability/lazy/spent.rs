@@ -1,15 +1,16 @@
-//! Packed counters for the number of crashed operations of each kind that a configuration has used.
+//! Bit-packed counters. Each counts how many of a group of identical indeterminate operations have
+//! taken effect in a search configuration.
 //!
-//! Each counter has a spare bit above it, which is never set. This allows comparing all counters in
+//! Each counter has a guard bit above it, which is never set. This allows comparing all counters in
 //! a word with one subtraction (Lamport, "Multiple byte processing with full-word instructions",
-//! CACM 1975). A counter lives from the first invocation of its kind to the last return that could
-//! need it. Its bits are then reused for another counter of the same width.
+//! CACM 1975). A counter lives from the first invocation in its group to the last completion that
+//! could observe the group's value. Its bits are then reused for another counter of the same width.
 
 use std::collections::BTreeMap;
 
 use super::WORD;
 
-/// The location of a counter within an array of words.
+/// The location of a bit-packed counter within an array of 64-bit words.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counter {
     word: u32,
@@ -43,11 +44,11 @@ impl Counter {
     }
 }
 
-/// Allocator for the locations of counters.
+/// Allocator that packs counters into 64-bit words.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     free: BTreeMap<u8, Vec<Counter>>,
-    /// The spare bits of each word.
+    /// For each word, a mask of the guard bits that separate its counters.
     spare: Vec<u64>,
     /// Number of bits allocated in the last word.
     taken: usize,
@@ -76,21 +77,24 @@ impl Layout {
         self.free.entry(counter.width).or_default().push(counter);
     }
 
-    /// Returns the spare bits of each word.
+    /// Returns, for each word, a mask of the guard bits that separate its counters.
     pub(super) fn into_spare_bits(self) -> Vec<u64> {
         self.spare
     }
 }
 
-/// Returns `true` if no counter in `fewer` exceeds the corresponding counter in `more`.
+/// Returns `true` if no counter in `fewer` exceeds the corresponding counter in `more`. `spare`
+/// holds the masks of the guard bits between counters.
 pub(super) fn is_within(fewer: &[u64], more: &[u64], spare: &[u64]) -> bool {
     let mut words = fewer.iter().zip(more).zip(spare);
     words.all(|((fewer, more), spare)| ((more | spare) - fewer) & spare == *spare)
 }
 
-/// Returns a mask with all bits of the non-zero counters in `word`.
+/// Returns a mask that covers every non-zero counter packed in `word`. `spare` is the mask of the
+/// guard bits between counters.
 pub(super) fn nonzero(word: u64, spare: u64) -> u64 {
-    // Subtracting 1 from every counter clears the spare bit of those that are 0.
+    // Set the guard bit above each counter, and subtract 1 from every counter. A counter that is 0
+    // borrows from its guard bit, which clears that bit.
     let mut left = (word | spare).wrapping_sub(spare << 1 | 1) & spare;
     let mut bits = 0;
     while left != 0 {
@@ -108,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_compare_one_by_one() {
+    fn packed_comparison_agrees_with_comparing_each_counter() {
         let mut layout = Layout::default();
         let maximum = [1, 3, 1_000, u32::MAX, 7, 1];
         let counters = maximum.map(|maximum| layout.allocate(maximum));
@@ -153,7 +157,7 @@ mod tests {
         let first = layout.allocate(1);
         assert_ne!(layout.allocate(1), first);
         layout.release(first);
-        assert_ne!(layout.allocate(2), first, "another width");
+        assert_ne!(layout.allocate(2), first, "a wider counter must not reuse the location");
         assert_eq!(layout.allocate(1), first);
     }
 }

@@ -1,5 +1,5 @@
-//! Tests the engine against the definition of linearizability. Some cases pause the search very
-//! early, so that suffix searches run even on small histories.
+//! Tests the register search against a naive reference implementation. Some cases pause the search
+//! very early, so that the relaxed searches of recent events run even on small histories.
 
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
@@ -33,8 +33,8 @@ fn step(state: ValueId, operation: RegisterOperation) -> Option<ValueId> {
     }
 }
 
-/// Returns `true` if `calls` is linearizable, by visiting each pair of linearized subset and value
-/// once.
+/// Reference implementation: returns `true` if `calls` is linearizable, by exploring every
+/// combination of linearized operations and register value.
 fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
     let completed = (0..calls.len()).filter(|&index| calls[index].ret != NEVER);
     let goal: u32 = completed.map(|index| 1 << index).sum();
@@ -56,7 +56,8 @@ fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
     false
 }
 
-/// Returns the first operation whose return no valid order gets past.
+/// Returns the first operation whose completion makes the history non-linearizable, if there is
+/// one.
 fn first_bad(calls: &Calls) -> Option<u32> {
     let mut returns: Vec<u32> = (0..calls.len() as u32).collect();
     returns.retain(|&index| calls[index as usize].ret != NEVER);
@@ -218,7 +219,7 @@ fn shape(rng: &mut ChaCha8Rng) -> Shape {
 }
 
 #[test]
-fn the_search_agrees_with_the_definition() {
+fn the_search_agrees_with_the_reference_implementation() {
     let mut valid = 0;
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -231,7 +232,7 @@ fn the_search_agrees_with_the_definition() {
         let context = format!("seed {seed} of {shape:?} with {tuning:?}");
         valid += u64::from(check_against_oracle(&calls, tuning, &context));
     }
-    assert!(valid > CASES / 10 && valid < CASES - CASES / 10, "one-sided: {valid} of {CASES}");
+    assert!(valid > CASES / 10 && valid < CASES - CASES / 10, "{valid} of {CASES} are valid: too unbalanced");
 }
 
 fn plan(calls: &Calls) -> Plan {
@@ -240,7 +241,7 @@ fn plan(calls: &Calls) -> Plan {
 }
 
 #[test]
-fn a_suffix_refutes_only_what_the_definition_refutes() {
+fn a_relaxed_search_reports_only_real_violations() {
     let (mut refuted, mut only_by_counting) = (0, 0);
     for seed in 0..CASES / 2 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);

@@ -1,10 +1,12 @@
-//! The operations that are pending at one timeline position, indexed by action and value.
+//! A cursor into a register's events that tracks the pending operations, indexed by function and
+//! value.
 
 use super::action::Action;
 use super::plan::{Event, Lookahead, Plan};
 use super::{WORD, bit};
 
-/// Slots of the pending, non-crashed operations on one value.
+/// Bit sets of the pending operations that involve one register value. Indeterminate operations are
+/// not included.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pending {
     /// Reads of the value.
@@ -15,12 +17,12 @@ pub(super) struct Pending {
     pub(super) writes: u64,
     /// Successful compare-and-sets that expect the value.
     pub(super) cas: u64,
-    /// Mutators that write the value.
+    /// Writes of the value, and successful compare-and-sets that write it.
     pub(super) sources: u64,
 }
 
-/// The operations that are pending at one timeline position. It can move in both directions, so
-/// backtracking needs no copies.
+/// A cursor into the list of events that tracks which operations are pending there. It can move in
+/// both directions, so backtracking needs no copies.
 #[derive(Debug)]
 pub(super) struct Window {
     at: usize,
@@ -28,12 +30,14 @@ pub(super) struct Window {
     owners: Vec<u32>,
     pending: Vec<u64>,
     by_value: Vec<Pending>,
-    /// Slots of all pending writes, and of all pending failed compare-and-sets.
+    /// Bit sets of all pending writes, and of all pending failed compare-and-sets.
     writes: Vec<u64>,
     mismatches: Vec<u64>,
-    /// Number of invoked crashed operations of each kind, or 0 once the kind is retired.
+    /// For each group of identical indeterminate operations, how many have been invoked. Reset to 0
+    /// once nothing can observe the group's value any more.
     invoked: Vec<u32>,
-    /// The current lookahead of each value.
+    /// For each register value, when operations that have not been invoked yet will next read or
+    /// write it.
     ahead: Vec<Lookahead>,
     next_mismatch: u32,
 }
@@ -55,60 +59,61 @@ impl Window {
         }
     }
 
-    /// Returns the size in bytes of the window's per-value tables.
+    /// Returns the memory that a cursor over `plan` needs for its per-value tables, in bytes.
     pub(super) fn size(plan: &Plan) -> usize {
         let value = size_of::<Lookahead>() + plan.widths.slots * size_of::<Pending>();
         plan.values.len() * value
     }
 
-    /// Returns the current position. All earlier events have been applied.
+    /// Returns the index of the next event. All earlier events have been applied.
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    /// Returns the operation that occupies `slot`.
+    /// Returns the pending operation that has the bit index `slot`.
     pub(super) fn owner(&self, slot: u32) -> u32 {
         self.owners[slot as usize]
     }
 
-    /// Returns one word of the set of occupied slots.
+    /// Returns one 64-bit word of the bit set of pending operations.
     pub(super) fn pending(&self, word: usize) -> u64 {
         self.pending[word]
     }
 
-    /// Returns one word of the sets of pending operations on `value`.
+    /// Returns one 64-bit word of each bit set of the pending operations that involve `value`.
     pub(super) fn of(&self, value: u32, word: usize) -> Pending {
         self.by_value[value as usize * self.words + word]
     }
 
-    /// Returns one word of the set of pending writes.
+    /// Returns one 64-bit word of the bit set of pending writes.
     pub(super) fn writes(&self, word: usize) -> u64 {
         self.writes[word]
     }
 
-    /// Returns one word of the set of pending failed compare-and-sets.
+    /// Returns one 64-bit word of the bit set of pending failed compare-and-sets.
     pub(super) fn mismatches(&self, word: usize) -> u64 {
         self.mismatches[word]
     }
 
-    /// Returns one word of the set of pending operations that `value` satisfies.
+    /// Returns one 64-bit word of the bit set of pending operations that are valid, and change
+    /// nothing, while the register holds `value`.
     pub(super) fn satisfied_by(&self, value: u32, word: usize) -> u64 {
         let current = self.of(value, word);
         current.reads | current.writes | self.mismatches[word] & !current.mismatches
     }
 
-    /// Returns the number of crashed operations of `kind` that have been invoked and may still be
-    /// needed.
+    /// Returns how many of the identical indeterminate operations in group `kind` have been
+    /// invoked, or 0 once nothing can observe their value any more.
     pub(super) fn invoked(&self, kind: u32) -> u32 {
         self.invoked[kind as usize]
     }
 
-    /// Returns the current lookahead of `value`.
+    /// Returns when operations that have not been invoked yet will next read or write `value`.
     pub(super) fn ahead(&self, value: u32) -> Lookahead {
         self.ahead[value as usize]
     }
 
-    /// Returns the rank of the next invocation of a failed compare-and-set.
+    /// Returns the history position of the next invocation of a compare-and-set that fails.
     pub(super) fn next_mismatch(&self) -> u32 {
         self.next_mismatch
     }
@@ -132,7 +137,7 @@ impl Window {
         self.at += 1;
     }
 
-    /// Moves back to the earlier position `at`.
+    /// Moves back to the earlier event with index `at`.
     pub(super) fn rewind(&mut self, at: usize, plan: &Plan) {
         while self.at > at {
             self.at -= 1;
@@ -155,7 +160,8 @@ impl Window {
         }
     }
 
-    /// Updates the lookahead when `op` is invoked.
+    /// Updates the next reads and writes of the values that `op` involves, as the cursor passes the
+    /// invocation of `op`.
     fn advance_lookahead(&mut self, op: u32, plan: &Plan) {
         let (action, then) = (plan.actions[op as usize], plan.ahead[op as usize]);
         if let Some(value) = action.needs() {
@@ -170,12 +176,13 @@ impl Window {
         }
     }
 
-    /// Restores the lookahead when the invocation of `op` is undone.
+    /// Restores the next reads and writes of the values that `op` involves, as the cursor moves
+    /// back over the invocation of `op`.
     fn rewind_lookahead(&mut self, op: u32, plan: &Plan) {
         let (action, call) = (plan.actions[op as usize], plan.calls[op as usize]);
         if let Some(value) = action.needs() {
             let ahead = &mut self.ahead[value as usize];
-            // A crashed operation returns at `NEVER`, so it does not change the minimum.
+            // An indeterminate operation completes at `NEVER`, so it does not change the minimum.
             ahead.need = ahead.need.min(plan.returns[op as usize]);
             ahead.observer = call;
         }
@@ -187,7 +194,7 @@ impl Window {
         }
     }
 
-    /// Toggles whether `op` is pending.
+    /// Adds `op` to the bit sets of pending operations, or removes it if it is already there.
     fn toggle_pending(&mut self, op: u32, plan: &Plan) {
         let (word, bit) = bit(plan.places[op as usize]);
         let words = self.words;

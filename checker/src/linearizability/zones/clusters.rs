@@ -1,4 +1,6 @@
-//! Clusters (all operations on one value), and chains of clusters.
+//! Groups a register's operations into *clusters*: the write of one value, and all reads of it.
+//! Clusters whose values directly replace each other, by compare-and-set or append, are joined into
+//! *chains*.
 
 use rustc_hash::FxHashMap;
 
@@ -8,16 +10,17 @@ use super::{Contradiction, ZoneError};
 use crate::history::NEVER;
 use crate::linearizability::budget::Meter;
 
-/// Sentinel for no value. It can share the initial value's slot, because no operation writes that
-/// value.
+/// Sentinel that means "no successor value". It can equal the initial value's index, because no
+/// operation writes that value.
 const NONE: u32 = START;
 
-/// The operations that wrote or observed one value.
+/// Summary of the operations that wrote or read one value.
 #[derive(Clone, Copy, Debug)]
 struct Cluster {
-    /// The first completion and the last invocation. After joining, the head of a chain holds those
-    /// of the whole chain. Once the chain is placed in the order, this holds the positions of the
-    /// writer and of the next reader instead.
+    /// Two numbers, whose meaning depends on the phase. At first they are the history positions of
+    /// the first completion and the last invocation on this value. If later values directly replace
+    /// this one, the range is then widened to cover them. Finally they are the indices in the
+    /// linearization of this value's write and of its next read.
     ends: [u32; 2],
     /// The number of operations in the low bits, and flags in the high bits.
     members: u32,
@@ -25,11 +28,13 @@ struct Cluster {
 
 impl Cluster {
     const EMPTY: Cluster = Cluster { ends: [NEVER, 0], members: 0 };
-    /// Flag: the value has a writer.
+    /// Flag: some operation writes the value.
     const HAS_WRITER: u32 = 1 << 31;
-    /// Flag: the writer replaced a specific other value.
+    /// Flag: the value was written by a compare-and-set or append, so it must directly follow one
+    /// specific other value.
     const LINKED: u32 = 1 << 30;
-    /// Flag: the cluster has been joined to a chain.
+    /// Flag: the value was reached by following compare-and-sets or appends from a plain write or
+    /// the initial value.
     const JOINED: u32 = 1 << 29;
     const COUNT: u32 = Self::JOINED - 1;
 
@@ -42,24 +47,25 @@ impl Cluster {
     }
 }
 
-/// The clusters of all values, by slot. Operations must be added in invocation order. Indeterminate
-/// ones complete at [`NEVER`].
+/// A summary of the operations on each value, by value index. Operations must be added in
+/// invocation order. Indeterminate ones complete at [`NEVER`].
 #[derive(Debug)]
 pub(super) struct Clusters {
     table: Vec<Cluster>,
-    /// For each value, the value that replaced it. Empty if no values are linked.
+    /// For each value, the value that directly replaced it by a compare-and-set or append. Empty if
+    /// there are no such operations.
     next: Vec<u32>,
     /// For each indeterminate compare-and-set, the value that it expects, keyed by the value that
     /// it writes.
     indeterminate: FxHashMap<u32, u32>,
-    /// A value that two operations both claim to have replaced.
+    /// A value that two different operations directly replaced, which is a violation.
     replaced_twice: Option<u32>,
-    /// The rank up to which the history is considered.
+    /// The history position at which the prefix being checked ends.
     horizon: u32,
 }
 
 impl Clusters {
-    /// Creates empty clusters for `slots` values.
+    /// Creates an empty table for `slots` values.
     pub(super) fn new(
         slots: usize,
         horizon: u32,
@@ -75,8 +81,8 @@ impl Clusters {
         })
     }
 
-    /// Records an operation that wrote the value in `slot`, or a completed operation that observed
-    /// it.
+    /// Records an operation that wrote the value with index `slot`, or a completed operation that
+    /// read it.
     #[inline]
     pub(super) fn record(
         &mut self,
@@ -87,8 +93,8 @@ impl Clusters {
     ) -> Result<(), ZoneError> {
         let cluster = &mut self.table[slot];
         let [first, _] = cluster.ends;
-        // A write is invalid if the value has another writer or is the initial one, or if a reader
-        // completed before the write was invoked.
+        // Reject a write if its value is not unique (it has another writer or is the initial
+        // value), or if a read of the value completed before the write was invoked.
         let is_invalid =
             cluster.has(Cluster::HAS_WRITER) | (first < call) | (slot == START as usize);
         if is_write & is_invalid {
@@ -109,7 +115,7 @@ impl Clusters {
         ZoneError::Contradiction(Contradiction { clusters: [slot as u32; 2], by: cluster.ends[0] })
     }
 
-    /// Records an operation that replaced the value `observed` with the value `written`.
+    /// Records a compare-and-set that replaced the value `observed` with the value `written`.
     pub(super) fn replace(
         &mut self,
         [observed, written]: [usize; 2],
@@ -119,7 +125,8 @@ impl Clusters {
     ) -> Result<(), ZoneError> {
         self.record(written, true, call, ret)?;
         if ret == NEVER {
-            // Two numbers and a control byte, at the average load.
+            // Reserve memory for one hash table entry: two numbers and a control byte, scaled by
+            // the average load factor.
             meter.reserve(2 * size_of::<[u32; 2]>())?;
             self.table[written].members |= Cluster::LINKED;
             self.indeterminate.insert(written as u32, observed as u32);
@@ -147,7 +154,8 @@ impl Clusters {
         Ok(())
     }
 
-    /// Returns `true` if the value has a writer that is not linked to a predecessor yet.
+    /// Returns `true` if some operation writes the value, and the value that it replaced has not
+    /// been recorded yet.
     pub(super) fn is_unlinked(&self, slot: u32) -> bool {
         let cluster = self.table[slot as usize];
         cluster.has(Cluster::HAS_WRITER) && !cluster.has(Cluster::LINKED)
@@ -158,7 +166,8 @@ impl Clusters {
         self.next.get(slot as usize).copied().unwrap_or(NONE)
     }
 
-    /// Returns `true` if the value must have been the state at some point.
+    /// Returns `true` if the register must have held the value at some point: an operation on it
+    /// completed, or another value directly replaced it.
     #[inline]
     fn is_needed(&self, slot: u32) -> bool {
         self.table[slot as usize].ends[0] != NEVER || self.next(slot) != NONE
@@ -168,8 +177,9 @@ impl Clusters {
         ZoneError::Contradiction(Contradiction { clusters: [one, other], by: self.horizon })
     }
 
-    /// Joins clusters into chains, and puts the chains on a timeline that spans `ranks`. Fails if a
-    /// chain contradicts itself.
+    /// Joins values that directly replace each other into sequences, and sorts the sequences by
+    /// time. `ranks` holds the history positions of the first and last invocation. Fails if a
+    /// sequence contradicts real time.
     pub(super) fn join(
         &mut self,
         ranks: [u32; 2],
@@ -192,8 +202,8 @@ impl Clusters {
             timeline.put(slot, zone);
         }
         self.join_chain(START)?;
-        // The chain of the initial value always comes first, so no other chain may have to precede
-        // it.
+        // The initial value and the values that directly replace it must come first. So no
+        // operation on another value may complete before an operation on these is invoked.
         if earliest.0 < self.zone(START).last {
             return Err(self.contradiction(START, earliest.1));
         }
@@ -201,7 +211,8 @@ impl Clusters {
         Ok(timeline)
     }
 
-    /// Applies the indeterminate operations whose values are needed.
+    /// Treats an indeterminate compare-and-set as applied if the register must have held the value
+    /// that it writes.
     fn apply_indeterminate(&mut self, meter: &mut Meter<'_>) -> Result<(), ZoneError> {
         let needed = self.indeterminate.keys().copied().filter(|&written| self.is_needed(written));
         let mut needed: Vec<u32> = needed.collect();
@@ -214,7 +225,8 @@ impl Clusters {
         self.replaced_twice.map_or(Ok(()), |observed| Err(self.contradiction(observed, observed)))
     }
 
-    /// Extends the zone of `head` to cover its whole chain.
+    /// Follows the values that directly replace `head`, one after another, and widens the time
+    /// range of `head` to cover them all. Fails if their order contradicts real time.
     #[inline]
     fn join_chain(&mut self, head: u32) -> Result<(), ZoneError> {
         let mut zone = self.zone(head);
@@ -233,7 +245,8 @@ impl Clusters {
         Ok(())
     }
 
-    /// Fails if values replace each other in a cycle, which no chain reaches.
+    /// Fails if compare-and-sets replace values in a cycle. No plain write leads into such a cycle,
+    /// so its values could never have been written.
     fn reject_cycles(&self) -> Result<(), ZoneError> {
         if self.next.is_empty() {
             return Ok(());
@@ -251,20 +264,22 @@ impl Clusters {
         self.table[slot as usize].zone()
     }
 
-    /// Assigns each cluster its positions in the order. Fails if no valid order exists.
+    /// Reserves a range of the linearization for each value's operations. Fails if the history is
+    /// not linearizable.
     pub(super) fn arrange(mut self, timeline: ZoneTimeline) -> Result<Arrangement, ZoneError> {
         let mut place = 0;
         self.assign_positions(START, &mut place);
         let swept = timeline.sweep(&mut self, Self::zone, |clusters, chain| {
             clusters.assign_positions(chain, &mut place);
         });
-        // Reuse the timeline's allocation for the order.
+        // Reuse the timeline's allocation for the linearization.
         let mut order = swept.map_err(|[one, other]| self.contradiction(one, other))?;
         order.resize(place as usize, 0);
         Ok(Arrangement { clusters: self, order })
     }
 
-    /// Assigns consecutive positions to the clusters of the chain that starts at `head`.
+    /// Reserves consecutive ranges of the linearization, starting at `place`, for the operations on
+    /// `head` and on the values that directly replace it.
     #[inline]
     fn assign_positions(&mut self, head: u32, place: &mut u32) {
         let mut slot = head;
@@ -279,14 +294,14 @@ impl Clusters {
         }
     }
 
-    /// Returns the possible final values of a linearizable history: the last value of each chain
-    /// that can come last, and the values that indeterminate operations can write afterwards.
+    /// Returns the values that the register may hold at the end of a linearizable history,
+    /// including those that indeterminate operations may still write.
     pub(super) fn ends(&self) -> Vec<u32> {
         let written = START + 1..self.table.len() as u32;
         let heads =
             || written.clone().filter(|&slot| !self.table[slot as usize].has(Cluster::LINKED));
-        // A chain can come last if no operation of another chain was invoked after its first
-        // completion.
+        // A sequence of values that directly replace each other can come last unless an operation
+        // on some other value was invoked after the sequence's first completion.
         let (mut latest, mut other, mut head_of_latest) = (0, 0, START);
         for head in heads().filter(|&head| self.is_needed(head)) {
             let last = self.zone(head).last;
@@ -317,7 +332,8 @@ impl Clusters {
         ends
     }
 
-    /// Returns the last value of the chain that starts at `head`.
+    /// Follows the values that directly replace `head`, one after another, and returns the last
+    /// one.
     fn end(&self, head: u32) -> u32 {
         let mut slot = head;
         while self.next(slot) != NONE {
@@ -327,7 +343,8 @@ impl Clusters {
     }
 }
 
-/// Clusters whose positions in the order have been assigned.
+/// A linearization under construction. A range is reserved for each value, and the operations are
+/// then filled in.
 #[derive(Debug)]
 pub(super) struct Arrangement {
     clusters: Clusters,
@@ -335,19 +352,19 @@ pub(super) struct Arrangement {
 }
 
 impl Arrangement {
-    /// Puts a writer or a reader of the value in `slot` at its position. Must be called in
-    /// invocation order.
+    /// Puts a write or a read of the value with index `slot` at its position in the linearization.
+    /// Must be called in invocation order.
     #[inline]
     pub(super) fn place(&mut self, operation: u32, slot: usize, is_write: bool) {
         let place = &mut self.clusters.table[slot].ends[usize::from(!is_write)];
-        // An unobserved indeterminate write has no position.
+        // An indeterminate write that nothing observed is left out of the linearization.
         if let Some(entry) = self.order.get_mut(*place as usize) {
             *entry = operation;
             *place += 1;
         }
     }
 
-    /// Returns the order, after all operations have been placed.
+    /// Returns the linearization, after all operations have been inserted.
     pub(super) fn order(self) -> Vec<u32> {
         self.order
     }

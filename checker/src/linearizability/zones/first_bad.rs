@@ -1,13 +1,14 @@
-//! Finds the first completion that no valid order gets past.
+//! Finds the first completion at which the history stops being linearizable.
 //!
 //! Every prefix of a linearizable history is linearizable, so binary search finds that completion.
-//! It usually takes two steps: the contradicting clusters have few operations, so their own first
-//! bad completion is found quickly, and an earlier one elsewhere is rare.
+//! It usually takes two steps. The two values that contradict each other have few operations, so
+//! their own first violation is found quickly, and an earlier one elsewhere is rare.
 
 use super::{Contradiction, ZoneError};
 use crate::linearizability::Outcome;
 
-/// A history that the zones engine can check, as a whole or up to a given rank (the *horizon*).
+/// A history with unique values that can be checked for linearizability, as a whole or up to a
+/// given position.
 pub(super) trait Prefixes: Sized {
     /// A state of the object.
     type State;
@@ -15,23 +16,24 @@ pub(super) trait Prefixes: Sized {
     /// Returns a valid order of all operations.
     fn order(&self) -> Result<Vec<u32>, ZoneError>;
 
-    /// Checks the operations invoked up to `horizon`, treating those that complete later as
-    /// indeterminate.
+    /// Checks the operations invoked up to the history position `horizon`, treating those that
+    /// complete later as indeterminate.
     fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError>;
 
-    /// Returns only the operations involved in `contradiction`, up to the rank at which it is
-    /// certain.
+    /// Returns a smaller history with only the operations involved in `contradiction`, up to the
+    /// position at which the contradiction is certain.
     fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError>;
 
-    /// Returns the operation that completes at `rank`.
+    /// Returns the operation that completes at the history position `rank`.
     fn completing_at(&self, rank: u32) -> Option<u32>;
 
-    /// Returns the possible states just after `horizon`. The prefix up to there must be
-    /// linearizable.
+    /// Returns the possible states just after the history position `horizon`. The history must be
+    /// linearizable up to there.
     fn states(&self, horizon: u32) -> Result<Vec<Self::State>, ZoneError>;
 }
 
-/// Runs the engine on `subject`. Returns `None` if the engine does not support the operations.
+/// Checks the history `subject` for linearizability. Returns `None` if this engine does not support
+/// its operations.
 pub(super) fn outcome<T: Prefixes>(subject: Result<T, ZoneError>) -> Option<Outcome<T::State>> {
     let outcome = subject.and_then(|subject| match subject.order() {
         Ok(order) => Ok(Outcome::Linearizable(order)),
@@ -45,7 +47,8 @@ pub(super) fn outcome<T: Prefixes>(subject: Result<T, ZoneError>) -> Option<Outc
     }
 }
 
-/// Finds the first completion at which there is a contradiction, and the possible states before it.
+/// Given a known `contradiction`, finds the first completion at which the history stops being
+/// linearizable, and the possible states before that completion.
 fn violation<T: Prefixes>(
     subject: &T,
     contradiction: Contradiction,
@@ -58,16 +61,16 @@ fn violation<T: Prefixes>(
     Ok(Outcome::Violation { stuck, states: subject.states(bad - 1)? })
 }
 
-/// Returns the first horizon that has a contradiction, given one known contradiction. `upper_bound`
-/// returns a horizon by which a given contradiction is certain. Tighter bounds make the search
-/// faster.
+/// Returns the first history position at which `subject` stops being linearizable, given one known
+/// contradiction. `upper_bound` returns a position by which a given contradiction is certain.
+/// Tighter bounds make the binary search faster.
 fn first_bad<T: Prefixes>(
     subject: &T,
     contradiction: Contradiction,
     upper_bound: &dyn Fn(Contradiction) -> Result<u32, ZoneError>,
 ) -> Result<u32, ZoneError> {
     let mut bad = contradiction.by.min(upper_bound(contradiction)?);
-    // The prefix up to rank 0 has no completion, so it is linearizable.
+    // Position 0 is an invocation, so the history is trivially linearizable up to there.
     let mut good = 0;
     let mut try_adjacent = true;
     while bad - good > 1 {

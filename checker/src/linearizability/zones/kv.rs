@@ -1,9 +1,11 @@
-//! Zones for keys with appends. A key's values form chains: a put (or the initial value) followed
-//! by appends. Each get shows how far its chain had grown. All gets of one chain must therefore be
-//! prefixes of the longest one, which determines the order of the appends.
+//! Linearizability check for keys with puts and appends of unique values.
 //!
-//! A write that no get shows may have taken effect between any two chains, so it forms a chain of
-//! its own.
+//! A key's values form *chains*: a put (or the initial value) followed by appends. Each get shows
+//! how far its chain had grown. All gets of one chain must therefore be prefixes of the longest
+//! one, which determines the order of the appends.
+//!
+//! A write that appears in no get's result may have taken effect between any two chains, so it
+//! forms a chain of its own.
 
 use std::borrow::Cow;
 
@@ -24,7 +26,8 @@ use KvOperation::{Append, Get, Put};
 
 type Op = Call<KvOperation>;
 
-/// Checks one key. Returns `None` unless everything that gets returned was written at most once.
+/// Checks one key's history for linearizability. Returns `None` (unsupported) if a get returned
+/// something that was written more than once.
 pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outcome<Content>> {
     match *problem.start {
         Content::Unseen => None,
@@ -36,7 +39,7 @@ pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outco
     }
 }
 
-/// Checks a key without appends as a register.
+/// Checks a key that has only puts and gets, by treating it as a register.
 fn decide_whole(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome<Content>> {
     let translate = |call: &Op| {
         let operation = match call.operation {
@@ -57,25 +60,26 @@ fn decide_whole(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome
     })
 }
 
-/// The operations on one key. Each write has a slot, which stands for the key's value after that
-/// write.
+/// The history of one key with puts and appends. Writes are numbered, and each number also stands
+/// for the key's value just after that write.
 struct Chains<'a> {
     calls: Cow<'a, [Op]>,
     start: &'a Content,
-    /// The slot of each write, or [`NONE`] for a get.
+    /// For each operation, its write number, or [`NONE`] if it is a get.
     slots: Vec<u32>,
     tokens: Tokens,
     budget: &'a Budget,
 }
 
-/// Sentinel for no slot or operation.
+/// Sentinel that means "no write" or "no operation".
 const NONE: u32 = u32::MAX;
 
-/// The information from the gets that completed by some horizon.
+/// The order of the writes, as revealed by the results of the gets in a prefix of the history.
 struct Observations {
-    /// The slot of the value that each get returned.
+    /// For each get, the number of the last write that its result contains.
     slots: Vec<u32>,
-    /// Pairs of consecutive slots in a chain, each with the get that shows the pair.
+    /// Pairs of write numbers where the second write directly follows the first, each with the get
+    /// whose result shows this.
     links: Vec<([u32; 2], u32)>,
 }
 
@@ -85,7 +89,8 @@ impl<'a> Chains<'a> {
         start: &'a Content,
         budget: &'a Budget,
     ) -> Result<Self, ZoneError> {
-        // Per operation: two copies of a piece with its slot, and an entry in `slots`.
+        // Reserve memory for each operation: two copies of the written text with its write number,
+        // and an entry in `slots`.
         budget.meter().reserve(calls.len() * 64)?;
         let tokens = Tokens::new(start, &calls)?;
         let mut writers = START;
@@ -100,14 +105,14 @@ impl<'a> Chains<'a> {
         Ok(Chains { calls, start, slots, tokens, budget })
     }
 
-    /// Returns the operations invoked by `horizon`, in invocation order, each with its completion
-    /// rank. Later completions become [`NEVER`].
+    /// Returns the operations invoked by the history position `horizon`, in invocation order, each
+    /// with the position of its completion. Completions after `horizon` become [`NEVER`].
     fn invoked(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
         let invoked = self.calls.iter().enumerate().take_while(move |(_, op)| op.call <= horizon);
         invoked.map(move |(index, op)| (index, op, if op.ret > horizon { NEVER } else { op.ret }))
     }
 
-    /// Returns the gets that completed by `horizon`, with their results.
+    /// Returns the gets that completed by the history position `horizon`, with their results.
     fn gets(&self, horizon: u32) -> impl Iterator<Item = (usize, &Content)> {
         self.invoked(horizon).filter_map(|(index, op, ret)| match &op.operation {
             Get(content) if ret != NEVER => Some((index, content)),
@@ -115,7 +120,8 @@ impl<'a> Chains<'a> {
         })
     }
 
-    /// Returns a contradiction between the gets `get` and `other`, which may be the same.
+    /// Returns the error for two gets whose results contradict each other. `get` and `other` are
+    /// the same if one result is impossible by itself.
     fn contradiction(&self, get: usize, other: usize, by: u32) -> ZoneError {
         let clusters = [get, other].map(|get| (self.tokens.slots() + get) as u32);
         ZoneError::Contradiction(Contradiction { clusters, by })
@@ -124,7 +130,8 @@ impl<'a> Chains<'a> {
     /// Splits the results of gets into the writes that produced them.
     fn observations(&self, horizon: u32) -> Result<Observations, ZoneError> {
         let mut roots = vec![START; self.calls.len()];
-        // For each root (a put or the initial value), the get with the longest result.
+        // For each put and for the initial value, the get with the longest result that starts with
+        // that value.
         let mut longest = vec![NONE; self.tokens.slots()];
         for (index, content) in self.gets(horizon) {
             let root = self.tokens.root(content)?;
@@ -156,7 +163,8 @@ impl<'a> Chains<'a> {
         }
     }
 
-    /// Derives each chain from its longest get, and locates every other get in its chain.
+    /// Reads the order of the appends after each put from the longest result that starts with that
+    /// put. Then finds the last write that each other get observed.
     fn parse_chains(
         &self,
         roots: &[u32],
@@ -164,8 +172,8 @@ impl<'a> Chains<'a> {
         horizon: u32,
     ) -> Result<Observations, ZoneError> {
         let mut links = Vec::new();
-        // `ends` lists each chain's slots with the content's length up to each. `first` holds each
-        // root's offset in `ends`.
+        // For each put, `ends` lists the put and the appends after it, as `(length of the value so
+        // far, write number)`. `first` holds the offset of each put's list in `ends`.
         let mut first = vec![0; longest.len() + 1];
         let mut ends: Vec<(usize, u32)> = Vec::new();
         for (root, &get) in (START..).zip(longest) {
@@ -195,7 +203,7 @@ impl<'a> Chains<'a> {
         Ok(Observations { slots, links })
     }
 
-    /// Builds the clusters, and puts their chains on a timeline.
+    /// Groups the operations by the value that they wrote or read, and sorts the groups by time.
     fn build_clusters(
         &self,
         horizon: u32,
@@ -215,7 +223,8 @@ impl<'a> Chains<'a> {
             }
         }
         for &([observed, written], get) in &observations.links {
-            // The append had not been invoked yet, or its value appears twice.
+            // The get is impossible: it contains an append that had not been invoked yet, or that
+            // also appears in another place.
             if !clusters.is_unlinked(written) {
                 return Err(self.contradiction(get as usize, get as usize, horizon));
             }
@@ -255,8 +264,8 @@ impl Prefixes for Chains<'_> {
         self.arrange(horizon, &mut self.budget.meter()).map(|_| ())
     }
 
-    /// A get and the writes that it shows can only be removed together, so this keeps whole
-    /// connected components.
+    /// Keeps every operation that is connected to the contradiction through the results of gets.
+    /// Removing a write but keeping a get that observed it would create a false violation.
     fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError> {
         let Contradiction { clusters, by } = contradiction;
         let slots = self.tokens.slots();
@@ -286,7 +295,8 @@ impl Prefixes for Chains<'_> {
         self.calls.iter().position(|call| call.ret == rank).map(|index| index as u32)
     }
 
-    /// Returns no states, because appends that no get shows could belong to any chain.
+    /// Returns no states. They cannot be listed, because an append that no get observed could have
+    /// followed any put.
     fn states(&self, _horizon: u32) -> Result<Vec<Content>, ZoneError> {
         Ok(Vec::new())
     }

@@ -34,12 +34,12 @@ pub(crate) use kv::decide as decide_kv;
 pub(crate) use register::{decide as decide_register, order_columns};
 pub(crate) use rows::Columns;
 
-/// The reason why the engine found no valid order.
+/// The reason why the check for unique values returned no linearization.
 #[derive(Debug)]
 enum ZoneError {
     /// A value has two writers, or the engine does not support the operations.
     Unsupported,
-    /// Two clusters contradict each other, or one contradicts itself.
+    /// The operations on one or two values cannot be ordered, so the history is not linearizable.
     Contradiction(Contradiction),
     /// A limit was hit.
     Exhausted(Resource),
@@ -51,11 +51,12 @@ impl From<Resource> for ZoneError {
     }
 }
 
-/// A pair of clusters that contradict each other. Both indices may be the same.
+/// Two values whose operations cannot be ordered consistently with real time. Both indices are the
+/// same if the operations on one value contradict each other.
 #[derive(Clone, Copy, Debug)]
 struct Contradiction {
     clusters: [u32; 2],
-    /// The rank by which the contradiction is certain.
+    /// The history position by which the contradiction is certain.
     by: u32,
 }
 
@@ -70,8 +71,8 @@ mod tests {
     use crate::thorough::cases;
     use crate::unique::{Unique, unique};
 
-    /// Visitor that checks the engine against the oracle, and counts the results: declined,
-    /// violation, linearizable.
+    /// Visitor that compares the engine's verdict with the brute-force check. `counts` tallies the
+    /// verdicts: unsupported, violation, linearizable.
     struct CompareWithOracle<'a> {
         history: &'a History,
         context: &'a str,
@@ -109,7 +110,7 @@ mod tests {
 
     impl CompareWithOracle<'_> {
         /// Asserts that `stuck` is the first operation that cannot be linearized, and that `states`
-        /// is complete or empty.
+        /// either lists all possible states at that point or is empty.
         fn check_violation<S: Specification>(
             &self,
             part: &Part<S>,
@@ -122,9 +123,9 @@ mod tests {
             let upto = |rank| prefix(part, rank);
             assert_ne!(rank, NEVER, "{context}");
             let bad = brute::linearizable(specification, &upto(rank));
-            assert_eq!(bad, Some(false), "{context} is not stuck at {stuck}");
+            assert_eq!(bad, Some(false), "{context} is still linearizable after operation {stuck}");
             let good = brute::linearizable(specification, &upto(rank - 1));
-            assert_eq!(good, Some(true), "{context} is stuck before {stuck}");
+            assert_eq!(good, Some(true), "{context} has a violation before operation {stuck}");
             let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
             let (calls, start) = (&upto(rank)[..], &specification.init());
             let problem = Problem { specification, start, calls };
@@ -135,12 +136,13 @@ mod tests {
                 states.iter().map(|state| specification.describe(self.history, state)).collect()
             };
             if !states.is_empty() {
-                assert_eq!(describe(states), describe(&all), "{context} is stuck at {stuck}");
+                assert_eq!(describe(states), describe(&all), "{context} has other states before {stuck}");
             }
         }
     }
 
-    /// Returns the prefix of `part` that ends with the event at `rank`.
+    /// Returns the operations of `part` as they were known just after the event at history position
+    /// `rank`.
     fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
         let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
         let cut = invoked
@@ -171,7 +173,8 @@ mod tests {
         const CASES: u64 = cases(100_000);
         let mut counts = [0u64; 3];
         for seed in 0..CASES {
-            // Vary the size, because the oracle spends most of its time on the largest histories.
+            // Vary the size, because the brute-force check spends most of its time on the largest
+            // histories.
             let max = brute::LIMIT - (seed % 3) as usize;
             let (history, mut rng) = unique(object, seed, max);
             let name = object.model(&mut rng);
@@ -187,27 +190,27 @@ mod tests {
     }
 
     #[test]
-    fn registers_agree_with_the_definition() {
+    fn registers_agree_with_brute_force() {
         assert_agrees_with_oracle(Unique::Register);
     }
 
     #[test]
-    fn cas_registers_agree_with_the_definition() {
+    fn cas_registers_agree_with_brute_force() {
         assert_agrees_with_oracle(Unique::CasRegister);
     }
 
     #[test]
-    fn keys_of_whole_values_agree_with_the_definition() {
+    fn keys_without_appends_agree_with_brute_force() {
         assert_agrees_with_oracle(Unique::KvWhole);
     }
 
     #[test]
-    fn keys_of_text_agree_with_the_definition() {
+    fn keys_with_text_appends_agree_with_brute_force() {
         assert_agrees_with_oracle(Unique::KvText);
     }
 
     #[test]
-    fn keys_of_lists_agree_with_the_definition() {
+    fn keys_with_list_appends_agree_with_brute_force() {
         assert_agrees_with_oracle(Unique::KvList);
     }
 }

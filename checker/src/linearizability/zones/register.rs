@@ -1,4 +1,4 @@
-//! Zones for registers with compare-and-set.
+//! Linearizability check for compare-and-set registers in which each value is written once.
 
 use std::borrow::Cow;
 
@@ -19,8 +19,8 @@ use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Decoded<'a> = Cow<'a, [Call<RegisterOperation>]>;
 
-/// Checks a register. Returns `None` if a value has several writers, or if a compare-and-set
-/// reports a mismatch.
+/// Checks a register's history for linearizability. Returns `None` (unsupported) if a value has
+/// several writers, or if a compare-and-set reports a mismatch.
 pub(crate) fn decide(
     problem: &Problem<'_, CasRegister>,
     budget: &Budget,
@@ -37,8 +37,8 @@ pub(super) fn decide_calls(
     first_bad::outcome(Register::new(Cow::Borrowed(calls), start, budget))
 }
 
-/// Returns a valid order of a register's operations as indices, reading them directly from a
-/// history's columns.
+/// Returns a linearization of a register's operations as indices, reading the operations directly
+/// from a history's columnar storage.
 pub(crate) fn order_columns(
     columns: Columns<'_>,
     start: ValueId,
@@ -47,7 +47,7 @@ pub(crate) fn order_columns(
     Register::new(columns, start, budget).and_then(|register| register.order()).ok()
 }
 
-/// The operations of a register, with a slot for each value.
+/// A register's operations, with a table index assigned to each value.
 pub(super) struct Register<'a, R> {
     rows: R,
     start: ValueId,
@@ -55,9 +55,9 @@ pub(super) struct Register<'a, R> {
     budget: &'a Budget,
 }
 
-/// An operation's effect, in terms of value slots.
+/// An operation's effect on the register, with values given as table indices.
 enum Effect {
-    /// Writes the value in this slot if the flag is set, and otherwise reads it.
+    /// A write (if the flag is set) or a read of the value with this index.
     Access(usize, bool),
     Replace([usize; 2]),
     /// Has no effect and observes nothing, so it is constrained only by real time.
@@ -65,7 +65,8 @@ enum Effect {
     Unsupported,
 }
 
-/// An operation's index, effect and interval, as known at some horizon.
+/// An operation's index, effect, invocation and completion, as known at the end of the prefix being
+/// checked.
 struct SlotOp {
     index: u32,
     effect: Effect,
@@ -94,8 +95,8 @@ impl<'a, R: Rows> Register<'a, R> {
         }
     }
 
-    /// Visits the operations invoked by `horizon`, in invocation order. Operations that have not
-    /// completed by then are visited only if they write.
+    /// Visits the operations invoked by the history position `horizon`, in invocation order.
+    /// Operations that have not completed by then are visited only if they write.
     #[inline(always)]
     fn each(
         &self,
@@ -120,7 +121,7 @@ impl<'a, R: Rows> Register<'a, R> {
         })
     }
 
-    /// Builds the clusters, and puts their chains on a timeline.
+    /// Groups the operations by the value that they wrote or read, and sorts the groups by time.
     fn build_clusters(
         &self,
         horizon: u32,
@@ -193,8 +194,8 @@ impl Prefixes for Register<'_, Decoded<'_>> {
         self.arrange(horizon, &mut self.budget.meter()).map(|_| ())
     }
 
-    /// Keeps whole chains, because a cluster can only be removed together with every cluster that
-    /// it may be linked to.
+    /// Keeps the operations on every value that is connected to the contradiction through
+    /// compare-and-sets. Removing only some of those values could create a false violation.
     fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError> {
         let Contradiction { clusters, by } = contradiction;
         let mut chains = UnionFind::<u32>::new(self.slots.len());

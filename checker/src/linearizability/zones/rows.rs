@@ -1,4 +1,5 @@
-//! Sources of register operations for the zones engine.
+//! Lets the register check read operations either from a decoded list or directly from a history's
+//! columnar storage.
 
 use std::borrow::Cow;
 
@@ -12,14 +13,14 @@ pub(super) trait Rows {
     /// Returns the number of operations, including those that [`Self::each`] skips.
     fn len(&self) -> usize;
 
-    /// Visits the operations with their indices, skipping those that failed or carry no
-    /// information.
+    /// Visits the operations with their indices, skipping those that failed or that constrain
+    /// nothing.
     fn each(
         &self,
         visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
     ) -> Result<(), ZoneError>;
 
-    /// Returns the invocation rank of the operation at `index`.
+    /// Returns the history position at which the operation with `index` is invoked.
     fn call(&self, index: u32) -> u32;
 }
 
@@ -45,7 +46,7 @@ impl Rows for Cow<'_, [Call<RegisterOperation>]> {
     }
 }
 
-/// The operations of a single register, read directly from a history's columns.
+/// The operations of a single register, read directly from a history's columnar storage.
 #[derive(Debug)]
 pub(crate) struct Columns<'a> {
     /// The history.
@@ -55,7 +56,8 @@ pub(crate) struct Columns<'a> {
 }
 
 impl Columns<'_> {
-    /// Decodes any operation. This is the slow path for those that `decode_plain` does not handle.
+    /// Decodes any operation. This is the slow path, for operations that
+    /// `RegisterDecoder::decode_plain` does not handle.
     #[inline(never)]
     fn decode(&self, row: Operation<'_>) -> Result<Option<RegisterOperation>, ZoneError> {
         let decoded = self.decoder.decode(row).map_err(|_| ZoneError::Unsupported)?;

@@ -1,4 +1,4 @@
-//! Maps values to table slots, without hashing if their IDs are dense.
+//! Maps register values to table indices, without hashing if their IDs are dense.
 
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
@@ -8,31 +8,32 @@ use super::rows::Rows;
 use crate::history::ValueId;
 use crate::model::RegisterOperation;
 
-/// Maximum number of slots per operation for the dense mapping.
+/// Value IDs are used directly as table indices if their range has at most this many IDs per
+/// operation. Sparser IDs are hashed.
 const MAX_SPREAD: usize = 4;
 
-/// The slot of the initial value.
+/// The table index of the register's initial value.
 pub(super) const START: u32 = 0;
 
-/// A mapping between values and slots.
+/// A mapping between register values and table indices.
 #[derive(Debug)]
 pub(super) enum Slots {
-    /// Dense IDs. The initial value has slot 0, and the other slots follow in ID order from
-    /// `min_id`.
+    /// The value IDs are dense. The initial value has index 0, and the other values follow in ID
+    /// order from `min_id`.
     Dense {
         /// The initial value.
         start: ValueId,
         /// The smallest ID of any other value.
         min_id: u32,
-        /// Number of slots.
+        /// Number of table indices.
         count: usize,
     },
-    /// Sparse IDs. A value's slot is its index in the set.
+    /// The value IDs are sparse. A value's table index is its position in this set.
     Sparse(IndexSet<ValueId, FxBuildHasher>),
 }
 
 impl Slots {
-    /// Assigns slots to the initial value and to the values in `rows`.
+    /// Assigns table indices to the initial value and to the values in `rows`.
     pub(super) fn new(start: ValueId, rows: &impl Rows) -> Result<Self, ZoneError> {
         let (mut min_id, mut max_id) = (u32::MAX, 0);
         each_value(rows, |value| {
@@ -51,7 +52,7 @@ impl Slots {
         Ok(Slots::Sparse(values))
     }
 
-    /// Returns the number of slots.
+    /// Returns the number of table indices.
     pub(super) fn len(&self) -> usize {
         match self {
             Slots::Dense { count, .. } => *count,
@@ -59,7 +60,7 @@ impl Slots {
         }
     }
 
-    /// Returns the slot of `value`.
+    /// Returns the table index of `value`.
     #[inline]
     pub(super) fn of(&self, value: ValueId) -> usize {
         match self {
@@ -69,7 +70,7 @@ impl Slots {
         }
     }
 
-    /// Returns the value in `slot`.
+    /// Returns the value with the table index `slot`.
     pub(super) fn value(&self, slot: usize) -> ValueId {
         match self {
             Slots::Dense { start, .. } if slot == START as usize => *start,

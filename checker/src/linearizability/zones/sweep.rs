@@ -1,4 +1,7 @@
-//! Sweeps over the zones to order the chains, or to find two that contradict each other.
+//! Orders a register's values by sweeping over their *zones*, or finds two values that contradict
+//! each other. A value's zone is the interval between the first completion and the last invocation
+//! of its operations (Gibbons & Korach). Values that directly replace each other form a *chain*
+//! with one zone.
 
 use std::hint::select_unpredictable;
 
@@ -6,48 +9,53 @@ use super::ZoneError;
 use super::slots::START;
 use crate::linearizability::budget::Meter;
 
-/// Maximum number of ranks per chain for which chains are bucketed by rank instead of sorted.
+/// Intervals are ordered by bucket sort if the history has at most this many positions per
+/// interval. Sparser intervals are ordered by a comparison sort.
 const MAX_RANKS_PER_CHAIN: usize = 8;
 
-/// Sentinel for no chain. It can share the initial value's slot, because that chain is never on the
-/// timeline.
+/// Sentinel for an empty bucket. It can equal the initial value's index, because the initial value
+/// always comes first and is never sorted.
 const NONE: u32 = START;
 
-/// The zone of a chain, as two ranks.
+/// The interval between the first completion and the last invocation of the operations on a value
+/// (a *zone* in Gibbons & Korach).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Zone {
-    /// The first completion.
+    /// History position of the first completion.
     pub(super) first: u32,
-    /// The last invocation.
+    /// History position of the last invocation.
     pub(super) last: u32,
 }
 
 impl Zone {
-    /// Returns the rank at which the zone starts.
+    /// Returns the history position at which the interval starts.
     fn left(self) -> u32 {
         self.first.min(self.last)
     }
 
-    /// Returns `true` for a forward zone, throughout which the chain must have held the state.
+    /// Returns `true` if the first completion precedes the last invocation (a *forward zone*). The
+    /// register must then hold the value throughout the interval.
     fn is_forward(self) -> bool {
         self.first < self.last
     }
 }
 
-/// Chains ordered by the rank at which their zone starts.
+/// Register values, ordered by the start of the interval in which their operations take effect.
 #[derive(Debug)]
 pub(super) struct ZoneTimeline {
-    /// The chain that starts at each rank, or [`NONE`]. Empty until the sweep if ranks are sparse.
+    /// Buckets by history position: the value whose interval starts there, or [`NONE`]. If
+    /// `is_sparse` is set, this stays empty until the sweep.
     chains: Vec<u32>,
-    /// The first rank.
+    /// The history position of the first bucket.
     from: u32,
-    /// Pairs of zone start and chain, used if ranks are sparse.
+    /// Pairs of interval start and value, used instead of the buckets if `is_sparse` is set.
     sparse: Vec<(u32, u32)>,
     is_sparse: bool,
 }
 
 impl ZoneTimeline {
-    /// Creates a timeline for the inclusive range `ranks`, and for about `chains` chains.
+    /// Creates an empty timeline for about `chains` values, whose intervals start within the
+    /// inclusive range of history positions `ranks`.
     pub(super) fn new(
         ranks: [u32; 2],
         chains: usize,
@@ -65,7 +73,8 @@ impl ZoneTimeline {
         Ok(ZoneTimeline { chains, from, sparse: Vec::new(), is_sparse })
     }
 
-    /// Adds a chain. No two zones start at the same rank.
+    /// Adds the value with index `chain` and its interval. No two intervals start at the same
+    /// history position.
     #[inline]
     pub(super) fn put(&mut self, chain: u32, zone: Zone) {
         if self.is_sparse {
@@ -75,7 +84,7 @@ impl ZoneTimeline {
         }
     }
 
-    /// Visits the chains in an order that respects real time, or fails with two chains that must
+    /// Visits the values in an order that respects real time, or fails with two values that must
     /// each precede the other. Returns the timeline's buffer for reuse.
     pub(super) fn sweep<T>(
         mut self,
@@ -89,8 +98,8 @@ impl ZoneTimeline {
         compact(&mut self.chains);
         for &chain in &self.chains {
             let zone = zone(table, chain);
-            // A forward zone must start after the current forward zone ends, and a backward zone
-            // must not end inside it.
+            // The register must hold the value `current` until `end`. An operation on a later value
+            // that completes before then is a contradiction.
             if zone.first < end {
                 return Err([current, chain]);
             }

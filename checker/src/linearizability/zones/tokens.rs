@@ -1,7 +1,7 @@
 //! Splits the result of a get into the pieces that were put and appended.
 //!
 //! Concatenated text splits uniquely if no piece is a prefix of another (a prefix code). Histories
-//! that do not meet this condition are left to other engines.
+//! that do not meet this condition are left to other checking engines.
 
 use std::sync::Arc;
 
@@ -12,28 +12,30 @@ use super::slots::START;
 use crate::history::ValueId;
 use crate::model::{Call, Content, KvOperation};
 
-/// The pieces written to a key, each with the slot of its writer.
+/// The strings or list items that were put or appended to a key, each with the number of its write.
 #[derive(Debug)]
 pub(super) struct Tokens {
     pieces: Pieces,
-    /// Whether each slot is a root, which starts a chain: a put, or a non-empty initial value.
+    /// For each write number, whether a value can start with that write: it is a put, or the
+    /// non-empty initial value.
     roots: Vec<bool>,
 }
 
 #[derive(Debug)]
 enum Pieces {
-    /// Text pieces, sorted so that binary search finds the piece that a text starts with.
+    /// The written strings with their write numbers, sorted so that binary search finds the one
+    /// that a text starts with.
     Text(Vec<(Arc<str>, u32)>),
-    /// The writer of each item, and the full list of each writer that wrote several items.
+    /// The write number of each list item, and the full list of each write that had several items.
     List(FxHashMap<ValueId, u32>, FxHashMap<u32, Arc<[ValueId]>>),
 }
 
-/// Sentinel slot for a piece that two operations wrote.
+/// Sentinel write number for a string or item that two operations wrote.
 const AMBIGUOUS: u32 = u32::MAX;
 
 impl Tokens {
-    /// Collects the pieces from the initial value `start` and the writes in `calls`. Writes get
-    /// consecutive slots from 1.
+    /// Collects the written strings or items from the initial value `start` and the writes in
+    /// `calls`. Writes are numbered from 1.
     pub(super) fn new(start: &Content, calls: &[Call<KvOperation>]) -> Result<Self, ZoneError> {
         let mut written: Vec<(&Content, u32)> = Vec::new();
         let mut roots = vec![false];
@@ -59,13 +61,13 @@ impl Tokens {
         Ok(Tokens { pieces, roots })
     }
 
-    /// Returns the number of slots, including that of the initial value.
+    /// Returns the number of writes, counting the initial value as one.
     pub(super) fn slots(&self) -> usize {
         self.roots.len()
     }
 
-    /// Returns the root slot that `content` starts with, and the length of that root's piece.
-    /// Returns `None` if no root matches.
+    /// Returns the number of the put (or initial value) that `content` starts with, and the length
+    /// of that put's value. Returns `None` if none matches.
     pub(super) fn root(&self, content: &Content) -> Result<Option<(u32, usize)>, ZoneError> {
         let starts_empty = !self.roots[START as usize];
         match self.at(content, 0)? {
@@ -76,8 +78,8 @@ impl Tokens {
         }
     }
 
-    /// Returns the slot of the append whose piece starts at `position`, and where that piece ends.
-    /// Returns `None` if no append matches.
+    /// Returns the number of the append whose value appears in `content` at `position`, and the
+    /// position at which that value ends. Returns `None` if no append matches.
     pub(super) fn appended(
         &self,
         content: &Content,
@@ -87,7 +89,8 @@ impl Tokens {
         Ok(piece.filter(|&(slot, _)| !self.roots[slot as usize]))
     }
 
-    /// Returns the slot of the piece that starts at `position`, and where that piece ends.
+    /// Returns the number of the write whose value appears in `content` at `position`, and the
+    /// position at which that value ends.
     fn at(&self, content: &Content, position: usize) -> Result<Option<(u32, usize)>, ZoneError> {
         let found = match (&self.pieces, content) {
             (Pieces::Text(pieces), Content::Text(text)) => {

@@ -21,8 +21,8 @@ use crate::verdict::guarantees::{self, Guarantees, Row};
 use crate::verdict::subject::Subject;
 use crate::verdict::{EvaluationError, Finding, Report, Spec};
 
-/// Number of old events that may be rechecked per new event, and per call to `add`. This throttles
-/// the rechecking of long keys, which leaves CPU time for the clients.
+/// Rate limit for rechecking keys, in events: each new event and each call of `add` allow this many
+/// events to be rechecked. This leaves CPU time for the clients when keys have long histories.
 const CREDIT_PER_EVENT: i64 = 8;
 const CREDIT_PER_POLL: i64 = 4_000;
 
@@ -33,16 +33,18 @@ pub struct ByKey {
     spec: Spec,
     keys: IndexMap<Option<Value>, Key>,
     file: KeyFile,
-    /// Index of the key of each process's pending operation.
+    /// For each process with a pending operation, the index of that operation's key in `keys`.
     pending_key: BTreeMap<u64, usize>,
     /// Indices of the keys that have changed since they were last checked.
     changed: VecDeque<usize>,
-    /// Number of events that may be rechecked now.
+    /// Token bucket for the rate limit: the number of events that may be rechecked now.
     credit: i64,
-    /// The events that affect every key: the start of the final reads, and findings that cut the run short.
+    /// The events that affect every key's verdict: the marker for the start of the final reads, and
+    /// records that the run failed or was interrupted.
     common: Vec<Event>,
     operations: u64,
-    /// The first key with a certain violation.
+    /// The index of the first key with a violation that no later events can undo, and that
+    /// violation.
     violated: Option<(usize, Finding)>,
 }
 
@@ -141,7 +143,8 @@ impl ByKey {
                 }
                 continue;
             };
-            // A completion need not name its key.
+            // A completion event may omit its key, so use the key of the process's pending
+            // invocation.
             let index = self.pending_key.remove(&process).unwrap_or_else(|| {
                 let entry = self.keys.entry(event.key.clone());
                 let index = entry.index();

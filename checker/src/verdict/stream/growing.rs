@@ -1,6 +1,6 @@
-//! Checks a growing history key by key, so that it may be larger than memory. For linearizable
-//! registers, the settled prefix is discarded ([`Online`]). For other keys, events are stored on
-//! disk ([`ByKey`]).
+//! Checks a history key by key while it is being written, so that it may be larger than memory. If
+//! only linearizability of registers is checked, old events are discarded ([`Online`]). Otherwise,
+//! events are stored on disk ([`ByKey`]).
 
 use std::path::Path;
 use std::{env, io};
@@ -30,7 +30,7 @@ pub enum GrowingError {
     /// The file cannot be read.
     #[error("cannot read {file}")]
     File {
-        /// The file.
+        /// The name of the history file.
         file: String,
         /// The underlying I/O error.
         source: io::Error,
@@ -38,8 +38,8 @@ pub enum GrowingError {
     /// A line is not a valid event.
     #[error(transparent)]
     Line(#[from] ReadError),
-    /// An operation belongs to a process with a name instead of a number. Holds the file and the
-    /// line.
+    /// An operation's `process` field is a string, but clients must be identified by numbers. Holds
+    /// the file name and the line number.
     #[error(
         "{0}:{1}: only numbered processes are clients; use --map process=process to number them all"
     )]
@@ -50,7 +50,7 @@ pub enum GrowingError {
     /// The online register checker rejected the events.
     #[error("{file}: {source}")]
     Online {
-        /// The file.
+        /// The name of the history file.
         file: String,
         /// The underlying error, which is included in this error's message.
         #[source]
@@ -80,20 +80,21 @@ pub struct Growing {
     tail: Tail,
     checker: Checker,
     reorder_buffer: ReorderBuffer,
-    /// The settings for [`ByKey`], in case the check has to switch to it.
+    /// The arguments for creating a [`ByKey`] checker, which takes over if the file's lines turn
+    /// out not to be in timestamp order.
     settings: (Model, Guarantees, Options),
 }
 
 #[derive(Debug)]
 enum Checker {
-    /// The online register checker, and the first violation, after which nothing is checked. It
-    /// relies on the order of lines, so it is used only while that agrees with the order of
-    /// timestamps.
+    /// The online register checker, with the first violation that it found. Nothing is checked
+    /// after a violation. This checker takes the order of lines as real-time order, so it is used
+    /// only while the timestamps agree with that order.
     Registers(Box<Online>, Option<Violation>, OrderMonitor),
     Keys(Box<ByKey>),
 }
 
-/// Starts a key-by-key check whose temporary file is beside the history.
+/// Creates a [`ByKey`] checker whose temporary file is in the same directory as the history.
 fn by_key(
     tail: &Tail,
     (model, guarantees, options): (Model, Guarantees, Options),
@@ -104,7 +105,8 @@ fn by_key(
 }
 
 impl Growing {
-    /// Starts checking `tail`. [`ByKey::supports`] must accept `model` and `guarantees`.
+    /// Starts checking the events that `tail` reads. [`ByKey::supports`] must accept `model` and
+    /// `guarantees`.
     ///
     /// # Errors
     /// If a temporary file cannot be created.
@@ -160,8 +162,8 @@ impl Growing {
         self.tail.is_plain
     }
 
-    /// Returns `true` if a violation would lack the early events of its key, because the input
-    /// cannot be reread.
+    /// Returns `true` if old events are discarded and cannot be read again, as with a pipe. The
+    /// report of a violation then lacks the early events of its key.
     pub fn discards_events(&self) -> bool {
         matches!(self.checker, Checker::Registers(..)) && self.tail.path.is_none()
     }

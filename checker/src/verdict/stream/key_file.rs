@@ -1,8 +1,9 @@
 //! Stores the events of many keys in a temporary file, so that one key's events can be read without
 //! the others.
 //!
-//! Each key has a chain of blocks, in which each block points to the previous one. Only the last
-//! block's location is kept in memory. The file is unnamed, so `kill -9` leaves nothing behind.
+//! Each key has a linked list of compressed blocks, in which each block points to the previous one.
+//! Only the last block's location is kept in memory. The file is unnamed, so `kill -9` leaves
+//! nothing behind.
 
 use std::fs::File;
 use std::io::{self, BufRead, Read, Seek, SeekFrom, Write};
@@ -13,11 +14,11 @@ use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 
-/// A block's offset and length, in bytes.
+/// The offset and length of a compressed block of events in the file, in bytes.
 pub(super) type Block = (u64, u64);
 
-/// A block's first line: the previous block, and each event's index and line number in the whole
-/// history.
+/// The first line of a block of events: the location of the same key's previous block, and each
+/// event's index and line number in the whole history.
 type BlockHeader = (Option<Block>, Vec<(u64, u32)>);
 
 #[derive(Debug)]
@@ -35,7 +36,8 @@ impl KeyFile {
         Ok(KeyFile { file, encoder: DeflateEncoder::new(Vec::new(), Compression::fast()) })
     }
 
-    /// Appends a block of `events` to the chain that ends with `before`, and returns the new block.
+    /// Writes `events` as a new block that points to `before`, the same key's previous block.
+    /// Returns the new block's location.
     pub(super) fn append(&mut self, before: Option<Block>, events: &[Event]) -> io::Result<Block> {
         let header: BlockHeader = (before, events.iter().map(|it| (it.index, it.line)).collect());
         let mut lines = serde_json::to_vec(&header)?;
@@ -48,7 +50,7 @@ impl KeyFile {
         Ok((start, compressed.len() as u64))
     }
 
-    /// Returns all events in the chain that ends with `last`, in order.
+    /// Returns all events of one key in order, given the location of its `last` block.
     pub(super) fn read(&mut self, mut last: Option<Block>) -> io::Result<Vec<Event>> {
         let mut blocks = Vec::new();
         while let Some((start, length)) = last {

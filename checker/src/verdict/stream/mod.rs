@@ -72,8 +72,8 @@ enum Mode {
     WholeFile(WholeFile),
 }
 
-/// Checks each key separately, in bounded memory. Supports only standard JSON lines; any other
-/// input falls back to [`WholeFile`].
+/// State for checking each key separately, in bounded memory. Supports only JSON lines with the
+/// standard fields; any other input falls back to [`WholeFileCheck`].
 #[derive(Debug)]
 struct Keys {
     model: Model,
@@ -88,7 +88,8 @@ struct WholeFile {
     repeated: Repeated,
     next: Instant,
     size: (u64, usize),
-    /// A suspected violation, and the time at which it is reported unless later lines resolve it.
+    /// A violation in the file so far, and the time at which to report it. Lines may be written out
+    /// of order, so later ones can still explain it.
     suspect: Option<(Finding, Instant)>,
 }
 
@@ -162,8 +163,8 @@ impl Source {
         self.spec.check_reader(copy, &self.name)
     }
 
-    /// Returns `true` if `event` shows that the format or the model can only be detected from the
-    /// whole file.
+    /// Returns `true` if `event` shows that detecting the format or the model needs the whole file,
+    /// so that the history cannot be checked incrementally.
     fn needs_whole_file(&self, event: &Event) -> bool {
         let spec = &self.spec;
         if spec.system.is_some() || event.kind != EventType::Invoke {
@@ -189,7 +190,8 @@ impl Keys {
             self.counter.add(event);
             self.recorded.extend(Finding::of_event(event));
         }
-        // A history written by a run is known to be in the standard format.
+        // `system` is set only for a history that the test harness wrote, which is always in the
+        // standard format.
         let is_plain = source.spec.system.is_some() || self.growing.is_plain();
         (is_plain && !events.iter().any(|event| source.needs_whole_file(event)))
             .then_some(())
@@ -222,8 +224,8 @@ impl Keys {
                 let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
                 let mut report = source.spec.check_loaded(name, loaded, began).ok()?;
                 report.add_history(outcomes, recorded);
-                // If later lines have resolved the violation, the other keys still need to be
-                // checked.
+                // Later lines may have explained the suspected violation. The other keys are then
+                // still unchecked, so return `None` to check the whole file.
                 (report.verdict() == VerdictKind::Violation).then_some(report)
             }
         }
@@ -249,7 +251,7 @@ impl WholeFile {
         self.next = Instant::now() + self.repeated.rest;
         let report = match checked {
             Some(Ok(report)) => report,
-            // More lines may supply what is missing.
+            // The file may still be too short to detect its format or model, so try again later.
             None
             | Some(Err(
                 CheckError::NoModel { .. }
@@ -334,7 +336,7 @@ impl Stream {
         }
     }
 
-    /// Returns the key-by-key check, if that is how this history is checked.
+    /// Returns the underlying key-by-key checker, or `None` if the file is rechecked as a whole.
     pub fn into_growing(self) -> Option<Growing> {
         match self.mode {
             Mode::Keys(keys) => Some(keys.growing),

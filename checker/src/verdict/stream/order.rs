@@ -11,7 +11,8 @@ use crate::history::{Event, EventType, Process, Value};
 
 /// Maximum time that an event is buffered, waiting for lines with earlier timestamps.
 pub(super) const MAX_HOLD: Duration = Duration::from_secs(2);
-/// Minimum width of the reordering window, in the units of the history's clock.
+/// Events whose timestamps are within this distance of the newest one are always buffered, until
+/// [`MAX_HOLD`] has passed. In the units of the history's clock.
 const MIN_WINDOW: u64 = 1_000;
 
 /// Buffers the newest events until no later line is likely to have an earlier or equal timestamp.
@@ -64,12 +65,14 @@ pub(super) struct OrderMonitor {
 #[derive(Debug, Default)]
 struct Latest {
     invocation: Option<u64>,
-    /// The time of the latest completion, and its process unless several completed then.
+    /// The timestamp of the latest completion on the key, and its process. The process is `None` if
+    /// several completed at that time.
     completion: Option<(u64, Option<u64>)>,
 }
 
 impl OrderMonitor {
-    /// Records the next event. Returns `false` if its line and its timestamp order it differently.
+    /// Records the next event. Returns `false` if line order and timestamp order disagree about
+    /// whether it precedes or overlaps another operation on its key.
     pub(super) fn holds(&mut self, event: &Event) -> bool {
         let (Process::Client(process), Some(time)) = (&event.process, event.time) else {
             return true;
@@ -88,7 +91,8 @@ impl OrderMonitor {
             Some((at, _)) if at == time => Some((at, None)),
             _ => Some((time, Some(*process))),
         };
-        // An invocation at the same time may follow this completion through another operation of its process.
+        // Treat equal timestamps as a disagreement too. The earlier invocation may really follow
+        // this completion, because the order of operations within a process breaks such ties.
         latest.invocation.is_none_or(|at| at < time)
     }
 }

@@ -17,8 +17,8 @@ const CHUNK: usize = 1 << 20;
 /// limit.
 const LONG_LINE: usize = 64 << 20;
 
-/// Whether the first of these lines have only the standard fields, with times in nanoseconds. What other fields and
-/// times mean is decided for a file as a whole.
+/// Returns whether the first 16 of `lines` have only the standard event fields, with integer times.
+/// Other fields and time formats can only be interpreted by reading the whole file.
 fn has_standard_fields(lines: &[u8]) -> bool {
     const FIELDS: [&str; 9] =
         ["index", "time", "process", "type", "f", "key", "value", "node", "error"];
@@ -32,7 +32,8 @@ fn has_standard_fields(lines: &[u8]) -> bool {
     })
 }
 
-/// Parses complete lines that follow line `before`. Returns their events, and `true` if there was no warning.
+/// Parses complete JSON lines, the first of which is line `before + 1` of the file. Returns their
+/// events, and `true` if parsing produced no warning.
 fn events(lines: &[u8], name: &str, before: u32) -> Result<(Vec<Event>, bool), ReadError> {
     let options =
         ReadOptions { format: Some(Format::Jsonl), keyed: Some(false), ..ReadOptions::default() };
@@ -55,8 +56,8 @@ fn is_compressed(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "gz")
 }
 
-/// A reader that decompresses a growing file of complete gzip members, the format in which a run
-/// writes its history.
+/// A reader that decompresses a growing file of concatenated gzip streams (*members*). The test
+/// harness writes its history in this format.
 #[derive(Debug)]
 struct GzipMembers<R> {
     source: R,
@@ -69,7 +70,8 @@ impl<R: Read> GzipMembers<R> {
         GzipMembers { source, compressed: Vec::new(), decompressed: VecDeque::new() }
     }
 
-    /// Decompresses the next member. Returns `false` if it is not complete yet.
+    /// Decompresses the next gzip member. Returns `false` if it has not been written completely
+    /// yet.
     fn next(&mut self) -> io::Result<bool> {
         let mut member = GzDecoder::new(&*self.compressed);
         let mut decompressed = Vec::new();
@@ -93,7 +95,8 @@ impl<R: Read> GzipMembers<R> {
 impl<R: Read> Read for GzipMembers<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.decompressed.is_empty() {
-            // Read more only when necessary, because a member is far smaller than a chunk.
+            // Read from the file only if no complete gzip member is buffered. One read fetches many
+            // members, so reading every time would make the buffer grow without bound.
             let is_whole = !self.compressed.is_empty() && self.next()?;
             if !is_whole
                 && (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.compressed)? == 0
@@ -111,7 +114,7 @@ pub struct Tail {
     pub(super) name: String,
     /// The path for rereading the input, if it has one.
     pub(super) path: Option<PathBuf>,
-    /// The start of an incomplete last line.
+    /// The bytes read so far of the last line, which has no newline yet.
     rest: Vec<u8>,
     lines: u32,
     /// Whether parsing the lines incrementally has so far given the same result as parsing the
