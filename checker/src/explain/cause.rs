@@ -66,11 +66,11 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The operations from which a model tries to diagnose the cause of a violation.
+/// The operations from which a model tries to diagnose the cause of a linearizability violation.
 #[derive(Debug)]
 pub struct Case<'a, O> {
-    /// Operations invoked before `stuck` completed, in invocation order. Those still pending at
-    /// that point are treated as indeterminate.
+    /// Operations invoked before the non-linearizable operation `stuck` completed, in invocation
+    /// order. Those still pending at that point are treated as indeterminate.
     pub calls: &'a [Call<O>],
     /// All operations that did not fail, including those invoked after `stuck` completed.
     pub all: &'a [Call<O>],
@@ -83,37 +83,41 @@ pub struct Case<'a, O> {
     pub whole: bool,
 }
 
-/// The role of an operation in the proof of a [`Cause`].
+/// The role that an operation plays in proving the [`Cause`] of a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Role {
-    /// The operation that cannot be linearized. The other roles call it the *marked* operation.
+    /// The operation that cannot be linearized.
     Unplaced,
-    /// The last operation that could have written the value that the marked operation observed.
+    /// The last operation that could have written the value that the non-linearizable operation
+    /// observed.
     Made,
-    /// An operation that observed the same value, which shows that the value had been written by
-    /// then.
+    /// An operation that observed the same value as the non-linearizable one, which shows that the
+    /// value had been written by then.
     Saw,
-    /// An update that overwrote earlier writes of the value, so that they could not be observed
-    /// afterwards.
+    /// An update that overwrote earlier writes of the observed value, so that they could not be
+    /// read afterwards.
     Cleared,
-    /// An operation that overwrote the value that the marked operation observed, or observed a
-    /// newer one.
+    /// An operation that shows that the observed value was out of date: it overwrote that value, or
+    /// read a newer one.
     Newer,
-    /// A compare-and-set that matched and replaced the same value as the marked operation.
+    /// A compare-and-set that matched and replaced the same value as the non-linearizable
+    /// operation.
     Took,
-    /// An update that the marked operation did not observe.
+    /// An update that the non-linearizable operation should have observed, but did not.
     Missed,
-    /// A failed write of the value that the marked operation observed.
+    /// A failed write of the value that the non-linearizable operation observed.
     Failed,
-    /// A write of the value that the marked operation observed, invoked after that operation
+    /// A write of the observed value that was invoked only after the non-linearizable operation
     /// completed.
     Later,
-    /// A second acquire or release of a lock, which conflicts with the marked one.
+    /// Another acquire of a lock that conflicts with the non-linearizable acquire, or likewise
+    /// another release.
     Same,
-    /// An operation on the other value of an order cycle, or the opposite lock operation.
+    /// For two values that must each precede the other, an operation on the second value. For a
+    /// lock, a release if the non-linearizable operation is an acquire, and vice versa.
     Other,
 }
 
@@ -136,7 +140,7 @@ impl Role {
     }
 }
 
-/// An operation in a proof, with its role.
+/// An operation that helps to prove the cause of a violation, with its role in that proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Evidence {

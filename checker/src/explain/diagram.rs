@@ -7,7 +7,7 @@ use super::OperationRecord;
 use crate::history::{OpId, Outcome};
 
 /// Maximum width of an explanation's diagram, in columns. Wider diagrams are printed as a list.
-const WIDTH: usize = 120;
+const MAX_DIAGRAM_WIDTH: usize = 120;
 
 /// An operation to draw.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,17 +59,17 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
     lanes.sort_by_key(|lane| bars.iter().filter(|bar| bar.lane == *lane).map(|bar| bar.from).min());
     let gutter = lanes.iter().map(|lane| lane.chars().count()).max().unwrap_or(0) + 2;
 
-    let columns = Columns::of(bars);
+    let columns = ColumnLayout::of(bars);
     let mut drawing = String::new();
     for lane in lanes {
         let mut line = format!("{lane:gutter$}");
         let mut on_lane: Vec<&Bar> = bars.iter().filter(|bar| bar.lane == lane).collect();
         on_lane.sort_by_key(|bar| bar.from);
         for bar in on_lane {
-            let (start, end) = (columns.start(bar), columns.end(bar));
+            let (start, end) = (columns.start_column(bar), columns.end_column(bar));
             let at = line.chars().count() - gutter;
             line.extend(std::iter::repeat_n(' ', start.saturating_sub(at)));
-            line += &bar_of_length(bar, end - start);
+            line += &render_bar(bar, end - start);
         }
         if line.chars().count() > width {
             return None;
@@ -84,20 +84,20 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
 }
 
 /// Draws the operations of an explanation, or lists them if the diagram would be too wide.
-pub(super) fn of_records(records: &[OperationRecord], culprit: OpId) -> String {
+pub(super) fn draw_records(records: &[OperationRecord], culprit: OpId) -> String {
     let bar = |record: &OperationRecord| Bar {
         lane: record.client_label(),
-        label: label(record),
+        label: operation_label(record),
         from: u64::from(record.call.event),
         to: record.ret.filter(|_| record.outcome != Outcome::Info).map(|ret| u64::from(ret.event)),
         style: Style::of(record.id == culprit),
     };
     let bars: Vec<Bar> = records.iter().map(bar).collect();
-    draw(&bars, WIDTH).unwrap_or_else(|| list(&bars))
+    draw(&bars, MAX_DIAGRAM_WIDTH).unwrap_or_else(|| format_as_list(&bars))
 }
 
 /// Returns the text for an operation's bar: its function, argument and result, such as `read -> 3`.
-fn label(record: &OperationRecord) -> String {
+fn operation_label(record: &OperationRecord) -> String {
     let OperationRecord { f, input, output, outcome, .. } = record;
     let is_read = f == "read" || f == "get";
     let mut label = f.clone();
@@ -111,7 +111,7 @@ fn label(record: &OperationRecord) -> String {
 }
 
 /// Formats the operations as a list, one per line.
-fn list(bars: &[Bar]) -> String {
+fn format_as_list(bars: &[Bar]) -> String {
     let mut text = String::new();
     for Bar { lane, label, from, to, style } in bars {
         let to = to.map_or("?".to_owned(), |to| to.to_string());
@@ -124,7 +124,7 @@ fn list(bars: &[Bar]) -> String {
 /// Renders a bar: `|-- write 1 --|` normally, `|== read 1 ==|` if the operation cannot be
 /// linearized, `|-- write 1 --?` if it is indeterminate, and `::: cut n1 :::` for a background
 /// event.
-fn bar_of_length(bar: &Bar, length: usize) -> String {
+fn render_bar(bar: &Bar, length: usize) -> String {
     let fill = match bar.style {
         Style::Plain => '-',
         Style::Unplaced => '=',
@@ -142,49 +142,52 @@ fn bar_of_length(bar: &Bar, length: usize) -> String {
 }
 
 /// Returns the length of the shortest bar that fits the label: `|- label -|`.
-fn min_length(bar: &Bar) -> usize {
+fn min_bar_length(bar: &Bar) -> usize {
     bar.label.chars().count() + 6
 }
 
 /// Mapping from times to columns. It preserves the order of times, and makes each bar long enough
 /// for its label.
-struct Columns {
+struct ColumnLayout {
     instants: Vec<(u64, usize)>,
     end: usize,
 }
 
-impl Columns {
+impl ColumnLayout {
     fn of(bars: &[Bar]) -> Self {
         let mut times: Vec<u64> =
             bars.iter().flat_map(|bar| [Some(bar.from), bar.to]).flatten().collect();
         times.sort_unstable();
         times.dedup();
-        let mut columns = Columns { instants: Vec::with_capacity(times.len()), end: 0 };
+        let mut columns = ColumnLayout { instants: Vec::with_capacity(times.len()), end: 0 };
         let mut column = 0;
         for time in times {
             for bar in bars.iter().filter(|bar| bar.to == Some(time)) {
-                column = column.max(columns.start(bar) + min_length(bar));
+                column = column.max(columns.start_column(bar) + min_bar_length(bar));
             }
             columns.instants.push((time, column));
             column += 2;
         }
         let open = bars.iter().filter(|bar| bar.to.is_none());
-        columns.end =
-            open.map(|bar| columns.start(bar) + min_length(bar)).max().unwrap_or(0).max(column);
+        columns.end = open
+            .map(|bar| columns.start_column(bar) + min_bar_length(bar))
+            .max()
+            .unwrap_or(0)
+            .max(column);
         columns
     }
 
-    fn at(&self, time: u64) -> usize {
+    fn column_at(&self, time: u64) -> usize {
         let place = self.instants.binary_search_by_key(&time, |&(time, _)| time);
         place.map_or(0, |place| self.instants[place].1)
     }
 
-    fn start(&self, bar: &Bar) -> usize {
-        self.at(bar.from)
+    fn start_column(&self, bar: &Bar) -> usize {
+        self.column_at(bar.from)
     }
 
-    fn end(&self, bar: &Bar) -> usize {
-        bar.to.map_or(self.end, |time| self.at(time))
+    fn end_column(&self, bar: &Bar) -> usize {
+        bar.to.map_or(self.end, |time| self.column_at(time))
     }
 }
 

@@ -45,7 +45,7 @@ impl Relation {
     }
 }
 
-/// A graph node: an operation and its role in the proof.
+/// A node of the dependency graph: an operation and its role in proving the violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     /// The operation.
@@ -112,14 +112,17 @@ impl ConflictGraph {
             let [from, to] = [edge.source(), edge.target()].map(|node| nodes[&precedence[node]]);
             graph.add_edge(from, to, Relation::RealTime);
         }
-        for (from, to, relation) in model.decode(history, Conflicts { nodes: &nodes, start })? {
+        for (from, to, relation) in
+            model.decode(history, DataDependencyFinder { nodes: &nodes, start })?
+        {
             graph.add_edge(from, to, relation);
         }
         Ok(ConflictGraph { graph })
     }
 
-    /// Returns the cycles of certain edges between operations that took effect, each in invocation
-    /// order. Any such cycle proves that the operations have no valid order.
+    /// Returns the cycles among operations that must have taken effect, using only edges that every
+    /// valid order must respect. Each cycle is listed in invocation order, and proves that the
+    /// operations have no valid order.
     pub fn cycles(&self) -> Vec<Vec<OpId>> {
         let took_effect = self.took_effect();
         let is_binding = |edge: EdgeReference<'_, Relation>| {
@@ -161,7 +164,8 @@ impl ConflictGraph {
         let edge = |_: &DiGraph<Node, Relation>, edge: EdgeReference<'_, Relation>| {
             edge_attributes(*edge.weight(), on_cycle([edge.source(), edge.target()]))
         };
-        let node = |_: &DiGraph<Node, Relation>, (_, node): (NodeIndex, &Node)| node.attributes();
+        let node =
+            |_: &DiGraph<Node, Relation>, (_, node): (NodeIndex, &Node)| node.dot_attributes();
         let config = [Config::NodeNoLabel, Config::EdgeNoLabel, Config::RankDir(RankDir::LR)];
         format!("{:?}", Dot::with_attr_getters(&self.graph, &config, &edge, &node))
     }
@@ -192,8 +196,8 @@ pub fn precedence(history: &History, operations: &[OpId]) -> DiGraph<OpId, ()> {
     for (call, _, node) in points {
         let completed = returns.partition_point(|&(ret, ..)| ret < call);
         let Some(latest) = completed.checked_sub(1).map(|last| latest[last]) else { continue };
-        // An operation that completed before `latest` precedes this one transitively, so it needs
-        // no edge.
+        // An operation that completed before the invocation at `latest` precedes that operation,
+        // which precedes this one. The edge is implied by transitivity, so omit it.
         let direct = returns[..completed].partition_point(|&(ret, ..)| ret < latest);
         for &(_, _, before) in &returns[direct..completed] {
             graph.add_edge(before, node, ());
@@ -203,23 +207,23 @@ pub fn precedence(history: &History, operations: &[OpId]) -> DiGraph<OpId, ()> {
 }
 
 /// Visitor that finds the model-specific edges: reads-from and anti-dependencies.
-struct Conflicts<'a> {
+struct DataDependencyFinder<'a> {
     nodes: &'a FxHashMap<OpId, NodeIndex>,
     start: &'a [OpId],
 }
 
 type Edge = (NodeIndex, NodeIndex, Relation);
 
-impl Visitor for Conflicts<'_> {
+impl Visitor for DataDependencyFinder<'_> {
     type Output = Vec<Edge>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Vec<Edge> {
-        parts.iter().flat_map(|part| self.of_part(part)).collect()
+        parts.iter().flat_map(|part| self.edges_of_object(part)).collect()
     }
 }
 
-impl Conflicts<'_> {
-    fn of_part<S: Specification>(&self, part: &Part<S>) -> Vec<Edge> {
+impl DataDependencyFinder<'_> {
+    fn edges_of_object<S: Specification>(&self, part: &Part<S>) -> Vec<Edge> {
         let calls: Vec<_> =
             part.calls.iter().filter(|call| self.nodes.contains_key(&call.id)).collect();
         let start_calls = part.calls.iter().filter(|call| self.start.contains(&call.id));
@@ -232,7 +236,7 @@ impl Conflicts<'_> {
         let node = |call: &Call<_>| self.nodes[&call.id];
         let mut edges = Vec::new();
         for reader in &calls {
-            let sources = sources(&part.specification, &calls, reader);
+            let sources = possible_sources(&part.specification, &calls, reader);
             let is_certain =
                 sources.len() == 1 && part.specification.step(&state, &reader.operation).is_none();
             let relation = if is_certain { Relation::ReadsFrom } else { Relation::MayReadFrom };
@@ -240,7 +244,12 @@ impl Conflicts<'_> {
             let overwriters = |other: &&&Call<_>| {
                 sources.iter().all(|source| source.ret < other.call)
                     && other.id != reader.id
-                    && invalidates(&part.specification, &state, &other.operation, &reader.operation)
+                    && invalidates_read(
+                        &part.specification,
+                        &state,
+                        &other.operation,
+                        &reader.operation,
+                    )
             };
             let overwriters = calls.iter().filter(overwriters);
             edges.extend(
@@ -253,7 +262,7 @@ impl Conflicts<'_> {
 
 /// Returns the operations whose effects `reader` may have observed. Removing any other operation
 /// from a valid order leaves `reader` valid.
-fn sources<'a, S: Specification>(
+fn possible_sources<'a, S: Specification>(
     specification: &S,
     calls: &[&'a Call<S::Operation>],
     reader: &Call<S::Operation>,
@@ -263,9 +272,9 @@ fn sources<'a, S: Specification>(
     observed.copied().collect()
 }
 
-/// Returns `true` if `writer` overwrites the state so that `reader` is impossible until its value
-/// is written again. If all of `reader`'s sources have completed by then, that never happens.
-fn invalidates<S: Specification>(
+/// Returns `true` if `writer` overwrites the state with a value that makes the result of `reader`
+/// impossible. `reader` must then precede `writer`, unless its value is written again.
+fn invalidates_read<S: Specification>(
     specification: &S,
     state: &S::State,
     writer: &S::Operation,
@@ -279,7 +288,7 @@ fn invalidates<S: Specification>(
 
 impl Node {
     /// Returns the node's DOT attributes.
-    fn attributes(&self) -> String {
+    fn dot_attributes(&self) -> String {
         let record = &self.operation;
         let place = record.ret.unwrap_or(record.call);
         let mut label = format!("{} {}\n{place}", record.client_label(), describe_action(record));
@@ -292,7 +301,7 @@ impl Node {
             Outcome::Fail => "dotted",
         };
         let color = if self.role == Some(Role::Unplaced) { "red" } else { "black" };
-        format!("label=\"{}\", shape=box, style={style}, color={color}", escaped(&label))
+        format!("label=\"{}\", shape=box, style={style}, color={color}", escape_dot_string(&label))
     }
 }
 
@@ -308,6 +317,6 @@ fn edge_attributes(relation: Relation, on_cycle: bool) -> String {
 }
 
 /// Escapes `text` for a quoted DOT string.
-fn escaped(text: &str) -> String {
+fn escape_dot_string(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

@@ -21,18 +21,20 @@ pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
     case.whole.then_some(())?;
     match got {
         Content::Unseen => None,
-        Content::Whole(_) => as_register(case),
-        Content::Text(_) => lost_append(got, case).or_else(|| not_an_extension(got, case)),
-        Content::List(items) => unwritten_item(items, case)
-            .or_else(|| duplicate(items, case))
-            .or_else(|| lost_append(got, case))
-            .or_else(|| not_an_extension(got, case))
-            .or_else(|| swapped(items, case)),
+        Content::Whole(_) => diagnose_as_register(case),
+        Content::Text(_) => {
+            find_lost_append(got, case).or_else(|| find_earlier_get_not_a_prefix(got, case))
+        }
+        Content::List(items) => find_unwritten_item(items, case)
+            .or_else(|| find_duplicated_item(items, case))
+            .or_else(|| find_lost_append(got, case))
+            .or_else(|| find_earlier_get_not_a_prefix(got, case))
+            .or_else(|| find_reordered_appends(items, case)),
     }
 }
 
 /// Diagnoses a key that has only puts and gets, by treating it as a register.
-fn as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn diagnose_as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
     let translate = |call: &Op| {
         let operation = match call.operation {
             Get(Content::Whole(value)) => RegisterOperation::Read(value),
@@ -51,11 +53,11 @@ fn as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
 
 /// Returns the latest history position at which a put completed. An operation that is invoked after
 /// that position cannot be overwritten by any of these puts.
-fn last_put(case: &Case<'_, KvOperation>) -> Option<u32> {
+fn last_put_completion(case: &Case<'_, KvOperation>) -> Option<u32> {
     case.calls.iter().filter(|call| matches!(call.operation, Put(_))).map(|call| call.ret).max()
 }
 
-fn written(call: &Op) -> Option<&Content> {
+fn written_content(call: &Op) -> Option<&Content> {
     match &call.operation {
         Put(content) | Append(content) => Some(content),
         Get(_) => None,
@@ -69,16 +71,17 @@ fn count_occurrences(content: &Content, item: ValueId) -> usize {
     }
 }
 
-fn writes(call: &Op, item: ValueId) -> bool {
-    written(call).is_some_and(|content| count_occurrences(content, item) > 0)
+fn writes_item(call: &Op, item: ValueId) -> bool {
+    written_content(call).is_some_and(|content| count_occurrences(content, item) > 0)
 }
 
 /// Finds a list item that the failing get returned, but that no operation had written by the time
 /// the get completed.
-fn unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
-    let made = |item: ValueId| case.calls.iter().any(|call| writes(call, item));
+fn find_unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+    let made = |item: ValueId| case.calls.iter().any(|call| writes_item(call, item));
     let item = *items.iter().find(|&&item| !made(item))?;
-    let writer = |calls: &[Op]| calls.iter().find(|call| writes(call, item)).map(|call| call.id);
+    let writer =
+        |calls: &[Op]| calls.iter().find(|call| writes_item(call, item)).map(|call| call.id);
     let (cause, writer) = match (writer(case.failed), writer(case.all)) {
         (Some(failed), _) => (Cause::ReadOfFailedWrite, Some((failed, Role::Failed))),
         (None, Some(later)) => (Cause::ValueFromTheFuture, Some((later, Role::Later))),
@@ -88,13 +91,17 @@ fn unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Fin
 }
 
 /// Finds a list item that the failing get returned more times than it was written.
-fn duplicate(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_duplicated_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let got = Content::List(items.into());
     let made = |item| {
-        case.calls.iter().filter_map(written).map(|content| count_occurrences(content, item)).sum()
+        case.calls
+            .iter()
+            .filter_map(written_content)
+            .map(|content| count_occurrences(content, item))
+            .sum()
     };
     let item = *items.iter().find(|&&item| count_occurrences(&got, item) > made(item))?;
-    let writers = case.calls.iter().filter(|call| writes(call, item));
+    let writers = case.calls.iter().filter(|call| writes_item(call, item));
     let proof: Vec<(OpId, Role)> = writers.map(|call| (call.id, Role::Made)).collect();
     (proof.len() <= MAX_LISTED_APPENDS)
         .then(|| Finding::new(Cause::DuplicateEffect, proof, case.stuck.id))
@@ -102,8 +109,8 @@ fn duplicate(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding>
 
 /// Finds an append that completed before the failing get was invoked, but is missing from the get's
 /// result.
-fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
-    let last_put = last_put(case);
+fn find_lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
+    let last_put = last_put_completion(case);
     let is_lost = |call: &&Op| match &call.operation {
         Append(content) => {
             call.ret < case.stuck.call && last_put < Some(call.call) && !got.contains(content)
@@ -111,7 +118,7 @@ fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
         Get(_) | Put(_) => false,
     };
     let lost = case.calls.iter().find(is_lost)?;
-    let seen = case.all.iter().find(|call| match (&call.operation, written(lost)) {
+    let seen = case.all.iter().find(|call| match (&call.operation, written_content(lost)) {
         (Get(other), Some(content)) => call.ret != NEVER && other.contains(content),
         _ => false,
     });
@@ -121,8 +128,8 @@ fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
 
 /// Finds an earlier get whose result is not a prefix of `got`, the failing get's result. Appends
 /// only extend a value, so it should be a prefix.
-fn not_an_extension(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
-    let last_put = last_put(case);
+fn find_earlier_get_not_a_prefix(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
+    let last_put = last_put_completion(case);
     let contradicts = |call: &&Op| match &call.operation {
         Get(seen) => {
             call.ret < case.stuck.call && last_put < Some(call.call) && !got.starts_with(seen)
@@ -144,9 +151,9 @@ fn not_an_extension(got: &Content, case: &Case<'_, KvOperation>) -> Option<Findi
 }
 
 /// Finds two items whose order in the result contradicts the real-time order of their appends.
-fn swapped(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+fn find_reordered_appends(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let appended_once = |&item: &ValueId| {
-        let mut writers = case.calls.iter().filter(|call| writes(call, item));
+        let mut writers = case.calls.iter().filter(|call| writes_item(call, item));
         let only = writers.next()?;
         let once = writers.next().is_none() && matches!(only.operation, Append(_));
         (once && count_occurrences(&Content::List(items.into()), item) == 1).then_some(only)

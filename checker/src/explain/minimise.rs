@@ -28,20 +28,20 @@ use crate::model::{Call, Specification};
 
 /// Number of most recent invocations that are tried as the point before which the history is
 /// dropped.
-const MAX_CUTS: usize = 64;
+const MAX_TRUNCATION_POINTS: usize = 64;
 /// Maximum number of states, apart from the initial state, that are tried as the counterexample's
 /// starting state.
-const MAX_SETTERS: usize = 16;
+const MAX_START_STATES: usize = 16;
 /// Maximum number of pending operations that may already have taken effect at the point where a
 /// counterexample starts. All their orders are tried.
-const MAX_EFFECTIVE: usize = 6;
+const MAX_APPLIED_PENDING_OPS: usize = 6;
 /// Maximum number of operations on which delta debugging runs. It caches, for each operation, all
 /// others that it may have observed, which takes quadratic memory.
-const MAX_CHUNKED: usize = 4096;
+const MAX_DELTA_DEBUGGING_OPS: usize = 4096;
 /// Number of operations processed between budget checks.
 const BUDGET_CHECK_INTERVAL: usize = 64;
 /// Number of operations that can be scanned in about the time of one search step.
-const CALLS_PER_STEP: usize = 256;
+const OPS_SCANNED_PER_STEP: usize = 256;
 /// Cost of one brute-force check of a few operations, in search steps.
 const BRUTE_FORCE_STEPS: usize = 64;
 /// Maximum number of operations in an easily readable counterexample. If the result is longer, the
@@ -50,30 +50,30 @@ const MAX_READABLE_LEN: usize = 10;
 /// The shrinker first tries to keep only the last few operations, up to this many, before it looks
 /// for a known state to start from. If each operation depends on the previous one, as with a lock,
 /// trying more takes quadratic time and removes nothing.
-const MAX_QUICK_SUFFIX: usize = 256;
+const MAX_RECENT_OPS_TRIED_FIRST: usize = 256;
 /// Bytes allowed per operation for computing the object's possible states at a candidate start of
 /// the counterexample. A sixteenth of the memory limit is added to the total.
-const CONFIGURATION_BYTES_PER_CALL: usize = 1024;
+const STATE_SEARCH_BYTES_PER_OP: usize = 1024;
 /// Step limit, per shrinking attempt, for computing the object's possible states at candidate
 /// starts of the counterexample: a base amount, plus an amount per operation.
-const CONFIGURATION_STEPS: u64 = 750_000;
-const CONFIGURATION_STEPS_PER_CALL: u64 = 200;
+const STATE_SEARCH_BASE_STEPS: u64 = 750_000;
+const STATE_SEARCH_STEPS_PER_OP: u64 = 200;
 /// Delta debugging stops halving its chunk size once more than this many chunks of operations
 /// remain, because the counterexample would be too long to read anyway.
 const MAX_KEPT_CHUNKS: usize = 128;
 
 /// The step, time and memory budgets for shrinking one counterexample.
-pub(super) struct Budgets {
+pub(super) struct ShrinkBudgets {
     shrinking: Budget,
     /// Budget for computing the object's possible states at a candidate start of the
     /// counterexample, which takes exponential time for some models.
     configurations: Budget,
 }
 
-impl Budgets {
+impl ShrinkBudgets {
     pub(super) fn new(limit: Limit, memory: usize, calls: usize) -> Self {
-        let configurations_memory = memory.min(memory / 16 + CONFIGURATION_BYTES_PER_CALL * calls);
-        Budgets {
+        let configurations_memory = memory.min(memory / 16 + STATE_SEARCH_BYTES_PER_OP * calls);
+        ShrinkBudgets {
             shrinking: Budget::new(limit, memory),
             configurations: Budget::new(limit, configurations_memory),
         }
@@ -82,13 +82,13 @@ impl Budgets {
 
 /// A subset of the history's operations that is still not linearizable.
 #[derive(Clone, Debug)]
-pub(super) struct Minimised<O> {
+pub(super) struct MinimisedHistory<O> {
     /// The retained operations, in invocation order. Those pending at the end are treated as
     /// indeterminate.
     pub(super) calls: Vec<Call<O>>,
     /// The history position before which completed operations were dropped. At most one of them is
     /// retained, to produce the state at that position.
-    pub(super) cut_at: u32,
+    pub(super) truncated_at: u32,
     /// Operations that lead from the initial state to the sub-history's starting state, in order.
     pub(super) before: Vec<OpId>,
     /// Whether shrinking finished, so that no further operation can safely be removed.
@@ -102,55 +102,57 @@ pub(super) fn minimise<S: Specification>(
     calls: &[Call<S::Operation>],
     stuck: OpId,
     seed: &[OpId],
-    budgets: &Budgets,
-) -> Minimised<S::Operation> {
+    budgets: &ShrinkBudgets,
+) -> MinimisedHistory<S::Operation> {
     let proof = calls.iter().filter(|call| seed.contains(&call.id));
     let proof_start = proof.map(|call| call.call).min().unwrap_or(NEVER);
     // The state at a later point depends on all earlier operations, so compute it from the full
     // history and not from a partly shrunk one.
-    let start_late = || {
-        let mut shrinking = Shrinker::new(specification, calls, stuck, budgets);
+    let start_from_later_state = || {
+        let mut shrinking = CounterexampleShrinker::new(specification, calls, stuck, budgets);
         let mut with_proof = None;
-        if shrinking.start_late(proof_start) {
+        if shrinking.start_from_later_state(proof_start) {
             with_proof = Some(shrinking.finish());
         } else if shrinking.is_exhausted.get() {
             return None;
         }
-        if proof_start == NEVER || with_proof.as_ref().is_some_and(Minimised::is_readable) {
+        if proof_start == NEVER
+            || with_proof.as_ref().is_some_and(MinimisedHistory::is_short_enough_to_read)
+        {
             return with_proof;
         }
-        let mut shrinking = Shrinker::new(specification, calls, stuck, budgets);
-        shrinking.start_late(NEVER).then(|| shrinking.finish()).or(with_proof)
+        let mut shrinking = CounterexampleShrinker::new(specification, calls, stuck, budgets);
+        shrinking.start_from_later_state(NEVER).then(|| shrinking.finish()).or(with_proof)
     };
     let found = OnceCell::new();
-    let late = || found.get_or_init(start_late).as_ref();
-    let mut whole = Shrinker::new(specification, calls, stuck, budgets);
-    if whole.count_required() > MAX_READABLE_LEN
+    let late = || found.get_or_init(start_from_later_state).as_ref();
+    let mut whole = CounterexampleShrinker::new(specification, calls, stuck, budgets);
+    if whole.count_unremovable_ops() > MAX_READABLE_LEN
         && let Some(smallest) = late()
     {
         return smallest.clone();
     }
-    if !whole.keep_only(seed)
-        && !whole.keep_latest(8, MAX_QUICK_SUFFIX)
-        && calls.len() > MAX_QUICK_SUFFIX
+    if !whole.try_keep_only(seed)
+        && !whole.try_keep_latest(8, MAX_RECENT_OPS_TRIED_FIRST)
+        && calls.len() > MAX_RECENT_OPS_TRIED_FIRST
     {
-        if let Some(smallest) = late().filter(|it| it.is_readable()) {
+        if let Some(smallest) = late().filter(|it| it.is_short_enough_to_read()) {
             return smallest.clone();
         }
-        whole.keep_latest(2 * MAX_QUICK_SUFFIX, usize::MAX);
+        whole.try_keep_latest(2 * MAX_RECENT_OPS_TRIED_FIRST, usize::MAX);
     }
     let smallest = whole.finish();
-    let later = (!smallest.is_readable()).then(late).flatten();
+    let later = (!smallest.is_short_enough_to_read()).then(late).flatten();
     later.filter(|later| later.calls.len() < smallest.calls.len()).cloned().unwrap_or(smallest)
 }
 
-impl<O> Minimised<O> {
-    fn is_readable(&self) -> bool {
+impl<O> MinimisedHistory<O> {
+    fn is_short_enough_to_read(&self) -> bool {
         self.calls.len() <= MAX_READABLE_LEN
     }
 }
 
-struct Shrinker<'a, S: Specification> {
+struct CounterexampleShrinker<'a, S: Specification> {
     specification: &'a S,
     budget: &'a Budget,
     configurations_budget: Budget,
@@ -163,57 +165,58 @@ struct Shrinker<'a, S: Specification> {
     removed: Vec<bool>,
     start: S::State,
     before: Vec<OpId>,
-    cut_at: u32,
+    truncated_at: u32,
     sources: Vec<OnceCell<Box<[u32]>>>,
 }
 
-impl<'a, S: Specification> Shrinker<'a, S> {
+impl<'a, S: Specification> CounterexampleShrinker<'a, S> {
     fn new(
         specification: &'a S,
         calls: &'a [Call<S::Operation>],
         stuck: OpId,
-        budgets: &'a Budgets,
+        budgets: &'a ShrinkBudgets,
     ) -> Self {
-        Shrinker {
+        CounterexampleShrinker {
             specification,
             budget: &budgets.shrinking,
             configurations_budget: budgets
                 .configurations
-                .capped(CONFIGURATION_STEPS + CONFIGURATION_STEPS_PER_CALL * calls.len() as u64),
+                .capped(STATE_SEARCH_BASE_STEPS + STATE_SEARCH_STEPS_PER_OP * calls.len() as u64),
             is_exhausted: Cell::new(false),
             calls,
             stuck: calls.iter().position(|call| call.id == stuck).unwrap_or(calls.len()),
             removed: vec![false; calls.len()],
             start: specification.init(),
             before: Vec::new(),
-            cut_at: 0,
+            truncated_at: 0,
             sources: vec![OnceCell::new(); calls.len()],
         }
     }
 
     /// Removes all operations except `seed`, if the remaining history is still not linearizable.
-    fn keep_only(&mut self, seed: &[OpId]) -> bool {
+    fn try_keep_only(&mut self, seed: &[OpId]) -> bool {
         let others: Vec<bool> = self.calls.iter().map(|call| !seed.contains(&call.id)).collect();
-        !seed.is_empty() && self.try_without(&others)
+        !seed.is_empty() && self.try_remove(&others)
     }
 
     /// Removes as many operations as possible, and returns the result.
-    fn finish(mut self) -> Minimised<S::Operation> {
-        let is_minimal = self.drop_all();
+    fn finish(mut self) -> MinimisedHistory<S::Operation> {
+        let is_minimal = self.shrink_to_fixpoint();
         let calls = self.kept_calls(&self.removed);
-        Minimised { calls, cut_at: self.cut_at, before: self.before, is_minimal }
+        MinimisedHistory { calls, truncated_at: self.truncated_at, before: self.before, is_minimal }
     }
 
     /// Counts the operations whose effects the non-linearizable operation may have observed. Every
     /// counterexample must keep them.
-    fn count_required(&self) -> usize {
+    fn count_unremovable_ops(&self) -> usize {
         let Some(stuck) = self.calls.get(self.stuck) else { return 0 };
-        let separators = Separators::new(self.specification, self.calls.iter());
-        let observed = |&index: &usize| !separators.separate(self.calls[index].ret, stuck.call);
-        self.sources(self.stuck).filter(observed).count()
+        let overwrites = OverwriteIndex::new(self.specification, self.calls.iter());
+        let observed =
+            |&index: &usize| !overwrites.has_overwrite_between(self.calls[index].ret, stuck.call);
+        self.possible_sources(self.stuck).filter(observed).count()
     }
 
-    fn kept(&self) -> impl DoubleEndedIterator<Item = usize> {
+    fn kept_indices(&self) -> impl DoubleEndedIterator<Item = usize> {
         (0..self.calls.len()).filter(|&index| !self.removed[index])
     }
 
@@ -224,17 +227,18 @@ impl<'a, S: Specification> Shrinker<'a, S> {
 
     /// Removes the `unwanted` operations and all that may have observed them, if the remaining
     /// history is still not linearizable.
-    fn try_without(&mut self, unwanted: &[bool]) -> bool {
-        let Some(removed) = self.closure(unwanted) else { return false };
-        removed != self.removed && self.accept(removed)
+    fn try_remove(&mut self, unwanted: &[bool]) -> bool {
+        let Some(removed) = self.removal_closure(unwanted) else { return false };
+        removed != self.removed && self.accept_if_still_violating(removed)
     }
 
-    fn accept(&mut self, removed: Vec<bool>) -> bool {
+    fn accept_if_still_violating(&mut self, removed: Vec<bool>) -> bool {
         let calls = &self.kept_calls(&removed);
         // For very few operations, brute force is faster than any of the checking engines.
         self.budget.spend(BRUTE_FORCE_STEPS);
         let brute_force = brute::linearizable_from(self.specification, &self.start, calls);
-        let is_violation = brute_force.map_or_else(|| self.is_refuted(calls), |exists| !exists);
+        let is_violation =
+            brute_force.map_or_else(|| self.is_proved_non_linearizable(calls), |exists| !exists);
         if is_violation {
             self.removed = removed;
         }
@@ -242,7 +246,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     }
 
     /// Returns `true` if an engine proves that `calls` is not linearizable.
-    fn is_refuted(&self, calls: &[Call<S::Operation>]) -> bool {
+    fn is_proved_non_linearizable(&self, calls: &[Call<S::Operation>]) -> bool {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
         matches!(decide(&problem, self.budget), Outcome::Violation { .. })
     }
@@ -250,26 +254,28 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     /// Returns a flag per operation that marks it as removed, after also removing `unwanted` and
     /// every operation that may have observed a removed one. Returns `None` if that would remove
     /// the non-linearizable operation, or if the budget runs out.
-    fn closure(&self, unwanted: &[bool]) -> Option<Vec<bool>> {
+    fn removal_closure(&self, unwanted: &[bool]) -> Option<Vec<bool>> {
         let mut removed: Vec<bool> =
             self.removed.iter().zip(unwanted).map(|(&a, &b)| a || b).collect();
         loop {
             let mut changed = false;
             // An overwrite hides earlier updates from later operations, but only if the overwrite
             // itself stays in the history.
-            let retained = self.kept().filter(|&index| !removed[index]);
-            let separators = Separators::new(self.specification, retained.map(|i| &self.calls[i]));
+            let retained = self.kept_indices().filter(|&index| !removed[index]);
+            let overwrites =
+                OverwriteIndex::new(self.specification, retained.map(|i| &self.calls[i]));
             let stuck = (self.stuck < removed.len()).then_some(self.stuck);
             // Check the non-linearizable operation first. It must not be removed, and that is what
             // usually rules out a removal.
-            let observers: Vec<usize> = self.kept().filter(|&index| !removed[index]).collect();
-            self.budget.spend(self.calls.len() / CALLS_PER_STEP);
+            let observers: Vec<usize> =
+                self.kept_indices().filter(|&index| !removed[index]).collect();
+            self.budget.spend(self.calls.len() / OPS_SCANNED_PER_STEP);
             for (count, observer) in stuck.into_iter().chain(observers).enumerate() {
-                self.budget.spend(1 + self.calls.len() / CALLS_PER_STEP);
+                self.budget.spend(1 + self.calls.len() / OPS_SCANNED_PER_STEP);
                 if count.is_multiple_of(BUDGET_CHECK_INTERVAL) && self.budget.is_exhausted() {
                     return None;
                 }
-                if !removed[observer] && self.must_remove(observer, &removed, &separators) {
+                if !removed[observer] && self.must_remove(observer, &removed, &overwrites) {
                     removed[observer] = true;
                     changed = true;
                 }
@@ -285,17 +291,18 @@ impl<'a, S: Specification> Shrinker<'a, S> {
 
     /// Returns `true` if the operation `observer` must be removed too: it may have observed a
     /// removed operation, or no write of the value that it needs is left.
-    fn must_remove(&self, observer: usize, removed: &[bool], separators: &Separators) -> bool {
+    fn must_remove(&self, observer: usize, removed: &[bool], overwrites: &OverwriteIndex) -> bool {
         let invoked = self.calls[observer].call;
-        let observed = |index: usize| !separators.separate(self.calls[index].ret, invoked);
-        self.sources(observer).any(|index| removed[index] && observed(index))
-            || self.is_orphan(observer, removed)
+        let observed =
+            |index: usize| !overwrites.has_overwrite_between(self.calls[index].ret, invoked);
+        self.possible_sources(observer).any(|index| removed[index] && observed(index))
+            || self.has_lost_all_writers(observer, removed)
     }
 
     /// Returns `true` if every operation that `observer` could have read from is removed, and the
     /// starting state does not explain its result either.
-    fn is_orphan(&self, observer: usize, removed: &[bool]) -> bool {
-        let mut sources = self.sources(observer).peekable();
+    fn has_lost_all_writers(&self, observer: usize, removed: &[bool]) -> bool {
+        let mut sources = self.possible_sources(observer).peekable();
         let operation = &self.calls[observer].operation;
         sources.peek().is_some()
             && sources.all(|index| removed[index])
@@ -305,7 +312,7 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     /// Returns the retained operations whose effects `observer` may have observed (ignoring
     /// overwrites), and those that the model declares [inseparable](Specification::inseparable)
     /// from it.
-    fn sources(&self, observer: usize) -> impl Iterator<Item = usize> {
+    fn possible_sources(&self, observer: usize) -> impl Iterator<Item = usize> {
         let sources = self.sources[observer].get_or_init(|| {
             let operation = &self.calls[observer].operation;
             let invoked_count =
@@ -324,11 +331,11 @@ impl<'a, S: Specification> Shrinker<'a, S> {
 
     /// Tries keeping only the last `keep` operations, doubling `keep` up to `max_keep`, because
     /// violations are usually local. Returns `true` if anything was removed.
-    fn keep_latest(&mut self, mut keep: usize, max_keep: usize) -> bool {
+    fn try_keep_latest(&mut self, mut keep: usize, max_keep: usize) -> bool {
         while keep < self.calls.len() && keep <= max_keep {
             let early = self.calls.len() - keep;
             let unwanted: Vec<bool> = (0..self.calls.len()).map(|index| index < early).collect();
-            if self.try_without(&unwanted) {
+            if self.try_remove(&unwanted) {
                 return true;
             }
             keep *= 2;
@@ -337,13 +344,13 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     }
 
     /// Removes operations until none can be removed. Returns `false` if a limit stopped it first.
-    fn drop_all(&mut self) -> bool {
-        if self.kept().count() > MAX_CHUNKED {
+    fn shrink_to_fixpoint(&mut self) -> bool {
+        if self.kept_indices().count() > MAX_DELTA_DEBUGGING_OPS {
             return false;
         }
         loop {
-            let is_minimal = self.drop_chunks();
-            if !is_minimal && self.budget.is_exhausted() || !self.cut() {
+            let is_minimal = self.remove_chunks();
+            if !is_minimal && self.budget.is_exhausted() || !self.truncate_prefix() {
                 return is_minimal;
             }
         }
@@ -351,11 +358,11 @@ impl<'a, S: Specification> Shrinker<'a, S> {
 
     /// Removes chunks of operations, from halves down to single operations, until none can be
     /// removed. Returns `false` if the budget runs out, or if too many operations must be kept.
-    fn drop_chunks(&mut self) -> bool {
-        let mut size = self.kept().count().div_ceil(2).max(1);
+    fn remove_chunks(&mut self) -> bool {
+        let mut size = self.kept_indices().count().div_ceil(2).max(1);
         loop {
             let mut dropped = false;
-            let mut rest: Vec<usize> = self.kept().collect();
+            let mut rest: Vec<usize> = self.kept_indices().collect();
             while !rest.is_empty() {
                 if self.budget.is_exhausted() {
                     return false;
@@ -363,13 +370,13 @@ impl<'a, S: Specification> Shrinker<'a, S> {
                 let later = rest.split_off(size.min(rest.len()));
                 let mut unwanted = vec![false; self.calls.len()];
                 rest.iter().for_each(|&index| unwanted[index] = true);
-                dropped |= self.try_without(&unwanted);
+                dropped |= self.try_remove(&unwanted);
                 rest = later.into_iter().filter(|&index| !self.removed[index]).collect();
             }
             match (size, dropped) {
                 (1, false) => return true,
                 (1, true) => {}
-                _ if self.kept().count() > MAX_KEPT_CHUNKS * size => return false,
+                _ if self.kept_indices().count() > MAX_KEPT_CHUNKS * size => return false,
                 _ => size = size.div_ceil(2),
             }
         }
@@ -377,20 +384,20 @@ impl<'a, S: Specification> Shrinker<'a, S> {
 
     /// Returns candidate points before which to drop the history: the positions of the most recent
     /// invocations at or before `latest`, newest first.
-    fn cut_points(&self, latest: u32) -> Vec<u32> {
-        let calls = self.kept().rev().map(|index| self.calls[index].call);
-        calls.filter(|&call| call <= latest).take(MAX_CUTS).collect()
+    fn truncation_points(&self, latest: u32) -> Vec<u32> {
+        let calls = self.kept_indices().rev().map(|index| self.calls[index].call);
+        calls.filter(|&call| call <= latest).take(MAX_TRUNCATION_POINTS).collect()
     }
 
     /// Removes as much as possible from the start of the history, provided that at most one
     /// retained operation can recreate the state at that point. Returns `true` if anything was
     /// removed.
-    fn cut(&mut self) -> bool {
-        self.cut_points(NEVER).into_iter().any(|rank| {
-            let removed = self.removed_by_cut(rank);
-            let is_cut = removed.is_some_and(|removed| self.accept(removed));
+    fn truncate_prefix(&mut self) -> bool {
+        self.truncation_points(NEVER).into_iter().any(|position| {
+            let removed = self.removed_by_truncation(position);
+            let is_cut = removed.is_some_and(|removed| self.accept_if_still_violating(removed));
             if is_cut {
-                self.cut_at = self.cut_at.max(rank);
+                self.truncated_at = self.truncated_at.max(position);
             }
             is_cut
         })
@@ -399,79 +406,95 @@ impl<'a, S: Specification> Shrinker<'a, S> {
     /// Drops the history before the last point, at or before position `latest`, where the object's
     /// state is known. That state becomes the counterexample's starting state. Returns `true` on
     /// success.
-    fn start_late(&mut self, latest: u32) -> bool {
+    fn start_from_later_state(&mut self, latest: u32) -> bool {
         let budget = self.budget;
-        self.cut_points(latest).into_iter().take_while(|_| !budget.is_exhausted()).any(|rank| {
-            let calls = self.kept_calls(&self.removed);
-            let Some(base) = self.base(rank, &calls) else { return false };
-            let before = base.order.iter().map(|&index| calls[index as usize].id).collect();
-            let start = std::mem::replace(&mut self.start, base.state);
-            let removed = self.removed_before(rank, None);
-            let accepted = removed != self.removed && self.accept(removed);
-            match accepted {
-                true => self.before = before,
-                false => self.start = start,
-            }
-            accepted
-        })
+        self.truncation_points(latest).into_iter().take_while(|_| !budget.is_exhausted()).any(
+            |position| {
+                let calls = self.kept_calls(&self.removed);
+                let Some(base) = self.common_start_configuration(position, &calls) else {
+                    return false;
+                };
+                let before = base.order.iter().map(|&index| calls[index as usize].id).collect();
+                let start = std::mem::replace(&mut self.start, base.state);
+                let removed = self.removed_before(position, None);
+                let accepted = removed != self.removed && self.accept_if_still_violating(removed);
+                match accepted {
+                    true => self.before = before,
+                    false => self.start = start,
+                }
+                accepted
+            },
+        )
     }
 
     /// Returns a flag per operation that marks it as removed, after also removing all operations
-    /// that completed before the history position `rank`, apart from `except`.
-    fn removed_before(&self, rank: u32, except: Option<OpId>) -> Vec<bool> {
+    /// that completed before the history position `position`, apart from `except`.
+    fn removed_before(&self, position: u32, except: Option<OpId>) -> Vec<bool> {
         let goes = |index: usize| {
             let call = &self.calls[index];
-            self.removed[index] || call.ret < rank && Some(call.id) != except
+            self.removed[index] || call.ret < position && Some(call.id) != except
         };
         (0..self.calls.len()).map(goes).collect()
     }
 
     /// Returns a flag per operation that marks it as removed, after dropping the history before
-    /// position `rank`. Returns `None` if that could create a false violation, or would remove
+    /// position `position`. Returns `None` if that could create a false violation, or would remove
     /// nothing.
-    fn removed_by_cut(&self, rank: u32) -> Option<Vec<bool>> {
+    fn removed_by_truncation(&self, position: u32) -> Option<Vec<bool>> {
         let calls = self.kept_calls(&self.removed);
-        let setter = self.setter(rank, &calls)?;
-        let removed = self.removed_before(rank, setter);
-        let has_no_orphans =
-            (0..removed.len()).all(|index| removed[index] || !self.is_orphan(index, &removed));
+        let setter = self.find_op_replacing_prefix(position, &calls)?;
+        let removed = self.removed_before(position, setter);
+        let has_no_orphans = (0..removed.len())
+            .all(|index| removed[index] || !self.has_lost_all_writers(index, &removed));
         (has_no_orphans && removed != self.removed).then_some(removed)
     }
 
-    /// Returns the possible states just before the history position `rank`, each with the pending
-    /// operations that have taken effect. Returns an empty list if the budget runs out.
-    fn configurations(&self, rank: u32, calls: &[Call<S::Operation>]) -> Vec<Reachable<S::State>> {
+    /// Returns the possible states just before the history position `position`, each with the
+    /// pending operations that have taken effect. Returns an empty list if the budget runs out.
+    fn configurations_before(
+        &self,
+        position: u32,
+        calls: &[Call<S::Operation>],
+    ) -> Vec<Reachable<S::State>> {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
         if self.is_exhausted.get() {
             return Vec::new();
         }
-        let found = configurations(&problem, rank, &self.configurations_budget);
+        let found = configurations(&problem, position, &self.configurations_budget);
         self.is_exhausted.set(found.is_err());
         found.unwrap_or_default()
     }
 
-    /// Returns a possible state just before the history position `rank` from which all other
+    /// Returns a possible state just before the history position `position` from which all other
     /// possible states follow by applying pending operations, if there is such a state.
-    fn base(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Reachable<S::State>> {
-        let configurations = self.configurations(rank, calls);
+    fn common_start_configuration(
+        &self,
+        position: u32,
+        calls: &[Call<S::Operation>],
+    ) -> Option<Reachable<S::State>> {
+        let configurations = self.configurations_before(position, calls);
         let leads_to_all = |base: &&Reachable<S::State>| {
-            let leads = |target| self.leads_to(&base.state, target, calls);
+            let leads = |target| self.can_reach_configuration(&base.state, target, calls);
             base.effective.is_empty() && configurations.iter().all(leads)
         };
         configurations.iter().find(leads_to_all).cloned()
     }
 
-    /// Finds one operation that can replace the whole history before position `rank`: after it,
-    /// every possible state at `rank` is still reachable. Returns `Some(None)` if the starting
+    /// Finds one operation that can replace the whole history before position `position`: after it,
+    /// every possible state at `position` is still reachable. Returns `Some(None)` if the starting
     /// state alone is enough, and `None` if there is no such operation.
     #[expect(clippy::option_option, reason = "`None` means impossible, `Some(None)` unneeded")]
-    fn setter(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Option<OpId>> {
-        let configurations = self.configurations(rank, calls);
+    fn find_op_replacing_prefix(
+        &self,
+        position: u32,
+        calls: &[Call<S::Operation>],
+    ) -> Option<Option<OpId>> {
+        let configurations = self.configurations_before(position, calls);
         if configurations.is_empty() {
             return None;
         }
         let leads_to_all = |from: &S::State| {
-            configurations.iter().all(|target| self.leads_to(from, target, calls))
+            configurations.iter().all(|target| self.can_reach_configuration(from, target, calls))
         };
         if leads_to_all(&self.start) {
             return Some(None);
@@ -481,19 +504,19 @@ impl<'a, S: Specification> Shrinker<'a, S> {
             let Some(state) = self.specification.step(&self.start, &call.operation) else {
                 return false;
             };
-            if tried.contains(&state) || tried.len() == MAX_SETTERS {
+            if tried.contains(&state) || tried.len() == MAX_START_STATES {
                 return false;
             }
             let fits = leads_to_all(&state);
             tried.push(state);
             fits
         };
-        calls.iter().rev().filter(|call| call.ret < rank).find(sets).map(|call| Some(call.id))
+        calls.iter().rev().filter(|call| call.ret < position).find(sets).map(|call| Some(call.id))
     }
 
     /// Returns `true` if applying the operations in `target.effective` to the state `from`, in some
     /// order, gives `target.state`.
-    fn leads_to(
+    fn can_reach_configuration(
         &self,
         from: &S::State,
         target: &Reachable<S::State>,
@@ -502,25 +525,25 @@ impl<'a, S: Specification> Shrinker<'a, S> {
         if target.effective.is_empty() {
             return *from == target.state;
         }
-        target.effective.len() <= MAX_EFFECTIVE
+        target.effective.len() <= MAX_APPLIED_PENDING_OPS
             && target.effective.iter().enumerate().any(|(position, &next)| {
                 let mut rest = target.clone();
                 rest.effective.remove(position);
                 let step = self.specification.step(from, &calls[next as usize].operation);
-                step.is_some_and(|state| self.leads_to(&state, &rest, calls))
+                step.is_some_and(|state| self.can_reach_configuration(&state, &rest, calls))
             })
     }
 }
 
 /// Index of the completed operations that overwrite the whole state, for testing whether one lies
 /// between two other operations in real time.
-struct Separators {
+struct OverwriteIndex {
     /// One entry per overwrite, sorted: the history position of its invocation, and the earliest
     /// completion among the overwrites invoked then or later.
     overwriters: Vec<(u32, u32)>,
 }
 
-impl Separators {
+impl OverwriteIndex {
     fn new<'a, S: Specification>(
         specification: &S,
         calls: impl Iterator<Item = &'a Call<S::Operation>>,
@@ -536,12 +559,12 @@ impl Separators {
             first = first.min(*ret);
             *ret = first;
         }
-        Separators { overwriters }
+        OverwriteIndex { overwriters }
     }
 
     /// Returns `true` if an overwrite lies entirely between the history positions `completion` and
     /// `invocation`.
-    fn separate(&self, completion: u32, invocation: u32) -> bool {
+    fn has_overwrite_between(&self, completion: u32, invocation: u32) -> bool {
         let later = self.overwriters.partition_point(|&(call, _)| call <= completion);
         self.overwriters.get(later).is_some_and(|&(_, first)| first < invocation)
     }
@@ -568,27 +591,28 @@ mod tests {
         type Output = usize;
 
         fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
-            let budget = Budgets::new(Limit::Steps(u64::MAX), 1 << 30, 0);
-            parts.iter().map(|part| removals(part, &budget)).sum()
+            let budget = ShrinkBudgets::new(Limit::Steps(u64::MAX), 1 << 30, 0);
+            parts.iter().map(|part| check_safe_removals(part, &budget)).sum()
         }
     }
 
-    fn removals<S: Specification>(part: &Part<S>, budget: &Budgets) -> usize {
+    fn check_safe_removals<S: Specification>(part: &Part<S>, budget: &ShrinkBudgets) -> usize {
         let (specification, calls) = (&part.specification, part.calls.clone());
         if brute::linearizable(specification, &calls) != Some(true) {
             return 0;
         }
-        let shrinking = Shrinker::new(specification, &calls, OpId(u32::MAX), budget);
+        let shrinking = CounterexampleShrinker::new(specification, &calls, OpId(u32::MAX), budget);
         let size = calls.len();
         let chunks = (0..size).flat_map(|start| (start + 1..=size).map(move |end| start..end));
         let unwanted = chunks.map(|chunk| (0..size).map(|index| chunk.contains(&index)).collect());
-        let closed = unwanted.filter_map(|unwanted: Vec<bool>| shrinking.closure(&unwanted));
-        let cuts = calls.iter().filter_map(|call| shrinking.removed_by_cut(call.call));
+        let closed =
+            unwanted.filter_map(|unwanted: Vec<bool>| shrinking.removal_closure(&unwanted));
+        let cuts = calls.iter().filter_map(|call| shrinking.removed_by_truncation(call.call));
         let mut count = 0;
         let init = specification.init();
         let from_init = closed.chain(cuts).map(|removed| (init.clone(), removed));
         let based = calls.iter().filter_map(|call| {
-            let base = shrinking.base(call.call, &calls)?;
+            let base = shrinking.common_start_configuration(call.call, &calls)?;
             Some((base.state, shrinking.removed_before(call.call, None)))
         });
         for (start, removed) in from_init.chain(based) {

@@ -10,14 +10,14 @@ mod deprecated;
 pub mod diagram;
 mod graph;
 mod kv;
+mod longest_order;
 mod minimise;
 mod mutex;
-mod order;
-mod probe;
 mod record;
 mod register;
 mod sentence;
 mod set;
+mod visible_states;
 
 use std::hash::Hash;
 
@@ -33,17 +33,18 @@ pub use cause::{Case, Cause, Evidence, Finding, Role};
 #[doc(hidden)]
 pub use deprecated::*;
 pub use graph::{ConflictGraph, Node, Relation, precedence};
-pub use order::{Alternative, Step};
+pub use longest_order::{Alternative, Step};
 pub use record::OperationRecord;
 
-use record::shortened;
+use record::abbreviate_value;
 
 pub(crate) use kv::diagnose as diagnose_kv;
 pub(crate) use mutex::diagnose as diagnose_mutex;
 pub(crate) use register::diagnose as diagnose_register;
 pub(crate) use set::diagnose as diagnose_set;
 
-/// Returns the name of a key for a message: quoted and escaped if it could break or reorder a line.
+/// Formats a key for a message. It is quoted and escaped if it contains characters that could
+/// garble the output, such as newlines or bidirectional controls.
 pub(crate) fn key_name(key: &Value) -> String {
     match key.as_text() {
         Some(text) if !text.contains(crate::text::is_unsafe) => text.to_owned(),
@@ -52,13 +53,15 @@ pub(crate) fn key_name(key: &Value) -> String {
 }
 
 /// Maximum number of states that an explanation lists.
-const MAX_STATES: usize = 32;
+const MAX_LISTED_STATES: usize = 32;
 
-/// Listing the states takes time exponential in [`repeated_crashes`]. With more of them than this, the search rarely
-/// ends, so it gets only [`BRIEF_STEPS`] instead of its share of the time limit.
-const MAX_REPEATED_CRASHES: usize = 8;
-/// Number of steps that the default limit allows for listing the states.
-const BRIEF_STEPS: u64 = 250_000;
+/// An explanation lists the object's possible states, which takes time exponential in the number of
+/// indeterminate operations that equal a completed one. Above this many, that search rarely ends,
+/// so it gets only [`SHORT_STATE_SEARCH_STEPS`] instead of its share of the time limit.
+const MAX_DUPLICATE_INDETERMINATE_OPS: usize = 8;
+/// Step limit for listing the object's possible states when that search is unlikely to finish. It
+/// equals the search's share of the default step limit.
+const SHORT_STATE_SEARCH_STEPS: u64 = 250_000;
 
 /// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,10 +76,11 @@ pub struct Explanation {
     /// The operation that cannot be linearized. The history is linearizable up to just before this
     /// operation's completion, and not beyond it.
     pub operation: OpId,
-    /// Location of that operation's completion in the history.
+    /// Location in the history of the completion of the operation that cannot be linearized.
     pub place: Place,
-    /// The possible states just before that completion or, for a read, at any point during it. Long
-    /// states are abbreviated, and at most a few dozen are listed.
+    /// The object's possible states just before the non-linearizable operation completed or, for a
+    /// read, at any point during it. Long states are abbreviated, and at most a few dozen are
+    /// listed.
     pub states: Vec<String>,
     /// The results that the operation could validly have returned. Empty if it could only have
     /// failed.
@@ -106,7 +110,7 @@ pub struct Explanation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Start {
-    /// The state, which is known for certain at that point.
+    /// The object's state at the start of the counterexample, which is known for certain.
     pub state: String,
     /// Operations that lead from the initial state to this state, in order.
     pub operations: Vec<OpId>,
@@ -127,7 +131,7 @@ impl Explanation {
     /// Draws the operations as a text timeline with one row per process, or lists them if they do
     /// not fit. The result ends with a newline.
     pub fn drawing(&self) -> String {
-        let drawing = diagram::of_records(&self.operations, self.operation);
+        let drawing = diagram::draw_records(&self.operations, self.operation);
         match &self.start {
             Some(start) => format!("starting state: {}\n{drawing}", start.state),
             None => drawing,
@@ -135,19 +139,19 @@ impl Explanation {
     }
 }
 
-/// The part of a history whose violation is to be explained.
+/// The history of the object whose violation is to be explained.
 #[derive(Debug)]
-pub(crate) struct Subject<'a, S: Specification> {
+pub(crate) struct ViolatedObject<'a, S: Specification> {
     pub(crate) history: &'a History,
     pub(crate) model: &'a str,
     pub(crate) part: &'a Part<S>,
 }
 
-/// Explains why no valid order of a part gets past the completion of its operation with index
-/// `stuck`. `states` lists the possible states before that completion, and is empty if they are not
-/// known.
+/// Explains why an object's history stops being linearizable when its operation with index `stuck`
+/// completes. `states` lists the possible states before that completion, and is empty if they are
+/// not known.
 pub(crate) fn explain<S: Specification>(
-    subject: &Subject<'_, S>,
+    subject: &ViolatedObject<'_, S>,
     stuck: u32,
     states: &[S::State],
     also_violated: &[&Value],
@@ -156,19 +160,23 @@ pub(crate) fn explain<S: Specification>(
 ) -> Explanation {
     let (history, part) = (subject.history, subject.part);
     let stuck = &part.calls[stuck as usize];
-    let calls = prefix_until(&part.calls, stuck.ret, &part.specification);
+    let calls = history_prefix(&part.calls, stuck.ret, &part.specification);
     let mut budget = Budget::new(limit.quarters(1), memory / 16);
     if matches!(limit, Limit::Time(_))
-        && repeated_crashes(&part.calls, stuck.ret) > MAX_REPEATED_CRASHES
+        && count_duplicate_indeterminate_ops(&part.calls, stuck.ret)
+            > MAX_DUPLICATE_INDETERMINATE_OPS
     {
-        budget = budget.capped(BRIEF_STEPS);
+        budget = budget.capped(SHORT_STATE_SEARCH_STEPS);
     }
-    // An operation that completes during a read may replace a state that the read could still have seen.
+    // If another operation completed during the read, the read could also have seen states from
+    // before that completion, which `states` does not include.
     let is_overtaken = part.specification.is_read(&stuck.operation)
         && calls.iter().any(|call| stuck.call < call.ret && call.ret < stuck.ret);
     let states = match states {
-        _ if is_overtaken => probe::visible_states(&part.specification, &calls, stuck, &budget),
-        [] => all_states(&part.specification, &calls, stuck.id, &budget),
+        _ if is_overtaken => {
+            visible_states::visible_states(&part.specification, &calls, stuck, &budget)
+        }
+        [] => all_possible_states(&part.specification, &calls, stuck.id, &budget),
         known => known.to_vec(),
     };
     let (all, failed) = (&part.calls, &part.failed);
@@ -176,17 +184,17 @@ pub(crate) fn explain<S: Specification>(
     let finding = part.specification.diagnose(&case);
     let seed = finding.as_ref().map_or(&[][..], |finding| &finding.proof);
     let seed: Vec<OpId> = seed.iter().map(|evidence| evidence.operation).collect();
-    let budgets = &minimise::Budgets::new(limit.quarters(3), memory, calls.len());
+    let budgets = &minimise::ShrinkBudgets::new(limit.quarters(3), memory, calls.len());
     let focused = part.specification.focus(&calls);
     let specification = focused.as_ref().unwrap_or(&part.specification);
     let smallest = minimise::minimise(specification, &calls, stuck.id, &seed, budgets);
     let finding = finding
         .or_else(|| {
-            let calls = &suffix_from(smallest.cut_at, &smallest.calls, case.calls);
+            let calls = &ops_after_truncation(smallest.truncated_at, &smallest.calls, case.calls);
             part.specification.diagnose(&Case { calls, whole: false, ..case })
         })
         .unwrap_or(Finding { cause: Cause::NoOrder, proof: Vec::new() });
-    let states = &states[..states.len().min(MAX_STATES)];
+    let states = &states[..states.len().min(MAX_LISTED_STATES)];
     let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
     // A long read differs from the expected result in only a few elements. Abbreviating would hide
     // them, so show the difference instead.
@@ -195,7 +203,7 @@ pub(crate) fn explain<S: Specification>(
         .is_read(&stuck.operation)
         .then(|| history.operation(stuck.id).output().to_string());
     let abbreviate = |words: &String| {
-        shortened(
+        abbreviate_value(
             seen.as_ref()
                 .and_then(|seen| crate::text::difference(seen, words))
                 .as_ref()
@@ -203,13 +211,14 @@ pub(crate) fn explain<S: Specification>(
         )
     };
     let format_list = |mut words: Vec<String>| {
-        // Shorter first, so that natural numbers ascend.
+        // Sort by length first, so that non-negative integers appear in numeric order.
         words.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
-        words.iter().take(MAX_STATES).map(abbreviate).collect::<Vec<String>>()
+        words.iter().take(MAX_LISTED_STATES).map(abbreviate).collect::<Vec<String>>()
     };
     let minimal: Vec<OpId> = smallest.calls.iter().map(|call| call.id).collect();
     let start = state_after(part, &smallest.before);
-    let describe = |state: &S::State| shortened(&part.specification.describe(history, state));
+    let describe =
+        |state: &S::State| abbreviate_value(&part.specification.describe(history, state));
     let operation = history.operation(stuck.id);
     let mut explanation = Explanation {
         model: subject.model.to_owned(),
@@ -221,8 +230,14 @@ pub(crate) fn explain<S: Specification>(
         states: format_list(states),
         start: (!smallest.before.is_empty())
             .then(|| Start { state: describe(&start), operations: smallest.before }),
-        order: order::longest(&part.specification, start, &smallest.calls, stuck.id, describe),
-        operations: records(history, part, &minimal, &finding.proof),
+        order: longest_order::longest_valid_order(
+            &part.specification,
+            start,
+            &smallest.calls,
+            stuck.id,
+            describe,
+        ),
+        operations: operation_records(history, part, &minimal, &finding.proof),
         proof: finding.proof,
         minimal,
         is_minimal: smallest.is_minimal,
@@ -233,10 +248,11 @@ pub(crate) fn explain<S: Specification>(
     explanation
 }
 
-/// Counts the distinct indeterminate operations invoked before `rank` that equal a completed one. A search for all
-/// states must try each of them at every possible position of the completed one.
-fn repeated_crashes<O: Eq + Hash>(calls: &[Call<O>], rank: u32) -> usize {
-    let invoked = || calls.iter().take_while(|call| call.call < rank);
+/// Counts the distinct indeterminate operations that are equal to a completed one, among those
+/// invoked before the history position `position`. Listing all states must try each of them
+/// wherever the completed one could go.
+fn count_duplicate_indeterminate_ops<O: Eq + Hash>(calls: &[Call<O>], position: u32) -> usize {
+    let invoked = || calls.iter().take_while(|call| call.call < position);
     let mut unmatched: IndexSet<&O, FxBuildHasher> = IndexSet::default();
     for call in invoked().filter(|call| call.ret == NEVER) {
         unmatched.insert(&call.operation);
@@ -246,7 +262,7 @@ fn repeated_crashes<O: Eq + Hash>(calls: &[Call<O>], rank: u32) -> usize {
 
 /// Returns all possible states just before `stuck` completes, including those reached only through
 /// operations that the normal search prunes. Returns nothing if the budget runs out.
-fn all_states<S: Specification>(
+fn all_possible_states<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
     stuck: OpId,
@@ -259,11 +275,19 @@ fn all_states<S: Specification>(
     }
 }
 
-/// Returns the operations that had not completed at `cut_at`, plus the earlier ones that `sub`
-/// retains.
-fn suffix_from<O: Clone>(cut_at: u32, sub: &[Call<O>], calls: &[Call<O>]) -> Vec<Call<O>> {
+/// Returns the operations in `calls` that had not completed at the history position `truncated_at`,
+/// plus the earlier ones that the counterexample `sub` contains.
+fn ops_after_truncation<O: Clone>(
+    truncated_at: u32,
+    sub: &[Call<O>],
+    calls: &[Call<O>],
+) -> Vec<Call<O>> {
     let kept: FxHashSet<OpId> = sub.iter().map(|call| call.id).collect();
-    calls.iter().filter(|call| call.ret >= cut_at || kept.contains(&call.id)).cloned().collect()
+    calls
+        .iter()
+        .filter(|call| call.ret >= truncated_at || kept.contains(&call.id))
+        .cloned()
+        .collect()
 }
 
 /// Returns the state after applying `operations` to the initial state, skipping impossible ones.
@@ -277,13 +301,13 @@ fn state_after<S: Specification>(part: &Part<S>, operations: &[OpId]) -> S::Stat
 }
 
 /// Returns records of the operations that an explanation mentions, in invocation order.
-fn records<S: Specification>(
+fn operation_records<S: Specification>(
     history: &History,
     part: &Part<S>,
     minimal: &[OpId],
     proof: &[Evidence],
 ) -> Vec<OperationRecord> {
-    let mentioned = mentioned(history, minimal, proof);
+    let mentioned = mentioned_operations(history, minimal, proof);
     let ids: FxHashSet<OpId> = mentioned.iter().copied().collect();
     let calls = part.calls.iter().filter(|call| ids.contains(&call.id));
     let calls: FxHashMap<OpId, &Call<S::Operation>> = calls.map(|call| (call.id, call)).collect();
@@ -298,7 +322,7 @@ fn records<S: Specification>(
 }
 
 /// Returns the union of `minimal` and the operations in `proof`, in invocation order.
-fn mentioned(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpId> {
+fn mentioned_operations(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpId> {
     let mut mentioned: Vec<OpId> = minimal.to_vec();
     mentioned.extend(proof.iter().map(|evidence| evidence.operation));
     crate::sort::by_key(&mut mentioned, |&id| history.operation(id).call());
@@ -306,16 +330,16 @@ fn mentioned(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpI
     mentioned
 }
 
-/// Returns the prefix of the history that ends with the completion at `rank`. Operations that are
-/// pending at that point become indeterminate, and pending reads are dropped.
-fn prefix_until<S: Specification>(
+/// Returns the prefix of the history that ends with the completion at position `position`.
+/// Operations that are pending at that point become indeterminate, and pending reads are dropped.
+fn history_prefix<S: Specification>(
     calls: &[Call<S::Operation>],
-    rank: u32,
+    position: u32,
     specification: &S,
 ) -> Vec<Call<S::Operation>> {
-    let invoked = &calls[..calls.partition_point(|call| call.call < rank)];
+    let invoked = &calls[..calls.partition_point(|call| call.call < position)];
     let cut = |call: &Call<S::Operation>| Call {
-        ret: if call.ret > rank { NEVER } else { call.ret },
+        ret: if call.ret > position { NEVER } else { call.ret },
         ..call.clone()
     };
     let is_pending_read =

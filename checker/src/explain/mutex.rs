@@ -5,7 +5,7 @@ use crate::history::NEVER;
 use crate::model::{Call, MutexOperation};
 
 /// Maximum number of operations that may be listed as the proof of a violation's cause.
-const MAX_PROOF: usize = 6;
+const MAX_OPS_IN_PROOF: usize = 6;
 
 /// Returns the cause of a mutex violation, if a cause can be proved. There are two proofs for
 /// acquires: no release could lie between two of them, or there are too few releases in total. The
@@ -29,6 +29,6 @@ pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
     }
     let all = certain().map(|call| (call.id, Role::Same));
     let all = all.chain(kind(opposite).map(|call| (call.id, Role::Other)));
-    let small = certain().count() + kind(opposite).count() <= MAX_PROOF;
+    let small = certain().count() + kind(opposite).count() <= MAX_OPS_IN_PROOF;
     (small && too_many()).then(|| Finding::new(cause, all, stuck.id))
 }

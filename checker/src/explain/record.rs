@@ -21,9 +21,9 @@ pub struct OperationRecord {
     pub f: String,
     /// The key, if the history has several objects.
     pub key: Option<String>,
-    /// The argument.
+    /// The operation's argument, as text.
     pub input: String,
-    /// The result, or `nil` if it is not known.
+    /// The operation's result as text, or `nil` if it is not known.
     pub output: String,
     /// Whether the operation is ok, failed or indeterminate.
     pub outcome: Outcome,
@@ -67,7 +67,7 @@ impl OperationRecord {
 }
 
 /// Abbreviates a long value by omitting its middle.
-pub(super) fn shortened(text: &str) -> String {
+pub(super) fn abbreviate_value(text: &str) -> String {
     let length = text.chars().count();
     if length <= SHOWN_MAX {
         return text.to_owned();

@@ -12,10 +12,10 @@ use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 type Op = Call<RegisterOperation>;
 
 /// Maximum number of operations that may be listed as the proof of a violation's cause.
-const MAX_PROOF: usize = 6;
+const MAX_OPS_IN_PROOF: usize = 6;
 
 /// Maximum number of updates, and of other operations, that are tried as evidence of a stale read.
-const MAX_CANDIDATES: usize = 64;
+const MAX_STALE_READ_CANDIDATES: usize = 64;
 
 /// Returns the cause of a violation in one register, if a cause can be proved.
 pub(crate) fn diagnose(initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
@@ -23,28 +23,28 @@ pub(crate) fn diagnose(initial: ValueId, case: &Case<'_, RegisterOperation>) -> 
     // If the start of the history was dropped, the write of a value may be missing from `case`, so
     // nothing can be proved.
     case.whole.then_some(())?;
-    let sources = Sources::of(wanted, initial, case);
+    let sources = ValueSources::of(wanted, initial, case);
     if sources.count() == 0 {
-        return Some(never_produced(wanted, case));
+        return Some(diagnose_unwritten_value(wanted, case));
     }
-    lost_update(wanted, &sources, case)
-        .or_else(|| stale(wanted, &sources, case))
-        .or_else(|| cycle(wanted, initial, case))
+    find_lost_update(wanted, &sources, case)
+        .or_else(|| find_stale_read(wanted, &sources, case))
+        .or_else(|| find_order_cycle(wanted, initial, case))
 }
 
 /// Everything that could have put one value in the register before the non-linearizable operation
 /// completed: the initial state, writes and compare-and-sets.
-struct Sources<'a> {
+struct ValueSources<'a> {
     initially: bool,
     producers: Vec<&'a Op>,
 }
 
-impl<'a> Sources<'a> {
+impl<'a> ValueSources<'a> {
     fn of(value: ValueId, initial: ValueId, case: &Case<'a, RegisterOperation>) -> Self {
         let made =
             |call: &&Op| call.operation.produces() == Some(value) && call.id != case.stuck.id;
         let producers = case.calls.iter().filter(made).collect();
-        Sources { initially: value == initial, producers }
+        ValueSources { initially: value == initial, producers }
     }
 
     fn count(&self) -> usize {
@@ -55,7 +55,7 @@ impl<'a> Sources<'a> {
     /// that must have taken effect before `newer`. That is the case if `newer`, or an operation
     /// that completed before `newer` was invoked, observed `value` and can only have got it from
     /// this write.
-    fn observed_write(
+    fn find_observed_write(
         &self,
         newer: &'a Op,
         value: ValueId,
@@ -66,7 +66,8 @@ impl<'a> Sources<'a> {
         let in_time = |call: &&Op| call.ret < newer.call || call.id == newer.id;
         let requires_value = |call: &&Op| call.operation.needs() == Some(value);
         let early = case.calls.iter().rev().filter(|call| call.id != case.stuck.id);
-        let mut reader = early.filter(in_time).filter(requires_value).take(MAX_CANDIDATES);
+        let mut reader =
+            early.filter(in_time).filter(requires_value).take(MAX_STALE_READ_CANDIDATES);
         reader.find_map(|reader| {
             let cleared = last_update_before(reader, case);
             let is_only = self.is_only_source(producer, reader, cleared);
@@ -105,7 +106,7 @@ struct ObservedWrite<'a> {
 
 /// Diagnoses a read of a value that had not been written when the read completed: the write failed,
 /// was invoked later, or does not exist.
-fn never_produced(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Finding {
+fn diagnose_unwritten_value(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Finding {
     let made = |call: &&Op| call.operation.produces() == Some(wanted);
     let failed = case.failed.iter().find(made);
     let later = case.all.iter().filter(made).find(|call| call.id != case.stuck.id);
@@ -119,9 +120,9 @@ fn never_produced(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Findin
 
 /// Detects a lost update: more compare-and-sets replaced the value `wanted` than there were writes
 /// of that value.
-fn lost_update(
+fn find_lost_update(
     wanted: ValueId,
-    sources: &Sources<'_>,
+    sources: &ValueSources<'_>,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<Finding> {
     let replaces = |call: &&Op| {
@@ -131,16 +132,16 @@ fn lost_update(
     let replacers: Vec<&Op> = case.calls.iter().filter(replaces).collect();
     let made = sources.producers.iter().map(|call| (call.id, Role::Made));
     let took = replacers.iter().map(|call| (call.id, Role::Took));
-    let small = sources.producers.len() + replacers.len() <= MAX_PROOF;
+    let small = sources.producers.len() + replacers.len() <= MAX_OPS_IN_PROOF;
     (replacers.len() > sources.count() && replaces(&case.stuck) && small)
         .then(|| Finding::new(Cause::LostUpdate, made.chain(took), case.stuck.id))
 }
 
 /// Detects a stale read of the value `wanted`: an operation that completed before the read was
 /// invoked shows that the value had been replaced, and no operation could have restored it since.
-fn stale(
+fn find_stale_read(
     wanted: ValueId,
-    sources: &Sources<'_>,
+    sources: &ValueSources<'_>,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<Finding> {
     // Look for an operation that shows that the value was replaced. Try the most recent ones first,
@@ -149,11 +150,11 @@ fn stale(
     let latest = |is_update: bool| {
         let calls = case.calls.iter().rev().filter(move |call| call.ret < case.stuck.call);
         let fitting = move |call: &&Op| call.operation.produces().is_some() == is_update;
-        calls.filter(fitting).take(MAX_CANDIDATES)
+        calls.filter(fitting).take(MAX_STALE_READ_CANDIDATES)
     };
     latest(true).chain(latest(false)).find_map(|newer| {
         let value = other_value_after(newer, wanted)?;
-        let observed_write = sources.observed_write(newer, wanted, case);
+        let observed_write = sources.find_observed_write(newer, wanted, case);
         let producer = observed_write.map(|write| write.producer.id);
         if can_be_restored(wanted, newer, value, producer, case) {
             return None;
@@ -222,15 +223,15 @@ fn can_be_restored(
 /// The interval during which a value that was written once must have been the register's state (a
 /// *zone* in Gibbons & Korach). All operations on that value are contiguous in any valid order.
 #[derive(Clone, Copy, Default)]
-struct Zone<'a> {
+struct ValueInterval<'a> {
     writes: usize,
     /// The operation that completed first, and the one that was invoked last.
     first_return: Option<&'a Op>,
     last_call: Option<&'a Op>,
 }
 
-impl<'a> Zone<'a> {
-    fn include(&mut self, call: &'a Op) {
+impl<'a> ValueInterval<'a> {
+    fn add_operation(&mut self, call: &'a Op) {
         if self.first_return.is_none_or(|first| call.ret < first.ret) {
             self.first_return = Some(call);
         }
@@ -241,7 +242,7 @@ impl<'a> Zone<'a> {
 
     /// Returns two operations that prove that this value came before the value of `other`: one on
     /// this value completed before one on the other value was invoked.
-    fn before(&self, other: &Zone<'a>) -> Option<[&'a Op; 2]> {
+    fn proof_of_preceding(&self, other: &ValueInterval<'a>) -> Option<[&'a Op; 2]> {
         let (first, last) = (self.first_return?, other.last_call?);
         (first.ret < last.call).then_some([first, last])
     }
@@ -249,8 +250,12 @@ impl<'a> Zone<'a> {
 
 /// Detects a cycle in the order of two values that were each written once: real time requires
 /// `wanted` to come both before and after another value.
-fn cycle(wanted: ValueId, initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
-    let mut zones: FxHashMap<ValueId, Zone<'_>> = FxHashMap::default();
+fn find_order_cycle(
+    wanted: ValueId,
+    initial: ValueId,
+    case: &Case<'_, RegisterOperation>,
+) -> Option<Finding> {
+    let mut zones: FxHashMap<ValueId, ValueInterval<'_>> = FxHashMap::default();
     let mut order: Vec<ValueId> = Vec::new();
     for call in case.calls {
         if let Some(value) = call.operation.produces() {
@@ -258,13 +263,13 @@ fn cycle(wanted: ValueId, initial: ValueId, case: &Case<'_, RegisterOperation>) 
             zone.writes += 1;
             order.push(value);
             if call.ret != NEVER {
-                zone.include(call);
+                zone.add_operation(call);
             }
         }
         if let Some(value) = call.operation.needs()
             && call.ret != NEVER
         {
-            zones.entry(value).or_default().include(call);
+            zones.entry(value).or_default().add_operation(call);
         }
     }
     let once =
@@ -272,7 +277,7 @@ fn cycle(wanted: ValueId, initial: ValueId, case: &Case<'_, RegisterOperation>) 
     let zone = once(wanted)?;
     order.iter().filter(|&&value| value != wanted).find_map(|&value| {
         let other = once(value)?;
-        let (first, second) = (zone.before(other)?, other.before(zone)?);
+        let (first, second) = (zone.proof_of_preceding(other)?, other.proof_of_preceding(zone)?);
         let mut proof: Vec<(OpId, Role)> = Vec::new();
         for call in first.into_iter().chain(second) {
             if proof.iter().all(|&(id, _)| id != call.id) {

@@ -1,38 +1,45 @@
 //! Describes a violation in prose.
 
-use super::record::shortened;
+use super::record::abbreviate_value;
 use super::{Cause, Evidence, Explanation, OperationRecord, Role};
 use crate::history::{OpId, Outcome};
 
 /// Describes the operation that cannot be linearized, why its result is impossible, and which
 /// results would have been valid.
 pub(super) fn sentence(explanation: &Explanation) -> String {
-    let formatter = Formatter { explanation };
-    format!("{}, {}.{}", formatter.subject(), formatter.reason(), formatter.expected())
+    let formatter = SentenceBuilder { explanation };
+    format!(
+        "{}, {}.{}",
+        formatter.describe_failing_operation(),
+        formatter.describe_contradiction(),
+        formatter.describe_expected_results()
+    )
 }
 
 /// Like [`sentence`], but without the valid results and the details of a stale read.
 pub(super) fn brief(explanation: &Explanation) -> String {
-    let formatter = Formatter { explanation };
+    let formatter = SentenceBuilder { explanation };
     let reason = match explanation.cause {
-        Cause::StaleRead => format!("but that was stale: {}", formatter.newer()),
-        _ => formatter.reason(),
+        Cause::StaleRead => {
+            format!("but that was stale: {}", formatter.describe_newer_operations())
+        }
+        _ => formatter.describe_contradiction(),
     };
-    format!("{}, {reason}", formatter.subject())
+    format!("{}, {reason}", formatter.describe_failing_operation())
 }
 
 impl Explanation {
     /// Like [`Self::sentence`], for a key whose earlier operations the online checker has
     /// discarded. A discarded operation may have written the observed value, so the sentence does
     /// not claim where the value came from.
-    pub(crate) fn sentence_after_cut(&self) -> String {
-        let formatter = Formatter { explanation: self };
+    pub(crate) fn sentence_for_truncated_history(&self) -> String {
+        let formatter = SentenceBuilder { explanation: self };
         match self.cause {
             Cause::ValueFromNowhere | Cause::ValueFromTheFuture | Cause::ReadOfFailedWrite => {
                 format!(
                     "{}, but the key could not have held that value at that point.{}",
-                    formatter.subject(),
-                    formatter.expected()
+                    formatter.describe_failing_operation(),
+                    formatter.describe_expected_results()
                 )
             }
             _ => self.sentence().to_owned(),
@@ -40,49 +47,49 @@ impl Explanation {
     }
 }
 
-struct Formatter<'a> {
+struct SentenceBuilder<'a> {
     explanation: &'a Explanation,
 }
 
-impl Formatter<'_> {
+impl SentenceBuilder<'_> {
     /// Describes the operation that cannot be linearized, prefixed by its key if it has one.
-    fn subject(&self) -> String {
+    fn describe_failing_operation(&self) -> String {
         let Explanation { key, operation, .. } = self.explanation;
         let key = key.as_ref().map_or(String::new(), |key| format!("key {key}: "));
-        format!("{key}{}", self.clause(*operation))
+        format!("{key}{}", self.describe_operation(*operation))
     }
 
     /// Returns the "but ..." clause of the sentence, which explains why the operation's result is
     /// impossible.
-    fn reason(&self) -> String {
-        let made = self.clauses(Role::Made);
+    fn describe_contradiction(&self) -> String {
+        let made = self.describe_role(Role::Made);
         match self.explanation.cause {
             Cause::ValueFromNowhere => "but it saw a value that was never written".to_owned(),
             Cause::ValueFromTheFuture => {
-                let later = self.clauses(Role::Later);
+                let later = self.describe_role(Role::Later);
                 format!("but it saw a value that was written only after it completed: {later}")
             }
             Cause::ReadOfFailedWrite => {
                 format!(
                     "but it saw the value of a write that failed: {}",
-                    self.clauses(Role::Failed)
+                    self.describe_role(Role::Failed)
                 )
             }
-            Cause::StaleRead => self.stale(),
-            Cause::LostUpdate if self.has(Role::Missed) => {
-                let missed = self.clauses(Role::Missed);
+            Cause::StaleRead => self.describe_stale_read(),
+            Cause::LostUpdate if self.has_role(Role::Missed) => {
+                let missed = self.describe_role(Role::Missed);
                 format!("but an update was lost: {missed} before the read was invoked")
             }
-            Cause::LostUpdate if self.has(Role::Newer) => {
-                let newer = self.clauses(Role::Newer);
+            Cause::LostUpdate if self.has_role(Role::Newer) => {
+                let newer = self.describe_role(Role::Newer);
                 format!(
                     "but data was lost: {newer} before this read was invoked, \
                      and part of that result is now missing"
                 )
             }
             Cause::LostUpdate => {
-                let took = self.clauses(Role::Took);
-                let made = match self.has(Role::Made) {
+                let took = self.describe_role(Role::Took);
+                let made = match self.has_role(Role::Made) {
                     true => format!("That value was written only when {made}"),
                     false => "That value was present only in the initial state".to_owned(),
                 };
@@ -91,19 +98,23 @@ impl Formatter<'_> {
             Cause::DuplicateEffect => {
                 format!("but an element appears more times than it was written: {made}")
             }
-            Cause::OutOfOrder if self.has(Role::Newer) => {
-                format!("but an earlier read saw a different order: {}", self.clauses(Role::Newer))
+            Cause::OutOfOrder if self.has_role(Role::Newer) => {
+                format!(
+                    "but an earlier read saw a different order: {}",
+                    self.describe_role(Role::Newer)
+                )
             }
             Cause::OutOfOrder => {
                 format!("but the elements are out of order: {made}, one after the other")
             }
             Cause::OrderCycle => {
-                let (this, other) = (self.clauses(Role::Saw), self.clauses(Role::Other));
+                let (this, other) =
+                    (self.describe_role(Role::Saw), self.describe_role(Role::Other));
                 let this = if this.is_empty() { String::new() } else { format!("{this} and ") };
                 format!("but no order of the two writes explains these operations: {this}{other}")
             }
-            Cause::TwoOwners => self.unpaired("released"),
-            Cause::NotHeld => self.unpaired("acquired"),
+            Cause::TwoOwners => self.describe_unpaired_lock_op("released"),
+            Cause::NotHeld => self.describe_unpaired_lock_op("acquired"),
             Cause::NoOrder if self.explanation.minimal.len() == 1 => {
                 match &self.explanation.start {
                     Some(start) => format!("but that is impossible in the state {}", start.state),
@@ -119,32 +130,32 @@ impl Formatter<'_> {
 
     /// Explains a lock that was acquired twice without a release in between, or released without an
     /// acquire. `other` names the missing operation: "released" or "acquired".
-    fn unpaired(&self, other: &str) -> String {
-        let (same, others) = (self.clauses(Role::Same), self.clauses(Role::Other));
+    fn describe_unpaired_lock_op(&self, other: &str) -> String {
+        let (same, others) = (self.describe_role(Role::Same), self.describe_role(Role::Other));
         match (same.is_empty(), others.is_empty()) {
             (true, _) => format!("but no process could have {other} it before that"),
             (false, true) => format!("but {same}, and no process could have {other} it in between"),
             (false, false) => {
-                format!("but {same}, and it was {other} too few times: only {others}")
+                format!("but {same}, and the lock was {other} too few times: only {others}")
             }
         }
     }
 
     /// Describes the operations that a stale read should have seen.
-    fn newer(&self) -> String {
-        match self.has(Role::Missed) {
-            true => self.clauses(Role::Missed),
-            false => self.clauses(Role::Newer),
+    fn describe_newer_operations(&self) -> String {
+        match self.has_role(Role::Missed) {
+            true => self.describe_role(Role::Missed),
+            false => self.describe_role(Role::Newer),
         }
     }
 
     /// Explains a stale read or compare-and-set.
-    fn stale(&self) -> String {
+    fn describe_stale_read(&self) -> String {
         let Explanation { operation, operations, .. } = self.explanation;
         let is_cas = operations.iter().any(|record| record.id == *operation && record.f == "cas");
         let noun = if is_cas { "cas" } else { "read" };
-        let newer = self.newer();
-        let before = [Role::Made, Role::Saw].map(|role| self.clauses(role));
+        let newer = self.describe_newer_operations();
+        let before = [Role::Made, Role::Saw].map(|role| self.describe_role(role));
         let before: Vec<String> = before.into_iter().filter(|clause| !clause.is_empty()).collect();
         let last = match before.is_empty() {
             true => String::new(),
@@ -158,7 +169,7 @@ impl Formatter<'_> {
 
     /// Returns a sentence that lists the states or results that would have been valid, preceded by
     /// a space. Empty if there is nothing to add.
-    fn expected(&self) -> String {
+    fn describe_expected_results(&self) -> String {
         let Explanation { legal, states, cause, minimal, .. } = self.explanation;
         match (join_with_or(states), join_with_or(legal)) {
             (None, _) => String::new(),
@@ -175,19 +186,22 @@ impl Formatter<'_> {
         }
     }
 
-    fn has(&self, role: Role) -> bool {
+    fn has_role(&self, role: Role) -> bool {
         self.explanation.proof.iter().any(|evidence| evidence.role == role)
     }
 
     /// Describes all operations that have `role` in the proof, joined by "and".
-    fn clauses(&self, role: Role) -> String {
+    fn describe_role(&self, role: Role) -> String {
         let in_role = |evidence: &&Evidence| evidence.role == role;
         let evidence = self.explanation.proof.iter().filter(in_role);
-        evidence.map(|evidence| self.clause(evidence.operation)).collect::<Vec<_>>().join(" and ")
+        evidence
+            .map(|evidence| self.describe_operation(evidence.operation))
+            .collect::<Vec<_>>()
+            .join(" and ")
     }
 
     /// Describes one operation: its client, its action and its location in the history.
-    fn clause(&self, id: OpId) -> String {
+    fn describe_operation(&self, id: OpId) -> String {
         let record = self.explanation.operations.iter().find(|record| record.id == id);
         record.map_or(String::new(), |record| {
             let place = match record.outcome {
@@ -210,7 +224,7 @@ fn join_with_or(list: &[String]) -> Option<String> {
 
 /// Describes an operation's action in the past tense, such as `wrote 5`.
 pub(super) fn describe_action(record: &OperationRecord) -> String {
-    let (input, output) = (shortened(&record.input), shortened(&record.output));
+    let (input, output) = (abbreviate_value(&record.input), abbreviate_value(&record.output));
     let has_result = record.outcome == Outcome::Ok && record.output != record.input;
     let has_result = has_result && !matches!(&*output, "" | "nil");
     match &*record.f {
@@ -224,9 +238,9 @@ pub(super) fn describe_action(record: &OperationRecord) -> String {
         "release" => "released the lock".to_owned(),
         "txn" if record.outcome == Outcome::Ok => format!("ran {output}"),
         "txn" => format!("ran {input}"),
-        f if input.is_empty() && output.is_empty() => format!("did {}", shortened(f)),
+        f if input.is_empty() && output.is_empty() => format!("did {}", abbreviate_value(f)),
         f if input.is_empty() || input == "nil" && has_result => {
-            format!("did {}, which returned {output}", shortened(f))
+            format!("did {}, which returned {output}", abbreviate_value(f))
         }
         f if has_result => format!("did {f} {input}, which returned {output}"),
         f => format!("did {f} {input}"),

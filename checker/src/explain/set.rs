@@ -16,12 +16,15 @@ pub(crate) fn diagnose(case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding>
     // If the start of the history was dropped, the addition of an element may be missing from
     // `case`, so nothing can be proved.
     case.whole.then_some(())?;
-    unexpected_element(got, case).or_else(|| missing(got, case))
+    find_unexpected_element(got, case).or_else(|| find_missing_element(got, case))
 }
 
 /// Finds an element that the read returned, but that no operation had added by the time the read
 /// completed.
-fn unexpected_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
+fn find_unexpected_element(
+    got: &[ValueId],
+    case: &Case<'_, GrowOnlySetOperation>,
+) -> Option<Finding> {
     let adds = case.calls.iter().filter(|call| matches!(call.operation, Add(_)));
     let added: FxHashSet<&ValueId> = adds.flat_map(known_elements).collect();
     let add = Add(*got.iter().find(|element| !added.contains(element))?);
@@ -37,7 +40,7 @@ fn unexpected_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) ->
 /// Finds an element that the read did not return, although it was added or observed before the read
 /// was invoked. The cause is a stale read if a later read returns the element, and otherwise a lost
 /// update.
-fn missing(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
+fn find_missing_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let is_read = |call: &Op| matches!(call.operation, Read(_));
     let first_missing =
         |call: &Op| known_elements(call).iter().copied().find(|it| got.binary_search(it).is_err());

@@ -15,14 +15,15 @@ use serde::{Deserialize, Serialize};
 use super::Engine;
 
 /// Number of search steps between checks of the deadline and the step limit.
-const STEPS_PER_CHECK: u32 = 1024;
+const STEPS_PER_BUDGET_CHECK: u32 = 1024;
 
 /// Extra search steps allowed per operation on top of the limit, so that a long but easy history is
 /// still decided.
-const STEPS_PER_CALL: u64 = 10;
+const EXTRA_STEPS_PER_OP: u64 = 10;
 
-/// Units of [work](Budget::work) between checks of the deadline.
-const WORK_PER_CHECK: u64 = 1 << 16;
+/// Number of elements that an algorithm may visit, as counted by [`Budget::work`], between checks
+/// of the deadline.
+const WORK_UNITS_PER_DEADLINE_CHECK: u64 = 1 << 16;
 
 /// A limit on the duration of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ pub enum Resource {
     Time(Duration),
     /// The engines needed more than this number of bytes.
     Memory(usize),
-    /// The only permitted engine does not support these operations.
+    /// The user requested an engine that does not support these operations.
     Engine(Engine),
 }
 
@@ -71,7 +72,8 @@ impl fmt::Display for Resource {
 }
 
 impl Resource {
-    /// Returns the reason for an unknown verdict, with the flag that raises the limit.
+    /// Returns the message for a check that hit this limit, naming the flag that raises the limit
+    /// if there is one.
     pub(crate) fn undecided(self) -> String {
         match self {
             Resource::Time(_) => format!("undecided within {self} (--time-limit)"),
@@ -118,7 +120,7 @@ impl Budget {
     /// the memory pool, but counts its own steps, so that the order in which objects are checked
     /// does not matter.
     pub(crate) fn for_object(&self, operations: usize) -> Self {
-        let (extra, memory) = (STEPS_PER_CALL * operations as u64, Arc::clone(&self.memory));
+        let (extra, memory) = (EXTRA_STEPS_PER_OP * operations as u64, Arc::clone(&self.memory));
         let &Budget { limit, deadline, .. } = self;
         Budget { limit, extra, step_cap: u64::MAX, deadline, steps: AtomicU64::new(0), memory }
     }
@@ -128,9 +130,10 @@ impl Budget {
         Budget { step_cap: steps, extra: self.extra, ..self.for_object(0) }
     }
 
-    /// Returns a meter for one engine. Its memory is released when it is dropped.
-    pub(crate) fn meter(&self) -> Meter<'_> {
-        Meter { budget: self, until_check: 0, steps: 0, held: 0, spare: 0 }
+    /// Returns a tracker through which one algorithm charges steps and memory to this budget. The
+    /// memory is released when the tracker is dropped.
+    pub(crate) fn meter(&self) -> BudgetMeter<'_> {
+        BudgetMeter { budget: self, until_check: 0, steps: 0, held: 0, spare: 0 }
     }
 
     /// Returns the peak memory use in bytes.
@@ -138,7 +141,7 @@ impl Budget {
         self.memory.peak.load(Ordering::Relaxed)
     }
 
-    /// Returns the resource to report when the budget has run out.
+    /// Returns the step or time limit, for reporting that it was hit.
     pub(crate) fn exhausted(&self) -> Resource {
         match self.limit {
             Limit::Steps(steps) => Resource::Steps(steps),
@@ -157,13 +160,15 @@ impl Budget {
         Budget::new(Limit::Steps(u64::MAX), usize::MAX)
     }
 
-    /// Returns a budget for optional work, which ends after a quarter of the time limit, or at this deadline.
+    /// Returns a budget for optional work. It ends a quarter of the time limit from now, or at this
+    /// budget's deadline if that is earlier.
     pub(crate) fn quarter(&self) -> Self {
         let deadline = Budget::new(self.limit.quarters(1), 0).deadline.min(self.deadline);
         Budget { deadline, ..self.for_object(0) }
     }
 
-    /// Returns a budget for the phase after a search: the time that is left, and at least a quarter of the limit.
+    /// Returns a budget for the work that follows a search. It gets the time that is left, but at
+    /// least a quarter of the time limit, in case the search used it all.
     pub(crate) fn extended(&self) -> Self {
         let least = Budget::new(self.limit.quarters(1), 0).deadline;
         Budget {
@@ -172,24 +177,26 @@ impl Budget {
         }
     }
 
-    /// Returns the time that is left, or the limit on steps.
+    /// Returns the time left until the deadline or, if there is no deadline, the full step limit.
     pub(crate) fn remaining(&self) -> Limit {
         let left = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
         self.deadline.map_or(self.limit, |deadline| Limit::Time(left(deadline)))
     }
 
-    /// Counts work of an algorithm that is not linear in the history; a unit is one element visited.
+    /// Records that an algorithm with superlinear cost has visited `units` elements, and checks the
+    /// deadline from time to time.
     ///
-    /// The allowance of [`for_object`](Self::for_object) is free even after the deadline, so an input that takes
-    /// linear time is always decided. A limit on steps does not apply.
+    /// The per-operation allowance of [`for_object`](Self::for_object) is free even after the
+    /// deadline, so an input that takes linear time is always decided. A step limit does not apply.
     ///
     /// # Errors
     ///
-    /// [`Resource::Time`] if the deadline has passed. The caller must stop, because the next call may succeed.
+    /// [`Resource::Time`] if the deadline has passed. The caller must stop then: the clock is read
+    /// only occasionally, so the next call may succeed again.
     pub(crate) fn work(&self, units: usize) -> Result<(), Resource> {
         let Some(deadline) = self.deadline else { return Ok(()) };
         let before = self.steps.fetch_add(units as u64, Ordering::Relaxed);
-        let checks = |done: u64| done.saturating_sub(self.extra) / WORK_PER_CHECK;
+        let checks = |done: u64| done.saturating_sub(self.extra) / WORK_UNITS_PER_DEADLINE_CHECK;
         let is_due = checks(before) < checks(before + units as u64);
         if is_due && Instant::now() >= deadline { Err(self.exhausted()) } else { Ok(()) }
     }
@@ -211,7 +218,7 @@ impl Budget {
     /// Returns the number of steps allowed before the next budget check, which is at least one.
     fn steps_until_check(&self) -> u32 {
         let left = self.max_steps().saturating_sub(self.steps.load(Ordering::Relaxed));
-        left.clamp(1, u64::from(STEPS_PER_CHECK)) as u32
+        left.clamp(1, u64::from(STEPS_PER_BUDGET_CHECK)) as u32
     }
 
     fn max_steps(&self) -> u64 {
@@ -223,7 +230,7 @@ impl Budget {
 
     /// Returns the number of steps used.
     #[cfg(test)]
-    pub(crate) fn spent(&self) -> u64 {
+    pub(crate) fn steps_used(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
 
@@ -233,9 +240,10 @@ impl Budget {
     }
 }
 
-/// One engine's use of a [`Budget`].
+/// Tracks the steps and memory that one algorithm uses, and charges them to a shared [`Budget`] in
+/// batches.
 #[derive(Debug)]
-pub(crate) struct Meter<'a> {
+pub(crate) struct BudgetMeter<'a> {
     budget: &'a Budget,
     /// Steps remaining until the next budget check.
     until_check: u32,
@@ -246,17 +254,18 @@ pub(crate) struct Meter<'a> {
     spare: usize,
 }
 
-/// Extra bytes that a meter reserves at a time, while the pool has enough.
-const RESERVATION_BYTES: usize = 1 << 12;
+/// Extra bytes that each reservation takes from the shared memory pool, so that small allocations
+/// rarely touch the pool.
+const RESERVATION_BATCH_BYTES: usize = 1 << 12;
 
-impl Meter<'_> {
-    /// Checks the deadline periodically. For algorithms without a search, to which the step limit
-    /// does not apply.
+impl BudgetMeter<'_> {
+    /// Checks the deadline periodically. This is for algorithms without a search, to which the step
+    /// limit does not apply.
     ///
     /// # Errors
     ///
-    /// [`Resource::Time`] once the deadline has passed. The first tick always checks the clock.
-    pub(crate) fn tick(&mut self) -> Result<(), Resource> {
+    /// [`Resource::Time`] once the deadline has passed. The first call always reads the clock.
+    pub(crate) fn poll_deadline(&mut self) -> Result<(), Resource> {
         match self.budget.limit {
             Limit::Time(_) => self.step(),
             Limit::Steps(_) => Ok(()),
@@ -291,8 +300,9 @@ impl Meter<'_> {
             self.spare = spare;
             return Ok(());
         }
-        // Reserve extra if possible. Near the limit, reserve only what is needed.
-        let more = bytes.saturating_add(RESERVATION_BYTES);
+        // Reserve extra bytes for later calls if possible. Near the limit, reserve only what is
+        // needed.
+        let more = bytes.saturating_add(RESERVATION_BATCH_BYTES);
         if self.budget.memory.try_reserve(more) {
             (self.held, self.spare) = (self.held + more, self.spare + more - bytes);
             return Ok(());
@@ -319,7 +329,7 @@ impl Memory {
     }
 }
 
-impl Drop for Meter<'_> {
+impl Drop for BudgetMeter<'_> {
     fn drop(&mut self) {
         self.budget.spend(self.steps as usize);
         self.budget.memory.held.fetch_sub(self.held, Ordering::Relaxed);
@@ -341,21 +351,21 @@ mod tests {
         assert_eq!(budget.peak(), 60);
     }
 
-    /// A meter reserves in batches, but that must not make any of the memory limit unusable.
+    /// Memory is reserved in batches, but that must not make any of the memory limit unusable.
     #[test]
     fn all_memory_can_be_used() {
-        let budget = Budget::new(Limit::Steps(1), 10 * RESERVATION_BYTES);
+        let budget = Budget::new(Limit::Steps(1), 10 * RESERVATION_BATCH_BYTES);
         let mut meter = budget.meter();
         let reservations = (0..).take_while(|_| meter.reserve(100).is_ok()).count();
-        assert_eq!(reservations, 10 * RESERVATION_BYTES / 100);
+        assert_eq!(reservations, 10 * RESERVATION_BATCH_BYTES / 100);
         drop(meter);
-        assert_eq!(budget.meter().reserve(10 * RESERVATION_BYTES), Ok(()));
+        assert_eq!(budget.meter().reserve(10 * RESERVATION_BATCH_BYTES), Ok(()));
     }
 
     #[test]
     fn a_passed_deadline_is_noticed_at_the_first_step() {
         let budget = Budget::new(Limit::Time(Duration::ZERO), 100);
-        assert_eq!(budget.meter().tick(), Err(Resource::Time(Duration::ZERO)));
+        assert_eq!(budget.meter().poll_deadline(), Err(Resource::Time(Duration::ZERO)));
         assert_eq!(budget.meter().step(), Err(Resource::Time(Duration::ZERO)));
     }
 
@@ -368,7 +378,7 @@ mod tests {
         });
         assert_eq!(done.sum::<usize>(), 5000);
         assert_eq!(budget.meter().step(), Err(Resource::Steps(5000)));
-        assert_eq!(budget.meter().tick(), Ok(()), "ticks ignore the step limit");
+        assert_eq!(budget.meter().poll_deadline(), Ok(()), "polling must ignore the step limit");
         assert_eq!(budget.for_object(0).meter().step(), Ok(()), "each object has its own steps");
     }
 }

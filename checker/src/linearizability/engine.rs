@@ -1,8 +1,9 @@
-//! Engine names, their input and output types, and engine selection.
+//! The algorithms (*engines*) that check linearizability: their names, their input and output
+//! types, and how one is selected.
 //!
-//! The general engine supports every history. The faster engines need structure that the
-//! specification declares ([`Specification::ENGINES`]), and that each engine verifies on the actual
-//! operations.
+//! The general engine supports every history. The faster engines need a data type that the
+//! specification declares them for ([`Specification::ENGINES`]), and each also verifies its own
+//! preconditions on the actual operations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,12 +13,14 @@ use serde::{Deserialize, Serialize};
 use super::{Budget, Resource, general};
 use crate::model::{Call, Specification};
 
-/// An algorithm for checking one object. The general engine supports every history. The others
-/// verify that the operations have the structure that they need, and decline otherwise.
+/// An algorithm for checking the linearizability of one object. The general engine supports every
+/// history. The others have preconditions, and leave histories that do not meet them to another
+/// engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Engine {
-    /// For unique values: groups operations into contiguous clusters, without a search.
+    /// For histories in which each value is written once: the linear-time algorithm of Gibbons &
+    /// Korach, which needs no search.
     Zones,
     /// A greedy algorithm per data type: sets, counters, queues, stacks and locks.
     Elements,
@@ -62,10 +65,10 @@ impl FromStr for Engine {
     }
 }
 
-/// The input of an engine: the operations to linearize, and the starting state.
+/// The input of a linearizability check: the operations to linearize, and the starting state.
 #[derive(Debug)]
 pub struct Problem<'a, S: Specification> {
-    /// The specification.
+    /// The sequential specification of the object.
     pub(crate) specification: &'a S,
     /// The state before the first operation.
     pub(crate) start: &'a S::State,
@@ -73,18 +76,19 @@ pub struct Problem<'a, S: Specification> {
     pub(crate) calls: &'a [Call<S::Operation>],
 }
 
-/// The result of an engine. Operations are identified by their index in the problem's calls.
+/// The result of checking one object. Operations are identified by their index in [`Problem`]'s
+/// list.
 #[derive(Debug)]
 pub enum Outcome<State> {
     /// The operations are linearizable in this order.
     Linearizable(Vec<u32>),
-    /// No valid order gets past the completion of `stuck`. This is the earliest such completion
-    /// that the engine found within its budget.
+    /// The history is not linearizable once `stuck` has completed. This is the earliest such
+    /// completion that the engine found within its budget.
     Violation {
         /// The operation that cannot be linearized.
         stuck: u32,
-        /// The possible states just before its completion. Empty if the engine does not know all of
-        /// them.
+        /// The object's possible states just before `stuck` completed. Empty if the engine does not
+        /// know all of them.
         states: Vec<State>,
     },
     /// The engine hit a limit before it could decide.
@@ -116,7 +120,7 @@ pub(crate) struct Decision<State> {
     pub(crate) outcome: Outcome<State>,
 }
 
-/// Checks a problem with the fastest engine that supports it.
+/// Checks the linearizability of one object with the fastest engine that supports its history.
 pub(crate) fn decide<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
@@ -125,7 +129,8 @@ pub(crate) fn decide<S: Specification>(
     fast.unwrap_or_else(|| general::decide(problem, budget, false))
 }
 
-/// Checks a problem without pruning, so that a violation lists every possible state.
+/// Checks the linearizability of one object without pruning, so that a violation lists every state
+/// that the object could have been in.
 pub(crate) fn decide_fully<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
@@ -135,7 +140,7 @@ pub(crate) fn decide_fully<S: Specification>(
 
 /// Checks all operations on one object with the `requested` engine, or else with the fastest one
 /// that supports them.
-pub(crate) fn decide_part<S: Specification>(
+pub(crate) fn decide_object<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
     requested: Option<Engine>,
@@ -151,7 +156,7 @@ pub(crate) fn decide_part<S: Specification>(
     match (decided, requested) {
         (Some(decision), _) => decision,
         (None, None | Some(Engine::General)) => {
-            Decision { engine: Engine::General, outcome: decide_focused(&problem, budget) }
+            Decision { engine: Engine::General, outcome: decide_on_reduced_model(&problem, budget) }
         }
         (None, Some(engine)) => {
             let resource = Resource::Engine(engine);
@@ -160,9 +165,9 @@ pub(crate) fn decide_part<S: Specification>(
     }
 }
 
-/// Runs the general engine on the smallest state space that the operations need. The states of a
-/// violation would be incomplete, so none are returned.
-fn decide_focused<S: Specification>(
+/// Runs the general search on a version of the model that merges states which these operations
+/// cannot tell apart. A violation lists no states, because the list could be incomplete.
+fn decide_on_reduced_model<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
 ) -> Outcome<S::State> {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::zones::{Columns, order_columns};
+use super::zones::{ColumnarOperations, linearize_from_columns};
 use super::{Budget, Engine, Examined, Options, Verdict, Witness};
 use crate::history::{History, OpId};
 use crate::model::{CasRegister, Model, RegisterDecoder, Specification};
@@ -22,7 +22,8 @@ pub(super) fn examine(history: &History, model: &Model, options: &Options) -> Op
     }
     let decoder = &RegisterDecoder::new(history, &register);
     let budget = Budget::new(options.limit, options.memory);
-    let order = order_columns(Columns { history, decoder }, register.init(), &budget)?;
+    let order =
+        linearize_from_columns(ColumnarOperations { history, decoder }, register.init(), &budget)?;
     Some(Examined {
         verdict: Verdict::Valid(Witness { order: order.into_iter().map(OpId).collect() }),
         parts: 1,

@@ -11,11 +11,11 @@
 
 pub mod brute;
 mod budget;
+mod combined_objects;
 mod elements;
 mod engine;
 mod fast_path;
 mod general;
-mod joined;
 mod lazy;
 mod verdict;
 mod witness;
@@ -24,7 +24,7 @@ mod zones;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::explain::{Subject, explain};
+use crate::explain::{ViolatedObject, explain};
 use crate::history::{History, Value};
 use crate::model::{Model, ModelError, Part, Specification, Visitor};
 use crate::threads;
@@ -68,7 +68,7 @@ pub fn examine(
     if let Some(examined) = fast_path::examine(history, model, options) {
         return Ok(examined);
     }
-    model.decode(history, Check { history, model: &model.to_string(), options })
+    model.decode(history, LinearizabilityCheck { history, model: &model.to_string(), options })
 }
 
 /// Like [`examine`], for a history that the model named `model` has already split into per-object
@@ -79,48 +79,49 @@ pub(crate) fn examine_parts<S: Specification>(
     parts: Vec<Part<S>>,
     options: &Options,
 ) -> Examined {
-    Check { history, model, options }.visit(parts)
+    LinearizabilityCheck { history, model, options }.visit(parts)
 }
 
-struct Check<'a> {
+struct LinearizabilityCheck<'a> {
     history: &'a History,
     model: &'a str,
     options: &'a Options,
 }
 
-impl Visitor for Check<'_> {
+impl Visitor for LinearizabilityCheck<'_> {
     type Output = Examined;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Examined {
         let budget = Budget::new(self.options.limit, self.options.memory);
         if !self.options.partition && parts.len() > 1 {
-            return self.examine_joined(&parts, &budget);
+            return self.examine_combined(&parts, &budget);
         }
-        let decisions = self.decide_all(&parts, &budget);
+        let decisions = self.decide_each_object(&parts, &budget);
         let mut engines = BTreeMap::new();
         for decision in &decisions {
             *engines.entry(decision.engine).or_default() += 1;
         }
         let outcomes = decisions.into_iter().map(|decision| decision.outcome).collect();
-        let verdict = self.combine(&parts, outcomes);
+        let verdict = self.combine_outcomes(&parts, outcomes);
         Examined { verdict, parts: parts.len(), engines, memory: budget.peak() }
     }
 }
 
-impl Check<'_> {
+impl LinearizabilityCheck<'_> {
     /// Combines the outcomes for all objects into one verdict.
-    fn combine<S: Specification>(
+    fn combine_outcomes<S: Specification>(
         &self,
         parts: &[Part<S>],
         mut outcomes: Vec<Outcome<S::State>>,
     ) -> Verdict {
         // Explain the earliest violation in the history, regardless of which thread found it.
-        let violation_rank = |number: usize| match &outcomes[number] {
+        let violation_position = |number: usize| match &outcomes[number] {
             Outcome::Violation { stuck, .. } => Some(parts[number].calls[*stuck as usize].ret),
             _ => None,
         };
-        let mut violated: Vec<(u32, usize)> =
-            (0..parts.len()).filter_map(|number| Some((violation_rank(number)?, number))).collect();
+        let mut violated: Vec<(u32, usize)> = (0..parts.len())
+            .filter_map(|number| Some((violation_position(number)?, number)))
+            .collect();
         violated.sort_unstable();
         if let Some(&(_, first)) = violated.first()
             && let Outcome::Violation { stuck, states } = outcomes.swap_remove(first)
@@ -131,7 +132,7 @@ impl Check<'_> {
         }
         match Bound::of(self.history, parts, &outcomes) {
             Some(bound) => Verdict::Unknown(bound),
-            None => Verdict::Valid(witness(self.history, parts, outcomes)),
+            None => Verdict::Valid(merge_witnesses(self.history, parts, outcomes)),
         }
     }
 
@@ -142,23 +143,28 @@ impl Check<'_> {
         states: &[S::State],
         others: &[&Value],
     ) -> Verdict {
-        let subject = Subject { history: self.history, model: self.model, part };
+        let subject = ViolatedObject { history: self.history, model: self.model, part };
         let (limit, memory) = (self.options.explanation_limit, self.options.memory);
         Verdict::Invalid(Box::new(explain(&subject, stuck, states, others, limit, memory)))
     }
 
     /// Checks all objects together as one composite object. A violation is still explained in terms
     /// of the single object on which it occurs.
-    fn examine_joined<S: Specification>(&self, parts: &[Part<S>], budget: &Budget) -> Examined {
-        let joined = joined::join(parts);
-        let Decision { engine, outcome } =
-            engine::decide_part(&joined.specification, &joined.calls, self.options.engine, budget);
+    fn examine_combined<S: Specification>(&self, parts: &[Part<S>], budget: &Budget) -> Examined {
+        let joined = combined_objects::combine_objects(parts);
+        let Decision { engine, outcome } = engine::decide_object(
+            &joined.specification,
+            &joined.calls,
+            self.options.engine,
+            budget,
+        );
         let verdict = match &outcome {
             &Outcome::Violation { stuck, .. } => {
-                let (number, stuck) = joined::locate(parts, &joined, stuck);
+                let (number, stuck) =
+                    combined_objects::locate_in_original_object(parts, &joined, stuck);
                 self.explain(&parts[number], stuck, &[], &[])
             }
-            _ => self.combine(std::slice::from_ref(&joined), vec![outcome]),
+            _ => self.combine_outcomes(std::slice::from_ref(&joined), vec![outcome]),
         };
         let engines = BTreeMap::from([(engine, 1)]);
         Examined { verdict, parts: 1, engines, memory: budget.peak() }
@@ -166,7 +172,7 @@ impl Check<'_> {
 
     /// Checks each object separately, in parallel if that is enabled. The longest histories start
     /// first, so that none of them runs alone at the end. The results are in the order of `parts`.
-    fn decide_all<S: Specification>(
+    fn decide_each_object<S: Specification>(
         &self,
         parts: &[Part<S>],
         budget: &Budget,
@@ -176,7 +182,7 @@ impl Check<'_> {
             let part: &Part<S> = &parts[number];
             let requested = self.options.engine;
             let budget = &budget.for_object(part.calls.len());
-            engine::decide_part(&part.specification, &part.calls, requested, budget)
+            engine::decide_object(&part.specification, &part.calls, requested, budget)
         });
         let mut ordered: Vec<Option<Decision<S::State>>> = parts.iter().map(|_| None).collect();
         for (number, decision) in numbers.into_iter().zip(decisions) {
@@ -194,7 +200,7 @@ fn largest_first(sizes: &[usize]) -> Vec<usize> {
 }
 
 /// Merges the linearizations of all objects into a witness for the whole history.
-fn witness<S: Specification>(
+fn merge_witnesses<S: Specification>(
     history: &History,
     parts: &[Part<S>],
     outcomes: Vec<Outcome<S::State>>,

@@ -21,8 +21,8 @@ pub struct Options {
     /// The step or time limit for explaining a violation. When it is hit, the smallest
     /// counterexample found so far is reported.
     pub explanation_limit: Limit,
-    /// The only engine to use, or `None` to choose one per part. Parts that this engine does not
-    /// support are undecided.
+    /// The only checking algorithm to use, or `None` to choose one for each object. Objects that
+    /// the algorithm does not support are undecided.
     pub engine: Option<Engine>,
     /// Whether to check each key separately. If `false`, all keys form one object, which only the
     /// general engine supports. The verdict is the same, because linearizability is local.
@@ -89,23 +89,23 @@ pub struct Examined {
 pub struct Bound {
     /// The limit that was hit.
     pub resource: Resource,
-    /// The key of the first undecided part, or `None` if the history has a single object.
+    /// The key of the first undecided object, or `None` if the history has a single object.
     pub key: Option<String>,
-    /// Number of operations in that part.
+    /// Number of operations on the first undecided object.
     pub operations: usize,
-    /// Number of those operations that were invoked before the furthest completion that the search
-    /// reached.
+    /// How far the search got on that object: the number of operations invoked before the latest
+    /// completion that it reached.
     pub reached: usize,
-    /// Location of that completion, or `None` if the search reached none.
+    /// Location in the history of the latest completion that the search reached, if it reached any.
     pub place: Option<Place>,
-    /// Number of undecided parts.
+    /// Number of objects (keys) whose check hit a limit.
     pub undecided: usize,
-    /// Total number of parts.
+    /// Total number of objects (keys) in the history.
     pub parts: usize,
 }
 
 impl Bound {
-    /// Returns the bound of the first undecided part, if there is one.
+    /// Describes the first object whose check hit a limit, if there is one.
     pub(super) fn of<S: Specification>(
         history: &History,
         parts: &[Part<S>],
@@ -148,7 +148,7 @@ impl fmt::Display for Bound {
             Resource::Steps(_) => "allow the check more steps, or split the history",
             Resource::Time(_) => "raise the time limit of the check, or split the history",
             Resource::Memory(_) => "raise the memory limit of the check, or split the history",
-            Resource::Engine(_) => "let the check choose its engines",
+            Resource::Engine(_) => "let the checker select the engine automatically",
         };
         write!(f, "; {advice}")
     }

@@ -17,8 +17,9 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// Returns each operation with its linearization point, as a rank. That is the later of its own
-    /// invocation and its predecessor's point, and is always before its completion.
+    /// Returns each operation with a linearization point for it, given as a position among the
+    /// history's events. The point is the operation's invocation, or the previous operation's point
+    /// if that is later. It always precedes the operation's completion.
     pub fn points(&self, history: &History) -> Vec<(OpId, u32)> {
         let mut now = 0;
         let point = |&id: &OpId| {
@@ -28,8 +29,8 @@ impl Witness {
         self.order.iter().map(point).collect()
     }
 
-    /// Merges the orders of independent parts into one order of the whole history, by sorting on
-    /// their [linearization points](Self::points).
+    /// Merges the linearizations of independent objects into one linearization of the whole
+    /// history, by sorting the operations by their [linearization points](Self::points).
     pub(super) fn merge(history: &History, mut parts: Vec<Vec<OpId>>) -> Witness {
         if parts.len() <= 1 {
             return Witness { order: parts.pop().unwrap_or_default() };
@@ -43,8 +44,8 @@ impl Witness {
                 }
             }
         };
-        // Counting sort is stable, so operations with the same point keep their order within a
-        // part.
+        // Counting sort is stable, so one object's operations keep their order if they have the
+        // same linearization point.
         let mut offsets = vec![0; history.ranks() as usize + 1];
         each(&mut |point, _| offsets[point as usize + 1] += 1);
         let mut total = 0;
@@ -69,13 +70,17 @@ pub enum CertificateError {
     #[error(transparent)]
     Model(#[from] ModelError),
     /// The order contains an operation that is duplicated, failed, or not part of this history.
-    #[error("operation {} does not belong in the order, or appears twice", .0.0)]
+    #[error("operation {} appears twice in the order, failed, or is not in the history", .0.0)]
     NotToBePlaced(OpId),
     /// An ok operation is missing from the order.
     #[error("operation {} succeeded, but is missing from the order", .0.0)]
     Missing(OpId),
     /// The order of two operations contradicts real time.
-    #[error("operation {} is ordered after {}, but completed before that was invoked", second.0, first.0)]
+    #[error(
+        "operation {} completed before operation {} was invoked, but comes later in the order",
+        second.0,
+        first.0
+    )]
     AgainstTime {
         /// The operation that comes first in the order, but was invoked after `second` completed.
         first: OpId,
@@ -103,15 +108,15 @@ pub fn certify(
     model: &Model,
     witness: &Witness,
 ) -> Result<(), CertificateError> {
-    model.decode(history, Replay { history, order: &witness.order })?
+    model.decode(history, WitnessVerifier { history, order: &witness.order })?
 }
 
-struct Replay<'a> {
+struct WitnessVerifier<'a> {
     history: &'a History,
     order: &'a [OpId],
 }
 
-impl Visitor for Replay<'_> {
+impl Visitor for WitnessVerifier<'_> {
     type Output = Result<(), CertificateError>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output {
@@ -133,9 +138,9 @@ impl Visitor for Replay<'_> {
     }
 }
 
-/// Verifies `order` against `calls`, the ok and indeterminate operations with their invocation and
-/// completion ranks. `step` applies one operation, or returns a description of the state in which
-/// it is impossible.
+/// Verifies that `order` is a linearization of `calls`: the ok and indeterminate operations, each
+/// with the history positions of its invocation and completion. `step` applies one operation to the
+/// model, or returns a description of the state in which it is impossible.
 pub(crate) fn verify(
     order: &[OpId],
     calls: impl Iterator<Item = (OpId, u32, u32)>,

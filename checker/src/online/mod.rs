@@ -11,7 +11,7 @@
 //! checkpoint if it is never idle, or if its values are not unique while an indeterminate operation
 //! is pending.
 
-mod cut;
+mod checkpoint;
 mod deprecated;
 #[cfg(test)]
 mod tests;
@@ -25,14 +25,14 @@ use crate::explain::Explanation;
 use crate::history::{Event, EventType, History, HistoryError, Process, Value};
 use crate::linearizability::{Bound, Options, Verdict, check};
 use crate::model::{Model, ModelError};
-use cut::Cut;
+use checkpoint::Checkpoint;
 
 /// Incremental linearizability checker for register histories.
 #[derive(Debug)]
 pub struct Online {
     model: Model,
     options: Options,
-    objects: IndexMap<Option<Value>, Object, FxBuildHasher>,
+    objects: IndexMap<Option<Value>, KeyHistory, FxBuildHasher>,
     /// For each process with a pending operation, the index of that operation's key in `objects`.
     pending_objects: FxHashMap<u64, usize>,
     /// Indices into `objects` of the keys that have had new events since they were last checked.
@@ -46,7 +46,7 @@ pub struct Online {
 
 /// The history of one key since its last checkpoint, at which earlier events were discarded.
 #[derive(Debug, Default)]
-struct Object {
+struct KeyHistory {
     /// The register's possible values at the last checkpoint. Empty if there has been no
     /// checkpoint.
     values: Vec<Value>,
@@ -100,7 +100,7 @@ pub enum OnlineError {
 }
 
 /// Number of events after which a check runs automatically.
-const CHECK_INTERVAL: usize = 8_192;
+const EVENTS_PER_CHECK: usize = 8_192;
 
 impl Online {
     /// Returns whether histories of `model` can be checked online.
@@ -141,9 +141,11 @@ impl Online {
         let index = if event.kind == EventType::Invoke {
             let entry = self.objects.entry(event.key.clone());
             let index = entry.index();
-            entry.or_default().begin(event);
+            entry.or_default().on_invocation(event);
             if self.pending_objects.insert(process, index).is_some() {
-                return Err(process_error("invokes while its previous operation is pending"));
+                return Err(process_error(
+                    "invokes an operation while its previous one is pending",
+                ));
             }
             self.operations += 1;
             index
@@ -151,14 +153,14 @@ impl Online {
             let index = self.pending_objects.remove(&process);
             let index = index
                 .ok_or_else(|| process_error("completes an operation that it has not invoked"))?;
-            self.objects[index].end(event);
+            self.objects[index].on_completion(event);
             index
         };
         if !mem::replace(&mut self.objects[index].is_listed, true) {
             self.changed.push(index);
         }
         self.unchecked_events += 1;
-        if self.unchecked_events < CHECK_INTERVAL { Ok(None) } else { self.check() }
+        if self.unchecked_events < EVENTS_PER_CHECK { Ok(None) } else { self.check() }
     }
 
     /// Checks the new events. Pending operations are treated as indeterminate.
@@ -167,7 +169,7 @@ impl Online {
     ///
     /// See [`Self::add`].
     pub fn check(&mut self) -> Result<Option<Violation>, OnlineError> {
-        self.check_changed(false)
+        self.check_changed_keys(false)
     }
 
     /// Checks all remaining events. Call it after the last event.
@@ -176,7 +178,7 @@ impl Online {
     ///
     /// See [`Self::add`].
     pub fn finish(&mut self) -> Result<Option<Violation>, OnlineError> {
-        self.check_changed(true)
+        self.check_changed_keys(true)
     }
 
     /// Returns the number of operations invoked so far.
@@ -209,26 +211,26 @@ impl Online {
     /// does not claim where the observed value came from.
     pub(crate) fn describe(&self, violation: &Violation) -> String {
         match self.objects.get(&violation.key).is_some_and(|object| !object.values.is_empty()) {
-            true => violation.explanation.sentence_after_cut(),
+            true => violation.explanation.sentence_for_truncated_history(),
             false => violation.explanation.sentence().to_owned(),
         }
     }
 
-    fn check_changed(&mut self, is_final: bool) -> Result<Option<Violation>, OnlineError> {
+    fn check_changed_keys(&mut self, is_final: bool) -> Result<Option<Violation>, OnlineError> {
         self.unchecked_events = 0;
         for index in mem::take(&mut self.changed) {
             let Some((key, object)) = self.objects.get_index_mut(index) else { continue };
-            if !is_final && object.can_wait() {
+            if !is_final && object.can_postpone_check() {
                 self.changed.push(index);
                 continue;
             }
             object.is_listed = false;
             self.is_tested =
                 self.is_tested || self.model.is_tested_by(&History::from_events(&object.events)?);
-            match object.check_and_cut(key.as_ref(), &self.model, &self.options)? {
+            match object.check_and_checkpoint(key.as_ref(), &self.model, &self.options)? {
                 Verdict::Valid(_) => {}
                 Verdict::Invalid(explanation) => {
-                    let events = object.events_with_prefix(key.as_ref(), &self.model);
+                    let events = object.events_with_initial_writes(key.as_ref(), &self.model);
                     return Ok(Some(Violation { key: key.clone(), events, explanation }));
                 }
                 Verdict::Unknown(bound) => {
@@ -240,14 +242,14 @@ impl Online {
     }
 }
 
-impl Object {
-    fn begin(&mut self, event: &Event) {
+impl KeyHistory {
+    fn on_invocation(&mut self, event: &Event) {
         self.events.push(event.clone());
     }
 
     /// Adds a completion. Failed operations and indeterminate reads impose no constraints, so they
     /// are removed instead.
-    fn end(&mut self, event: &Event) {
+    fn on_completion(&mut self, event: &Event) {
         let is_read = matches!(&*event.f, "read" | "r");
         if event.kind == EventType::Ok || event.kind == EventType::Info && !is_read {
             return self.events.push(event.clone());
@@ -260,7 +262,7 @@ impl Object {
     /// Returns whether to postpone this key's check. A key that is still receiving events is
     /// rechecked only when its history has grown by a quarter, to limit the cost. An idle key is
     /// checked at once.
-    fn can_wait(&mut self) -> bool {
+    fn can_postpone_check(&mut self) -> bool {
         let (now, before) =
             (self.events.len(), mem::replace(&mut self.seen_len, self.events.len()));
         now != before && now < self.checked_len + self.checked_len / 4
@@ -268,7 +270,7 @@ impl Object {
 
     /// Returns the length of the longest prefix of `events` in which every invocation has a
     /// completion.
-    fn quiescent_len(&self) -> usize {
+    fn quiescent_prefix_len(&self) -> usize {
         let (mut open, mut last) = (0_i64, 0);
         for (index, event) in self.events.iter().enumerate() {
             open += if event.kind == EventType::Invoke { 1 } else { -1 };
@@ -281,13 +283,13 @@ impl Object {
 
     /// Returns the retained events, preceded by synthetic writes that stand in for the discarded
     /// ones.
-    fn events_with_prefix(&self, key: Option<&Value>, model: &Model) -> Vec<Event> {
-        [cut::initial_writes(key, &self.values, model), self.events.clone()].concat()
+    fn events_with_initial_writes(&self, key: Option<&Value>, model: &Model) -> Vec<Event> {
+        [checkpoint::initial_writes(key, &self.values, model), self.events.clone()].concat()
     }
 
     /// Checks the retained events and, if they are linearizable, tries to replace the older ones
     /// with a checkpoint.
-    fn check_and_cut(
+    fn check_and_checkpoint(
         &mut self,
         key: Option<&Value>,
         model: &Model,
@@ -297,16 +299,18 @@ impl Object {
         let check_events = |events: &[Event]| -> Result<Verdict, OnlineError> {
             Ok(check(&History::from_events(events)?, model, options)?)
         };
-        let events = self.events_with_prefix(key, model);
+        let events = self.events_with_initial_writes(key, model);
         let verdict = check_events(&events)?;
-        let quiescent = self.quiescent_len() + events.len() - self.events.len();
+        let quiescent = self.quiescent_prefix_len() + events.len() - self.events.len();
         if matches!(verdict, Verdict::Valid(_)) && quiescent > 0 {
             let (settled, rest) = events.split_at(quiescent);
             let can_read = |events: &[Event], value: &Value| {
-                let events = [events, &cut::read(key, value)].concat();
+                let events = [events, &checkpoint::synthetic_read(key, value)].concat();
                 Ok(matches!(check_events(&events)?, Verdict::Valid(_)))
             };
-            if let Some(Cut { values, pending }) = cut::cut(settled, model, can_read)? {
+            if let Some(Checkpoint { values, pending }) =
+                checkpoint::summarise_events(settled, model, can_read)?
+            {
                 let events = [&pending[..], rest].concat();
                 self.checked_len = events.len();
                 (self.values, self.events, self.seen_len) = (values, events, self.checked_len);

@@ -7,17 +7,17 @@ use super::*;
 use crate::thorough::cases;
 
 /// A client's pending operation.
-struct InFlight {
+struct PendingOperation {
     invocation: Event,
     /// The result, once the operation has taken effect.
     result: Option<(EventType, Value)>,
 }
 
 /// Simulated clients and registers. Reads can be made to return wrong values.
-struct World {
+struct SimulatedSystem {
     rng: ChaCha8Rng,
     registers: Vec<Value>,
-    clients: Vec<(u64, Option<InFlight>)>,
+    clients: Vec<(u64, Option<PendingOperation>)>,
     /// Indeterminate operations that may still take effect.
     lost: Vec<Event>,
     events: Vec<Event>,
@@ -26,17 +26,17 @@ struct World {
     wrong_read_rate: f64,
     /// Probability, per simulation step, that a client times out and its operation becomes
     /// indeterminate.
-    crash_rate: f64,
+    timeout_rate: f64,
 }
 
-impl World {
+impl SimulatedSystem {
     fn new(seed: u64, wrong_read_rate: f64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let registers = vec![Value::Nil; rng.random_range(1..3)];
         let clients = (0..rng.random_range(1..5)).map(|client| (client, None)).collect();
         let repeats = rng.random_bool(0.3);
         let (lost, events) = (Vec::new(), Vec::new());
-        World {
+        SimulatedSystem {
             rng,
             registers,
             clients,
@@ -45,36 +45,37 @@ impl World {
             values: 0,
             repeats,
             wrong_read_rate,
-            crash_rate: 0.08,
+            timeout_rate: 0.08,
         }
     }
 
-    fn value(&mut self) -> Value {
+    fn next_value(&mut self) -> Value {
         self.values += 1;
         Value::Int(if self.repeats { self.rng.random_range(0..3) } else { self.values })
     }
 
-    fn invocation(&mut self, process: u64) -> Event {
+    fn random_invocation(&mut self, process: u64) -> Event {
         let key = self.rng.random_range(0..self.registers.len());
         let (f, value) = match self.rng.random_range(0..10) {
             0..5 => ("read", Value::Nil),
-            5..8 => ("write", self.value()),
+            5..8 => ("write", self.next_value()),
             8 => {
                 let expected = self.registers[key].clone();
-                ("cas", Value::list([expected, self.value()]))
+                ("cas", Value::list([expected, self.next_value()]))
             }
             _ => {
-                let expected = self.value();
-                ("cas", Value::list([expected, self.value()]))
+                let expected = self.next_value();
+                ("cas", Value::list([expected, self.next_value()]))
             }
         };
-        let mut event = cut::read(Some(&Value::Int(key as i64)), &value)[0].clone();
+        let mut event =
+            checkpoint::synthetic_read(Some(&Value::Int(key as i64)), &value)[0].clone();
         (event.process, event.f, event.value) = (Process::Client(process), f.into(), value);
         event
     }
 
     /// Applies an operation. With probability `wrong_read_rate`, a read returns a random value.
-    fn apply(&mut self, invocation: &Event) -> (EventType, Value) {
+    fn apply_operation(&mut self, invocation: &Event) -> (EventType, Value) {
         let key = invocation.key.as_ref().and_then(Value::as_int).expect("a number") as usize;
         let register = &mut self.registers[key];
         match (&*invocation.f, invocation.value.as_list()) {
@@ -94,25 +95,25 @@ impl World {
         if !self.lost.is_empty() && self.rng.random_bool(0.05) {
             let late = self.rng.random_range(0..self.lost.len());
             let late = self.lost.swap_remove(late);
-            self.apply(&late);
+            self.apply_operation(&late);
         }
         let client = self.rng.random_range(0..self.clients.len());
         let (process, in_flight) = (self.clients[client].0, self.clients[client].1.take());
         let Some(in_flight) = in_flight else {
-            let invocation = self.invocation(process);
+            let invocation = self.random_invocation(process);
             self.events.push(invocation.clone());
-            self.clients[client].1 = Some(InFlight { invocation, result: None });
+            self.clients[client].1 = Some(PendingOperation { invocation, result: None });
             return;
         };
-        let InFlight { invocation, result } = in_flight;
-        if result.is_none() && !self.rng.random_bool(self.crash_rate) {
-            let result = Some(self.apply(&invocation));
-            self.clients[client].1 = Some(InFlight { invocation, result });
+        let PendingOperation { invocation, result } = in_flight;
+        if result.is_none() && !self.rng.random_bool(self.timeout_rate) {
+            let result = Some(self.apply_operation(&invocation));
+            self.clients[client].1 = Some(PendingOperation { invocation, result });
             return;
         }
         let mut completion = invocation.clone();
         match result {
-            Some((kind, value)) if !self.rng.random_bool(self.crash_rate) => {
+            Some((kind, value)) if !self.rng.random_bool(self.timeout_rate) => {
                 (completion.kind, completion.value) = (kind, value);
             }
             result => {
@@ -127,7 +128,7 @@ impl World {
     }
 }
 
-fn model() -> Model {
+fn cas_register_model() -> Model {
     "cas-register".parse().expect("a model")
 }
 
@@ -135,11 +136,12 @@ fn model() -> Model {
 fn online_verdict_matches_offline_verdict() {
     let mut verdicts = [0u64; 2];
     for seed in 0..cases(10_000) {
-        let mut world = World::new(seed, if seed % 2 == 0 { 0.0 } else { 0.02 });
+        let mut world = SimulatedSystem::new(seed, if seed % 2 == 0 { 0.0 } else { 0.02 });
         (0..world.rng.random_range(10..250)).for_each(|_| world.step());
         let history = History::from_events(&world.events).expect("a history");
-        let whole = check(&history, &model(), &Options::default()).expect("a register history");
-        let mut online = Online::new(model(), Options::default()).expect("a register");
+        let whole = check(&history, &cas_register_model(), &Options::default())
+            .expect("a register history");
+        let mut online = Online::new(cas_register_model(), Options::default()).expect("a register");
         let (mut found, check_period) = (None, world.rng.random_range(1..30));
         for event in &world.events {
             found = found.or(online.add(event).expect("a history"));
@@ -152,15 +154,18 @@ fn online_verdict_matches_offline_verdict() {
         assert_eq!(found.is_none(), is_valid, "seed {seed}: {found:?} but {whole:?}");
         verdicts[usize::from(is_valid)] += 1;
     }
-    assert!(verdicts.iter().all(|count| *count > cases(10_000) / 10), "the verdicts are too unbalanced: {verdicts:?}");
+    assert!(
+        verdicts.iter().all(|count| *count > cases(10_000) / 10),
+        "the verdicts are too unbalanced: {verdicts:?}"
+    );
 }
 
 #[test]
 fn memory_does_not_grow_with_the_number_of_operations() {
-    let mut world = World::new(1, 0.0);
-    world.crash_rate = 0.001;
+    let mut world = SimulatedSystem::new(1, 0.0);
+    world.timeout_rate = 0.001;
     (world.repeats, world.clients) = (false, vec![(0, None), (1, None), (2, None)]);
-    let mut online = Online::new(model(), Options::default()).expect("a register");
+    let mut online = Online::new(cas_register_model(), Options::default()).expect("a register");
     let mut max_kept = 0;
     for _ in 0..40 {
         (0..1_000).for_each(|_| world.step());
@@ -180,8 +185,8 @@ fn memory_does_not_grow_with_the_number_of_operations() {
 fn unsupported_models_and_malformed_histories_are_errors() {
     let queue = "queue".parse().expect("a model");
     assert!(matches!(Online::new(queue, Options::default()), Err(OnlineError::Model(_))));
-    let mut online = Online::new(model(), Options::default()).expect("a register");
-    let [invoke, ok] = cut::read(None, &Value::Nil);
+    let mut online = Online::new(cas_register_model(), Options::default()).expect("a register");
+    let [invoke, ok] = checkpoint::synthetic_read(None, &Value::Nil);
     assert!(matches!(online.add(&ok), Err(OnlineError::Process { .. })));
     assert_eq!(online.add(&invoke), Ok(None));
     assert!(matches!(online.add(&invoke), Err(OnlineError::Process { .. })));
@@ -193,13 +198,13 @@ fn a_stale_read_of_a_discarded_write_is_not_reported_as_never_written() {
         let model = "register".parse().expect("a known model");
         let mut online = Online::new(model, Options::default()).expect("a register");
         for value in written {
-            for mut event in cut::read(None, &Value::Int(*value)) {
+            for mut event in checkpoint::synthetic_read(None, &Value::Int(*value)) {
                 (event.f, event.value) = ("write".into(), Value::Int(*value));
                 assert_eq!(online.add(&event), Ok(None));
             }
         }
         assert_eq!(online.check(), Ok(None));
-        for event in cut::read(None, &Value::Int(1)) {
+        for event in checkpoint::synthetic_read(None, &Value::Int(1)) {
             assert_eq!(online.add(&event), Ok(None));
         }
         let violation = online.finish().expect("a valid history").expect("a violation");

@@ -6,7 +6,7 @@
 use std::fmt::{self, Debug, Write};
 
 /// Adds a byte to a hash, as FNV-1a does.
-fn mix(hash: u64, byte: u8) -> u64 {
+fn fnv1a_step(hash: u64, byte: u8) -> u64 {
     (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
 }
 
@@ -18,7 +18,7 @@ pub(crate) fn hash(item: &dyn Debug) -> u64 {
 
     impl Write for TextHasher {
         fn write_str(&mut self, text: &str) -> fmt::Result {
-            self.0 = text.bytes().fold(self.0, mix);
+            self.0 = text.bytes().fold(self.0, fnv1a_step);
             Ok(())
         }
     }
@@ -32,7 +32,7 @@ pub(crate) fn hash(item: &dyn Debug) -> u64 {
 /// Finds the data values in the `Debug` text of `item`, and appends a hash of each to `hashes`. A
 /// value is a word that contains a digit, or a quoted string.
 pub(crate) fn values(item: &dyn Debug, hashes: &mut Vec<u64>) {
-    let mut scanner = Scanner {
+    let mut scanner = ValueScanner {
         hashes,
         word: FNV_OFFSET_BASIS,
         has_digit: false,
@@ -42,7 +42,7 @@ pub(crate) fn values(item: &dyn Debug, hashes: &mut Vec<u64>) {
     let _ = write!(scanner, "{item:?} ");
 }
 
-struct Scanner<'a> {
+struct ValueScanner<'a> {
     hashes: &'a mut Vec<u64>,
     /// The hash of the current word.
     word: u64,
@@ -53,12 +53,12 @@ struct Scanner<'a> {
     is_escaped: bool,
 }
 
-impl Write for Scanner<'_> {
+impl Write for ValueScanner<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        let Scanner { mut word, mut has_digit, mut string, mut is_escaped, .. } = *self;
+        let ValueScanner { mut word, mut has_digit, mut string, mut is_escaped, .. } = *self;
         for byte in text.bytes() {
             if byte.is_ascii_alphanumeric() && !is_escaped {
-                word = mix(word, byte);
+                word = fnv1a_step(word, byte);
                 has_digit |= byte.is_ascii_digit();
             } else {
                 if has_digit {
@@ -68,9 +68,9 @@ impl Write for Scanner<'_> {
             }
             if byte == b'"' && !is_escaped {
                 self.hashes.extend(string);
-                string = string.xor(Some(mix(FNV_OFFSET_BASIS, byte)));
+                string = string.xor(Some(fnv1a_step(FNV_OFFSET_BASIS, byte)));
             } else if let Some(hash) = string {
-                string = Some(mix(hash, byte));
+                string = Some(fnv1a_step(hash, byte));
                 is_escaped = byte == b'\\' && !is_escaped;
             }
         }

@@ -19,8 +19,8 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     /// Converts to an untyped [`History`] for the [built-in models](crate::Model) and the other
     /// [guarantees](consistency).
     ///
-    /// `convert` is called for each operation without its result, and again with the result if there
-    /// is one. If the first call returns `None`, the operation is omitted.
+    /// `convert` is called for each operation without its result, and again with the result if
+    /// there is one. If the first call returns `None`, the operation is omitted.
     pub fn to_untyped(&self, convert: impl Fn(&Op, Option<&Ret>) -> Option<UntypedOp>) -> History {
         let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {

@@ -21,7 +21,7 @@ use crate::history::{
     jsonl, load_file,
 };
 
-/// Function name for an operation that is neither an enum nor a string.
+/// The `f` field written for an operation that serialises as neither an enum variant nor a string.
 const DEFAULT_FUNCTION: &str = "op";
 
 /// Error from reading a [`TypedHistory`].
@@ -54,7 +54,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
     pub fn events(&self) -> Result<Vec<Event>, serde_json::Error> {
         let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {
-            let (f, input) = split(serde_json::to_value(op)?)?;
+            let (f, input) = split_function_and_value(serde_json::to_value(op)?)?;
             let process = || Process::Client(operation.process());
             let invoked_at = operation.call_place().event;
             events.push(event(invoked_at, process(), EventType::Invoke, &f, input.clone()));
@@ -64,7 +64,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
                     Outcome::Fail => EventType::Fail,
                     Outcome::Info => EventType::Info,
                 };
-                let output = ret.as_ref().map(|ret| value(serde_json::to_value(ret)?));
+                let output = ret.as_ref().map(|ret| json_to_value(serde_json::to_value(ret)?));
                 let output = output.transpose()?.unwrap_or(input);
                 events.push(event(completed_at.event, process(), kind, &f, output));
             }
@@ -108,9 +108,9 @@ impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
     /// [`TypedError::Type`] with the first line that cannot be deserialised.
     pub fn from_history(history: History) -> Result<Self, TypedError> {
         let typed = |operation: Operation<'_>| {
-            let op = op(operation)?;
+            let op = deserialize_operation(operation)?;
             let ret = match operation.outcome() {
-                Outcome::Ok => Some(parse(
+                Outcome::Ok => Some(deserialize_first_match(
                     operation.return_place().unwrap_or(operation.call_place()),
                     [serde_json::to_value(operation.output())],
                 )?),
@@ -124,23 +124,23 @@ impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
 }
 
 /// Splits a serialised operation into its function and value.
-fn split(json: Json) -> Result<(Arc<str>, Value), serde_json::Error> {
+fn split_function_and_value(json: Json) -> Result<(Arc<str>, Value), serde_json::Error> {
     match json {
         Json::String(f) => Ok((f.into(), Value::Nil)),
         Json::Object(map) if map.len() == 1 => {
             let (f, json) = map.into_iter().next().expect("the map has one entry");
-            Ok((f.into(), value(json)?))
+            Ok((f.into(), json_to_value(json)?))
         }
-        json => Ok((DEFAULT_FUNCTION.into(), value(json)?)),
+        json => Ok((DEFAULT_FUNCTION.into(), json_to_value(json)?)),
     }
 }
 
-fn value(json: Json) -> Result<Value, serde_json::Error> {
+fn json_to_value(json: Json) -> Result<Value, serde_json::Error> {
     serde_json::from_value(json)
 }
 
-/// Deserialises an operation from its function and value, reversing [`split`].
-fn op<Op: DeserializeOwned>(operation: Operation<'_>) -> Result<Op, TypedError> {
+/// Deserialises an operation from its function and value, reversing [`split_function_and_value`].
+fn deserialize_operation<Op: DeserializeOwned>(operation: Operation<'_>) -> Result<Op, TypedError> {
     let f = operation.f();
     let input = match operation.key() {
         None => operation.input(),
@@ -151,11 +151,11 @@ fn op<Op: DeserializeOwned>(operation: Operation<'_>) -> Result<Op, TypedError> 
     let nameless =
         (f == DEFAULT_FUNCTION).then(|| input.as_ref().map_or(Ok(Json::Null), |it| Ok(it.clone())));
     let named = input.map(|input| Json::Object([(f.to_owned(), input)].into_iter().collect()));
-    parse(operation.call_place(), bare.into_iter().chain([named]).chain(nameless))
+    deserialize_first_match(operation.call_place(), bare.into_iter().chain([named]).chain(nameless))
 }
 
 /// Returns the first of `candidates` that deserialises as `T`, or the error for the last one.
-fn parse<T: DeserializeOwned>(
+fn deserialize_first_match<T: DeserializeOwned>(
     place: Place,
     candidates: impl IntoIterator<Item = Result<Json, serde_json::Error>>,
 ) -> Result<T, TypedError> {

@@ -9,10 +9,10 @@
 
 pub(crate) mod debug_text;
 mod deprecated;
-mod evidence;
-mod finished;
+mod finished_keys;
 mod guarantees;
 mod json;
+mod replay;
 mod typed;
 
 use std::fmt::{self, Debug, Display, Write};
@@ -25,13 +25,13 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
 use crate::model::SequentialModel;
-use finished::Finished;
+use finished_keys::FinishedKeys;
 
 #[doc(hidden)]
 pub use deprecated::*;
-pub use evidence::Tested;
 pub use guarantees::UntypedOp;
 pub use json::TypedError;
+pub use replay::Tested;
 pub use typed::{Failure, TypedHistory};
 
 /// Records client operations and results of any Rust types. Clones share one history and can be
@@ -54,20 +54,20 @@ pub use typed::{Failure, TypedHistory};
 /// assert_eq!(recorder.history().len(), 3);
 /// ```
 pub struct Recorder<Op, Ret> {
-    log: Arc<Mutex<Log<Op, Ret>>>,
+    log: Arc<Mutex<OperationLog<Op, Ret>>>,
     seed: Option<Arc<str>>,
-    file: Option<SaveTo<Op, Ret>>,
+    file: Option<FailureFile<Op, Ret>>,
 }
 
 /// Path and serialiser for saving the history of a failed check.
-struct SaveTo<Op, Ret> {
+struct FailureFile<Op, Ret> {
     path: PathBuf,
     write: fn(&TypedHistory<Op, Ret>, &Path) -> io::Result<()>,
 }
 
-impl<Op, Ret> Clone for SaveTo<Op, Ret> {
+impl<Op, Ret> Clone for FailureFile<Op, Ret> {
     fn clone(&self) -> Self {
-        SaveTo { path: self.path.clone(), write: self.write }
+        FailureFile { path: self.path.clone(), write: self.write }
     }
 }
 
@@ -117,7 +117,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
             }
             history.write(BufWriter::new(File::create(path)?))
         };
-        Recorder { file: Some(SaveTo { path: path.into(), write }), ..self }
+        Recorder { file: Some(FailureFile { path: path.into(), write }), ..self }
     }
 
     /// Returns a handle for client `id`. Its operations may overlap, in which case they are
@@ -153,8 +153,11 @@ impl<Op, Ret> Recorder<Op, Ret> {
     {
         let mut log = lock(&self.log);
         let history = TypedHistory::of(&log.operations);
-        log.finished.assert_sound::<M>(&history);
-        match log.finished.combine(history.check_and_verify(start, &Default::default())) {
+        log.finished.assert_no_failure_or_key_reuse::<M>(&history);
+        match log
+            .finished
+            .combine_with_remaining_keys(history.check_and_verify(start, &Default::default()))
+        {
             Ok(tested) => tested,
             Err(failure) => panic!("{failure}{}", self.reproduction_hints(&history)),
         }
@@ -167,7 +170,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
         if let Some(seed) = &self.seed {
             let _ = write!(text, "\nseed: {seed}");
         }
-        if let Some(SaveTo { path, write }) = &self.file {
+        if let Some(FailureFile { path, write }) = &self.file {
             let (written, path) = (write(history, path), path.display());
             let _ = match written {
                 Ok(()) => write!(
@@ -184,7 +187,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
 
 /// A client of the object under test; see [`Recorder::client`].
 pub struct Client<Op, Ret> {
-    log: Arc<Mutex<Log<Op, Ret>>>,
+    log: Arc<Mutex<OperationLog<Op, Ret>>>,
     id: u64,
 }
 
@@ -211,7 +214,7 @@ impl<Op, Ret> Client<Op, Ret> {
 /// A pending operation. Dropping it records an [indeterminate](Self::unknown) outcome.
 #[must_use = "dropping an invocation records its outcome as indeterminate"]
 pub struct Invocation<Op, Ret> {
-    log: Arc<Mutex<Log<Op, Ret>>>,
+    log: Arc<Mutex<OperationLog<Op, Ret>>>,
     client: u64,
     call: u64,
     is_completed: bool,
@@ -230,31 +233,31 @@ impl<Op, Ret> Debug for Invocation<Op, Ret> {
 impl<Op, Ret> Invocation<Op, Ret> {
     /// Records that the operation succeeded and returned `ret`.
     pub fn ok(self, ret: Ret) {
-        self.end(End::Ok(ret));
+        self.record_completion(RecordedOutcome::Ok(ret));
     }
 
     /// Records that the operation definitely did not and will not take effect, because it was
     /// rejected or never sent. For a timeout or a lost connection, use [`unknown`](Self::unknown).
     pub fn fail(self) {
-        self.end(End::Fail);
+        self.record_completion(RecordedOutcome::Fail);
     }
 
     /// Records an indeterminate outcome: the operation may have taken effect, or may do so at any
     /// later time.
     pub fn unknown(self) {
-        self.end(End::Unknown);
+        self.record_completion(RecordedOutcome::Unknown);
     }
 
-    fn end(mut self, end: End<Ret>) {
+    fn record_completion(mut self, end: RecordedOutcome<Ret>) {
         self.is_completed = true;
-        lock(&self.log).end(self.client, self.call, end);
+        lock(&self.log).record_completion(self.client, self.call, end);
     }
 }
 
 impl<Op, Ret> Drop for Invocation<Op, Ret> {
     fn drop(&mut self) {
         if !self.is_completed {
-            lock(&self.log).end(self.client, self.call, End::Unknown);
+            lock(&self.log).record_completion(self.client, self.call, RecordedOutcome::Unknown);
         }
     }
 }
@@ -266,7 +269,7 @@ fn lock<T>(log: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The recorded outcome of an operation.
 #[derive(Clone, Debug)]
-enum End<Ret> {
+enum RecordedOutcome<Ret> {
     Ok(Ret),
     Fail,
     Unknown,
@@ -274,50 +277,57 @@ enum End<Ret> {
 
 /// An operation with the sequence numbers of its invocation and completion.
 #[derive(Clone, Debug)]
-struct Recorded<Op, Ret> {
+struct RecordedOperation<Op, Ret> {
     process: u64,
     op: Op,
     call: u64,
-    end: Option<(u64, End<Ret>)>,
+    end: Option<(u64, RecordedOutcome<Ret>)>,
 }
 
 /// Recorder state shared by all clones and clients.
-struct Log<Op, Ret> {
+struct OperationLog<Op, Ret> {
     events: u64,
     /// Operations in invocation order.
-    operations: Vec<Recorded<Op, Ret>>,
-    /// Idle processes of each client.
+    operations: Vec<RecordedOperation<Op, Ret>>,
+    /// For each client, the process numbers that have no pending operation and can be reused.
     idle: FxHashMap<u64, Vec<u64>>,
     processes: FxHashSet<u64>,
-    finished: Finished,
+    finished: FinishedKeys,
 }
 
-/// Difference between successive process numbers of one client.
+/// Offset added to a client's process number when it needs a fresh one, as after an indeterminate
+/// operation.
 const PROCESS_STRIDE: u64 = 1000;
 
-impl<Op, Ret> Default for Log<Op, Ret> {
+impl<Op, Ret> Default for OperationLog<Op, Ret> {
     fn default() -> Self {
         let (idle, processes) = (FxHashMap::default(), FxHashSet::default());
-        Log { events: 0, operations: Vec::new(), idle, processes, finished: Finished::default() }
+        OperationLog {
+            events: 0,
+            operations: Vec::new(),
+            idle,
+            processes,
+            finished: FinishedKeys::default(),
+        }
     }
 }
 
-impl<Op, Ret> Log<Op, Ret> {
-    fn event(&mut self) -> u64 {
+impl<Op, Ret> OperationLog<Op, Ret> {
+    fn next_event_number(&mut self) -> u64 {
         self.events += 1;
         self.events - 1
     }
 
     fn invoke(&mut self, client: u64, op: Op) -> u64 {
-        let process = self.process(client);
-        let call = self.event();
-        self.operations.push(Recorded { process, op, call, end: None });
+        let process = self.allocate_process(client);
+        let call = self.next_event_number();
+        self.operations.push(RecordedOperation { process, op, call, end: None });
         call
     }
 
-    /// Returns a process for the client's next operation. A process is never reused after an
-    /// indeterminate operation, so client 3 continues as process 1003.
-    fn process(&mut self, client: u64) -> u64 {
+    /// Returns a process number for the client's next operation. As in Jepsen, a number is never
+    /// reused after an indeterminate operation, so client 3 then continues as process 1003.
+    fn allocate_process(&mut self, client: u64) -> u64 {
         if let Some(idle) = self.idle.get_mut(&client).and_then(Vec::pop) {
             return idle;
         }
@@ -328,11 +338,11 @@ impl<Op, Ret> Log<Op, Ret> {
         process
     }
 
-    fn end(&mut self, client: u64, call: u64, end: End<Ret>) {
-        let event = self.event();
+    fn record_completion(&mut self, client: u64, call: u64, end: RecordedOutcome<Ret>) {
+        let event = self.next_event_number();
         let index = self.operations.binary_search_by_key(&call, |recorded| recorded.call);
         let recorded = &mut self.operations[index.expect("pending operations are never discarded")];
-        if !matches!(end, End::Unknown) {
+        if !matches!(end, RecordedOutcome::Unknown) {
             self.idle.entry(client).or_default().push(recorded.process);
         }
         recorded.end = Some((event, end));

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::evidence::{Replay, Tested};
-use super::{End, Recorded, debug_text};
+use super::replay::{ModelReplay, Tested};
+use super::{RecordedOperation, RecordedOutcome, debug_text};
 use crate::explain::Explanation;
 use crate::history::{Event, EventType, History, NEVER, OpId, Outcome, Process, Value};
 use crate::linearizability::{
@@ -74,14 +74,16 @@ impl std::error::Error for Failure {}
 
 impl<Op: Clone, Ret: Clone> TypedHistory<Op, Ret> {
     /// Builds a history from operations in invocation order, renumbering their events from 0.
-    pub(super) fn of(all: &[Recorded<Op, Ret>]) -> Self {
+    pub(super) fn of(all: &[RecordedOperation<Op, Ret>]) -> Self {
         let mut timeline = Vec::with_capacity(2 * all.len());
         let mut operations = Vec::with_capacity(all.len());
-        for Recorded { process, op, call, end } in all {
+        for RecordedOperation { process, op, call, end } in all {
             let (end, ret) = match end {
-                Some((end, End::Ok(ret))) => (Some((*end, EventType::Ok)), Some(ret.clone())),
-                Some((end, End::Fail)) => (Some((*end, EventType::Fail)), None),
-                Some((end, End::Unknown)) => (Some((*end, EventType::Info)), None),
+                Some((end, RecordedOutcome::Ok(ret))) => {
+                    (Some((*end, EventType::Ok)), Some(ret.clone()))
+                }
+                Some((end, RecordedOutcome::Fail)) => (Some((*end, EventType::Fail)), None),
+                Some((end, RecordedOutcome::Unknown)) => (Some((*end, EventType::Info)), None),
                 None => (None, None),
             };
             timeline.push((*call, EventType::Invoke, *process));
@@ -146,7 +148,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         let several = Arc::new(AtomicBool::new(false));
         let examine = |one_state| {
             let parts = self.parts(start, one_state, &several);
-            examine_parts(&self.history, &name::<M>(), parts, options).verdict
+            examine_parts(&self.history, &short_type_name::<M>(), parts, options).verdict
         };
         let verdict = examine(has_reads);
         match has_reads && several.load(Ordering::Relaxed) {
@@ -190,7 +192,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         };
         let replay = self.replay(start, &witness);
         let replay = replay.unwrap_or_else(|error| panic!("the witness is invalid: {error}"));
-        let (tested, is_observed) = replay.evidence();
+        let (tested, is_observed) = replay.test_statistics();
         if is_observed { Ok(tested) } else { Err(Failure::Untested(tested)) }
     }
 
@@ -215,13 +217,13 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         &'a self,
         start: &'a M,
         witness: &Witness,
-    ) -> Result<Replay<'a, M>, CertificateError>
+    ) -> Result<ModelReplay<'a, M>, CertificateError>
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
         let not_failed = self.history.operations().filter(|it| it.outcome() != Outcome::Fail);
         let calls = not_failed.map(|it| (it.id(), it.call(), it.ret()));
-        let mut replay = Replay::new(start, self);
+        let mut replay = ModelReplay::new(start, self);
         verify(&witness.order, calls, |id| replay.step(id))?;
         Ok(replay)
     }
@@ -236,7 +238,8 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     where
         M: SequentialModel<Op = Op, Ret = Ret> + 'a,
     {
-        let mut objects: IndexMap<Option<String>, Object<M>, FxBuildHasher> = IndexMap::default();
+        let mut objects: IndexMap<Option<String>, InternedOperations<M>, FxBuildHasher> =
+            IndexMap::default();
         for operation in self.history.operations() {
             let (op, ret) = &self.operations[operation.id().0 as usize];
             let is_indeterminate_read = ret.is_none() && M::is_read(op);
@@ -244,11 +247,11 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
                 continue;
             }
             let object = objects.entry(M::key(op)).or_default();
-            let number = object.number(op, ret.as_ref());
+            let number = object.intern(op, ret.as_ref());
             let (id, call, ret) = (operation.id(), operation.call(), operation.ret());
             object.calls.push(Call { id, operation: number, call, ret });
         }
-        let part = |(key, object): (Option<String>, Object<M>)| {
+        let part = |(key, object): (Option<String>, InternedOperations<M>)| {
             let mut calls = object.calls;
             crate::sort::by_key(&mut calls, |call| call.call);
             let specification = Machine::new(start, object.operations, one_state, several);
@@ -259,7 +262,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
 }
 
 /// The operations on one object, interned so that equal operations share an ID.
-struct Object<M: SequentialModel> {
+struct InternedOperations<M: SequentialModel> {
     operations: Vec<OpWithResult<M>>,
     /// IDs of the operations after the first [`LINEAR_SCAN_LIMIT`], keyed by a hash of their
     /// [`Debug`](fmt::Debug) text. Collisions are resolved by linear probing.
@@ -267,14 +270,18 @@ struct Object<M: SequentialModel> {
     calls: Vec<Call<u32>>,
 }
 
-impl<M: SequentialModel> Default for Object<M> {
+impl<M: SequentialModel> Default for InternedOperations<M> {
     fn default() -> Self {
-        Object { operations: Vec::new(), numbers: FxHashMap::default(), calls: Vec::new() }
+        InternedOperations {
+            operations: Vec::new(),
+            numbers: FxHashMap::default(),
+            calls: Vec::new(),
+        }
     }
 }
 
-impl<M: SequentialModel> Object<M> {
-    fn number(&mut self, op: &M::Op, ret: Option<&M::Ret>) -> u32 {
+impl<M: SequentialModel> InternedOperations<M> {
+    fn intern(&mut self, op: &M::Op, ret: Option<&M::Ret>) -> u32 {
         let is_equal = |known: &OpWithResult<M>| known.0 == *op && known.1.as_ref() == ret;
         if let Some(number) = self.operations.iter().take(LINEAR_SCAN_LIMIT).position(is_equal) {
             return number as u32;
@@ -300,7 +307,7 @@ impl<M: SequentialModel> Object<M> {
 const LINEAR_SCAN_LIMIT: usize = 16;
 
 /// Returns the name of `M` without its module path and type parameters.
-fn name<M>() -> String {
+fn short_type_name<M>() -> String {
     let full = type_name::<M>();
     let plain = full.split('<').next().unwrap_or(full);
     plain.rsplit("::").next().unwrap_or(plain).to_owned()
@@ -342,11 +349,11 @@ mod tests {
             }
         }
 
-        let mut object = Object::<Opaque>::default();
+        let mut object = InternedOperations::<Opaque>::default();
         for value in (0..40).chain(0..40) {
-            assert_eq!(object.number(&Opaque(value), Some(&())), value);
+            assert_eq!(object.intern(&Opaque(value), Some(&())), value);
         }
-        assert_eq!(object.number(&Opaque(39), None), 40);
+        assert_eq!(object.intern(&Opaque(39), None), 40);
     }
 
     /// Compares verdicts with a brute-force check. The `fuzz` example runs the same comparison on

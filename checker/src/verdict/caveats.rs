@@ -7,7 +7,7 @@ use crate::model::{Model, NilRead};
 use crate::transactions::{Level, Order};
 
 /// Returns a warning if the history is linearizable only because its reads of `nil` are ignored.
-pub(super) fn ignored_nil_reads(
+pub(super) fn ignored_nil_reads_warning(
     history: &History,
     model: &Model,
     limits: &Options,
@@ -23,7 +23,7 @@ pub(super) fn ignored_nil_reads(
         return None;
     }
     let reads: usize =
-        history.operations().filter(|it| it.outcome() == Outcome::Ok).map(nil_reads).sum();
+        history.operations().filter(|it| it.outcome() == Outcome::Ok).map(count_nil_reads).sum();
     if reads == 0 {
         return None;
     }
@@ -35,13 +35,13 @@ pub(super) fn ignored_nil_reads(
     };
     let (noun, name) = (if reads == 1 { "read" } else { "reads" }, model.name());
     Some(format!(
-        "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means that there was \
-         no value, use --model '{name}(nil=absent)'"
+        "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means \
+         that there was no value, use --model '{name}(nil=absent)'"
     ))
 }
 
 /// Counts the reads of `nil` in an operation, which may be a transaction.
-fn nil_reads(operation: Operation<'_>) -> usize {
+fn count_nil_reads(operation: Operation<'_>) -> usize {
     let is_read = |f: &str| matches!(f, "read" | "r");
     if operation.f() != "txn" {
         return usize::from(is_read(operation.f()) && operation.output_id() == ValueId::NIL);
@@ -61,17 +61,18 @@ pub(super) fn mark_ordered_levels_unknown(rows: &mut [Row]) {
             let unordered = Level::new(level.isolation, Order::Free);
             (row.verdict, row.tested) = (Status::Unknown, None);
             row.why = Some(format!(
-                "without invocations the order of transactions cannot be checked; try -c {unordered}"
+                "the history has no invocation events, so the order of transactions cannot be \
+                 checked; try -c {unordered}"
             ));
         }
     }
 }
 
 /// Returns a warning if the clock is too coarse to order the operations of different processes.
-pub(super) fn coarse_clock(history: &History) -> Option<String> {
+pub(super) fn coarse_clock_warning(history: &History) -> Option<String> {
     /// Number of operations to sample.
-    const SAMPLE: usize = 10_000;
-    let sample = || history.operations().take(SAMPLE).filter(|it| it.outcome() == Outcome::Ok);
+    const SAMPLE_SIZE: usize = 10_000;
+    let sample = || history.operations().take(SAMPLE_SIZE).filter(|it| it.outcome() == Outcome::Ok);
     let instant =
         sample().filter(|it| it.call_time().is_some() && it.call_time() == it.return_time());
     let first = sample().next()?.process();

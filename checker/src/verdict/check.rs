@@ -24,7 +24,7 @@ impl Spec {
         subject: &Subject,
         history: &History,
     ) -> Result<Report, EvaluationError> {
-        self.decide(Some(subject), history, None, &self.budget())
+        self.run_checks(Some(subject), history, None, &self.new_budget())
     }
 
     /// Checks a history loaded from `file`. `began` is the time at which loading started.
@@ -35,7 +35,9 @@ impl Spec {
         began: Instant,
     ) -> Result<Report, CheckError> {
         let (read, began) = (milliseconds(began.elapsed()), Instant::now());
-        if let Some(event) = history.named_events().iter().find(|it| is_named_client(it)) {
+        if let Some(event) =
+            history.named_events().iter().find(|it| is_operation_of_named_process(it))
+        {
             let name = crate::text::one_line(&event.process);
             return Err(CheckError::NamedClient { file, line: event.line, name });
         }
@@ -48,11 +50,11 @@ impl Spec {
                 Ok(report) => report,
                 Err(error) => return Err(CheckError::of(file, error)),
             };
-            report.add_source(file, Loaded { history, format, warnings });
-            report.time(read, began);
+            report.attach_history(file, Loaded { history, format, warnings });
+            report.record_durations(read, began);
             return Ok(report);
         }
-        let visibility = self.visibility().filter(|_| !self.has_levels());
+        let visibility = self.visibility().filter(|_| !self.has_requested_levels());
         let subject = self.subject(&history, format).filter(|_| visibility.is_none());
         match subject {
             Some(subject @ (Subject::Collection(_) | Subject::Transactions(_)))
@@ -67,8 +69,8 @@ impl Spec {
             }
             _ => {}
         }
-        let budget = self.budget();
-        let mut report = match self.decide(subject.as_ref(), &history, Some(began), &budget) {
+        let budget = self.new_budget();
+        let mut report = match self.run_checks(subject.as_ref(), &history, Some(began), &budget) {
             Ok(report) => report,
             Err(error) => return Err(CheckError::of(file, error)),
         };
@@ -89,17 +91,17 @@ impl Spec {
             report.hint = explanation.and_then(|it| hints::hint(&history, model, it, &budget));
             if report.witness.is_some() {
                 let limits = linearizability::Options { limit: budget.remaining(), ..self.limits };
-                report.hint = caveats::ignored_nil_reads(&history, model, &limits);
+                report.hint = caveats::ignored_nil_reads_warning(&history, model, &limits);
             }
         }
-        report.add_source(file, Loaded { history, format, warnings });
-        report.time(read, began);
+        report.attach_history(file, Loaded { history, format, warnings });
+        report.record_durations(read, began);
         Ok(report)
     }
 
     /// Checks transactions that were read from `file` by a reader for transactions only, so there
     /// is no general [`History`]. `began` is the time at which loading started.
-    pub(super) fn check_transactions_of(
+    pub(super) fn check_loaded_transactions(
         &self,
         file: String,
         format: Option<String>,
@@ -109,12 +111,12 @@ impl Spec {
         let (read, began) = (milliseconds(began.elapsed()), Instant::now());
         let subject = Subject::Transactions(Transactions::new(history.appends()));
         let mut report = Report::new(Some(subject), history.len());
-        if let Err(error) = self.add_transactions(&mut report, history, &self.budget()) {
+        if let Err(error) = self.add_transaction_results(&mut report, history, &self.new_budget()) {
             return Err(CheckError::of(file, error));
         }
         (report.file, report.format) = (file, format.unwrap_or_else(|| "transactions".to_owned()));
-        report.time(read, began);
-        report.conclude();
+        report.record_durations(read, began);
+        report.update_verdict();
         Ok(report)
     }
 
@@ -125,9 +127,9 @@ impl Spec {
         if let Some(guarantee) = self.required().others.iter().find(|it| !it.is_local()) {
             return Some(format!("{guarantee} needs the whole history"));
         }
-        Some(match self.named_subject(history, format) {
+        Some(match self.configured_subject(history, format) {
             _ if self.visibility().is_some() => "this model needs the whole history".to_owned(),
-            _ if self.has_levels() => "transactions span several keys".to_owned(),
+            _ if self.has_requested_levels() => "transactions span several keys".to_owned(),
             None => "the model cannot be detected from one shard; use --model".to_owned(),
             Some(Subject::Object(Model::Etcd)) => "etcd requests span several keys".to_owned(),
             Some(Subject::Object(_)) => return None,
@@ -136,13 +138,13 @@ impl Spec {
     }
 
     /// Creates the budget, which starts the clock if there is a time limit.
-    fn budget(&self) -> Budget {
+    fn new_budget(&self) -> Budget {
         Budget::new(self.limits.limit, self.limits.memory)
     }
 
     /// Runs the checks that apply to `subject`, and returns the report. Their durations are
     /// measured only if `clock` is set.
-    fn decide(
+    fn run_checks(
         &self,
         subject: Option<&Subject>,
         history: &History,
@@ -152,7 +154,8 @@ impl Spec {
         let mut report = Report::new(subject.cloned(), history.len());
         report.memory.history = history.bytes();
         match subject {
-            // A short run may end before its first operation. It tested nothing, which is not an error.
+            // A short run may end before its first operation. It tested nothing, which is not an
+            // error.
             _ if history.is_empty() => {}
             Some(Subject::Collection(collection)) => {
                 report.guarantees =
@@ -160,44 +163,48 @@ impl Spec {
             }
             Some(Subject::Transactions(_)) => {
                 let transactions = transactions::History::from_operations(history)?;
-                self.add_transactions(&mut report, &transactions, budget)?;
-                isolation::add_operations(&mut report.guarantees, history);
-                if !self.has_levels() {
-                    let row = durability::row(history, &transactions, &self.required());
+                self.add_transaction_results(&mut report, &transactions, budget)?;
+                isolation::attach_violating_operations(&mut report.guarantees, history);
+                if !self.has_requested_levels() {
+                    let row =
+                        durability::check_no_lost_writes(history, &transactions, &self.required());
                     report.guarantees.extend(row);
                 }
             }
             Some(Subject::Object(model)) => {
-                self.add_objects(&mut report, history, Some(model), clock, budget)?;
+                self.add_object_results(&mut report, history, Some(model), clock, budget)?;
             }
             None => match self.visibility() {
                 Some(visibility) => {
                     visibility.name().clone_into(&mut report.model);
                     report.guarantees = vec![visibility.row(history)?];
                 }
-                None => self.add_objects(&mut report, history, None, clock, budget)?,
+                None => self.add_object_results(&mut report, history, None, clock, budget)?,
             },
         }
-        report.add_history(Outcomes::of(history), Findings::of_events(history.named_events()));
+        report.add_outcomes_and_findings(
+            Outcomes::of(history),
+            Findings::of_events(history.named_events()),
+        );
         Ok(report)
     }
 
     /// Returns the isolation levels that decide the verdict, and those that are only reported and
     /// do not affect it.
-    fn all_levels(&self) -> (Vec<Level>, Vec<Level>) {
+    fn required_and_extra_levels(&self) -> (Vec<Level>, Vec<Level>) {
         let required = self.required_levels();
         let mut others = isolation::well_known().to_vec();
         others.retain(|level| self.extra == Extra::Everything && !required.contains(level));
         (required, others)
     }
 
-    fn add_transactions(
+    fn add_transaction_results(
         &self,
         report: &mut Report,
         history: &transactions::History,
         budget: &Budget,
     ) -> Result<(), EvaluationError> {
-        let (required, others) = self.all_levels();
+        let (required, others) = self.required_and_extra_levels();
         let (checked, notes) = isolation::check_within(
             history,
             (&required, &others),
@@ -205,12 +212,12 @@ impl Spec {
             self.certify,
             budget,
         );
-        report.proof = checked.proof(self.has_levels());
+        report.proof = checked.explanation_text(self.has_requested_levels());
         for note in notes {
             let needs_newline = !report.proof.is_empty() && !report.proof.ends_with('\n');
             report.proof += &format!("{}note: {note}\n", if needs_newline { "\n" } else { "" });
         }
-        report.orders = checked.orders();
+        report.orders = checked.witness_orders();
         report.guarantees = checked.rows;
         if let Some((verified, took)) = checked.verified {
             verified?;
@@ -225,7 +232,7 @@ impl Spec {
 
     /// Checks a history of single objects, such as registers, and adds the results to `report`.
     /// `model` is `None` if no operation observed any state, so that no model was detected.
-    fn add_objects(
+    fn add_object_results(
         &self,
         report: &mut Report,
         history: &History,
@@ -235,7 +242,8 @@ impl Spec {
     ) -> Result<(), EvaluationError> {
         let required = self.required();
         let searched = model.filter(|_| required.linearizable || self.extra != Extra::Nothing);
-        let verdict = searched.map(|model| self.search(report, history, model, clock));
+        let verdict =
+            searched.map(|model| self.check_linearizability(report, history, model, clock));
         let verdict = verdict.transpose()?;
         let options = &Spec::consistency(model, required.clocks);
         let all = self.extra == Extra::Everything;
@@ -266,7 +274,7 @@ impl Spec {
 
     /// Searches for a linearization. Adds the counterexample to `report` if there is none, and
     /// verifies the linearization if that was requested.
-    fn search(
+    fn check_linearizability(
         &self,
         report: &mut Report,
         history: &History,
@@ -294,22 +302,22 @@ impl Spec {
 
 impl Report {
     /// Attaches the checked history to the report, with warnings about its `file`.
-    fn add_source(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
+    fn attach_history(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
         self.warnings =
             warnings.iter().map(|it| it.message_with_excerpt(&history.first_skipped)).collect();
         self.warnings.extend_from_slice(&history.file_warnings);
         if history.lacks_invocations {
             caveats::mark_ordered_levels_unknown(&mut self.guarantees);
-            self.conclude();
+            self.update_verdict();
         }
         if self.verdict() == VerdictKind::Valid {
-            self.warnings.extend(caveats::coarse_clock(&history));
+            self.warnings.extend(caveats::coarse_clock_warning(&history));
         }
         (self.file, self.format, self.history) = (file, format.to_string(), history);
     }
 
     /// Records the time for reading, and the time for checking since `began`.
-    fn time(&mut self, read: f64, began: Instant) {
+    fn record_durations(&mut self, read: f64, began: Instant) {
         let times = &mut self.milliseconds;
         (times.read, times.check) =
             (read, milliseconds(began.elapsed()) - times.certify.unwrap_or(0.0));
@@ -318,7 +326,7 @@ impl Report {
 
 /// Returns `true` if `event` is an operation by a process that has a name instead of a number.
 /// Jepsen's nemesis is exempt, because it is not a client.
-pub(super) fn is_named_client(event: &Event) -> bool {
+pub(super) fn is_operation_of_named_process(event: &Event) -> bool {
     matches!(&event.process, Process::Named(name) if event.kind != EventType::Info && &**name != "nemesis")
 }
 

@@ -71,15 +71,16 @@ pub struct OperationLine {
     pub from_ns: Option<u64>,
     /// The completion time, or `None` if it is unknown.
     pub to_ns: Option<u64>,
-    /// Rank of the invocation among all events. It orders operations whose times are missing or
-    /// equal.
+    /// Position of the invocation among all events of the history. This orders operations whose
+    /// times are missing or equal.
     pub call: u32,
-    /// The rank of the completion, or `None` if it is unknown.
+    /// Position of the completion among all events of the history, or `None` if the operation is
+    /// indeterminate.
     pub ret: Option<u32>,
     /// Line number of the invocation in the history file, or 0 if there is no file.
     pub line: u32,
-    /// Line number of the completion, which messages use to refer to the operation, or 0 if there
-    /// is none.
+    /// Line number of the completion in the history file, or 0 if there is none. Messages identify
+    /// the operation by this line.
     #[serde(default)]
     pub end_line: u32,
 }

@@ -4,8 +4,8 @@
 
 use std::str::FromStr;
 
-use super::functions;
 use super::subject::{ParseSubjectError, Subject, Transactions};
+use super::unknown_functions;
 use super::visibility::Visibility;
 use crate::collections::Collection;
 use crate::history::{Format, History};
@@ -16,13 +16,13 @@ use crate::model::{Model, NilRead};
 /// unless an option such as `nil=absent` specifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelChoice {
-    kind: Kind,
+    kind: ModelKind,
     /// Whether the user specified the meaning of a read of `nil`, as in `register(nil=absent)`.
     specifies_nil: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Kind {
+enum ModelKind {
     Subject(Subject),
     Visibility(Visibility),
 }
@@ -35,8 +35,8 @@ impl FromStr for ModelChoice {
         let prefixes = ["knossos-", "jepsen-", "elle-"];
         let name = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(text);
         let kind = match Visibility::named(name) {
-            Some(visibility) => Kind::Visibility(visibility),
-            None => Kind::Subject(name.parse()?),
+            Some(visibility) => ModelKind::Visibility(visibility),
+            None => ModelKind::Subject(name.parse()?),
         };
         Ok(ModelChoice { kind, specifies_nil: text.contains("nil=") })
     }
@@ -45,7 +45,7 @@ impl FromStr for ModelChoice {
 impl From<Subject> for ModelChoice {
     /// Uses the model `subject` as it is, without adapting it to the file format's conventions.
     fn from(subject: Subject) -> Self {
-        ModelChoice { kind: Kind::Subject(subject), specifies_nil: true }
+        ModelChoice { kind: ModelKind::Subject(subject), specifies_nil: true }
     }
 }
 
@@ -54,15 +54,15 @@ impl ModelChoice {
     /// `sequential`, which are not a [`Subject`].
     pub fn subject(&self) -> Option<&Subject> {
         match &self.kind {
-            Kind::Subject(subject) => Some(subject),
-            Kind::Visibility(_) => None,
+            ModelKind::Subject(subject) => Some(subject),
+            ModelKind::Visibility(_) => None,
         }
     }
 
     pub(super) fn visibility(&self) -> Option<Visibility> {
         match self.kind {
-            Kind::Subject(_) => None,
-            Kind::Visibility(visibility) => Some(visibility),
+            ModelKind::Subject(_) => None,
+            ModelKind::Visibility(visibility) => Some(visibility),
         }
     }
 
@@ -101,7 +101,7 @@ pub(super) fn suggest(history: &History, format: Format) -> Option<Subject> {
 pub(super) fn why_undetected(history: &History) -> Option<String> {
     let models = [Model::candidates(history), Collection::candidates(history)].concat();
     if models.is_empty() {
-        return functions::why_no_model(history);
+        return unknown_functions::why_no_model(history);
     }
     let mut objects = models.iter().filter_map(|name| name.parse::<Model>().ok());
     objects.any(|model| model.is_tested_by(history)).then(|| {

@@ -13,7 +13,7 @@ use crate::transactions::{self, History, Isolation, Level, MicroOp, Order, Trans
 
 /// The results of the reads of one key at the end of the test.
 #[derive(Default)]
-struct FinalState {
+struct FinalReads {
     /// The elements of a list, or the values of a register, that any final read returned.
     values: FxHashSet<Value>,
     /// The line number, in the history file, of the last final read of this key.
@@ -22,7 +22,7 @@ struct FinalState {
 
 /// Checks `no-lost-writes` on transactions. Returns `None` if the system does not claim that
 /// guarantee, if its isolation level already implies it, or if the history has no final reads.
-pub(super) fn row(
+pub(super) fn check_no_lost_writes(
     history: &history::History,
     transactions: &History,
     given: &Guarantees,
@@ -49,7 +49,7 @@ fn check(
     follows_real_time: bool,
 ) -> Finding {
     let committed = || transactions.transactions().filter(|it| it.outcome() == Outcome::Ok);
-    let mut states: FxHashMap<Value, FinalState> = FxHashMap::default();
+    let mut states: FxHashMap<Value, FinalReads> = FxHashMap::default();
     let mut first_read = u32::MAX;
     for transaction in committed().filter(|it| finals.contains(&it.line())) {
         first_read = first_read.min(transaction.call());
@@ -66,7 +66,7 @@ fn check(
     if states.is_empty() {
         return Finding::Unknown { why: NOT_READ.to_owned() };
     }
-    let writers = writers(transactions, &states);
+    let writers = final_value_writers(transactions, &states);
     let initial: FxHashMap<&Value, Value> = transactions.initial_state().collect();
     let is_older = |key: &Value, value: &Value, write: Transaction<'_>| match writers
         .get(&(key.clone(), value.clone()))
@@ -105,9 +105,9 @@ fn check(
 }
 
 /// Returns the transaction that wrote each final value of a register, by key and value.
-fn writers<'a>(
+fn final_value_writers<'a>(
     transactions: &'a History,
-    states: &FxHashMap<Value, FinalState>,
+    states: &FxHashMap<Value, FinalReads>,
 ) -> FxHashMap<(Value, Value), Transaction<'a>> {
     let mut writers = FxHashMap::default();
     for transaction in transactions.transactions().filter(|_| !transactions.appends()) {
@@ -128,8 +128,8 @@ mod tests {
     use crate::verdict::subject::{Subject, Transactions};
     use crate::{Spec, VerdictKind};
 
-    /// Checks transactions that ran one after another. `END` starts the final reads, and `?` makes a transaction
-    /// indeterminate. Returns the result of `no-lost-writes`.
+    /// Checks transactions that ran one after another. `END` starts the final reads, and `?` makes
+    /// a transaction indeterminate. Returns the result of `no-lost-writes`.
     fn check(guarantees: &str, transactions: &[&str]) -> Option<Status> {
         let mut text = String::new();
         for (process, transaction) in transactions.iter().enumerate() {
@@ -155,7 +155,7 @@ mod tests {
         Some(row.verdict)
     }
 
-    const DURABLE: &str = "no-lost-writes, serializable";
+    const DURABLE_GUARANTEES: &str = "no-lost-writes, serializable";
 
     #[test]
     fn a_committed_append_must_be_in_a_final_read() {
@@ -170,7 +170,7 @@ mod tests {
             (&[one, two, "END", r#"?["r","x",null]"#], Some(Unknown)),
             (&[one, two, short], None),
         ] {
-            assert_eq!(check(DURABLE, transactions), expected, "{transactions:?}");
+            assert_eq!(check(DURABLE_GUARANTEES, transactions), expected, "{transactions:?}");
         }
     }
 
@@ -184,9 +184,9 @@ mod tests {
             (&[r#"["w","x",2],["w","x",1]"#, "END", first], Held),
             (&[r#"?["w","x",1]"#, two, "END", first], Held),
         ] {
-            assert_eq!(check(DURABLE, transactions), Some(expected), "{transactions:?}");
+            assert_eq!(check(DURABLE_GUARANTEES, transactions), Some(expected), "{transactions:?}");
         }
-        let unordered = format!("{DURABLE} by unknown clocks");
+        let unordered = format!("{DURABLE_GUARANTEES} by unknown clocks");
         assert_eq!(check(&unordered, &[one, two, "END", first]), Some(Held));
     }
 

@@ -2,8 +2,8 @@
 
 use std::error::Error as _;
 
-use super::functions;
 use super::subject::{ParseSubjectError, Subject};
+use super::unknown_functions;
 use crate::collections::CollectionError;
 use crate::history::{HistoryError, LoadError, Problem, ReadError};
 use crate::linearizability::{CertificateError, Engine};
@@ -27,8 +27,8 @@ pub enum CheckError {
     },
     /// An operation's `process` field is a string, but clients must be identified by numbers.
     #[error(
-        "{file}:{line}: the process {name} has a name, but only numbered processes are clients; \
-         use --map process=process to number them all"
+        "{file}:{line}: process {name} is a string, but client processes must be numbers; \
+         use --map process=process to assign a number to each name"
     )]
     NamedClient {
         /// The name of the history file.
@@ -47,7 +47,10 @@ pub enum CheckError {
         why: String,
     },
     /// Single-object guarantees were requested for a collection or for transactions.
-    #[error("{file}: --guarantees is for single objects; {subject} has its own properties")]
+    #[error(
+        "{file}: --guarantees applies only to single objects, such as registers, \
+         and not to the model {subject}"
+    )]
     NotAnObject {
         /// The name of the history file.
         file: String,
@@ -64,8 +67,8 @@ pub enum CheckError {
     },
     /// The requested engine does not support these operations.
     #[error(
-        "{file}: the engine {engine} cannot decide {what} as {model}: it does not support these \
-         operations; choose another engine, or omit --engine"
+        "{file}: the engine {engine} cannot decide {what} as {model}, because the engine does \
+         not support these operations; choose another engine, or omit --engine"
     )]
     Engine {
         /// The name of the history file.
@@ -123,7 +126,8 @@ impl CheckError {
                 let EvaluationError::Model(ModelError::UnknownFunction { f, .. }) = &**error else {
                     return None;
                 };
-                functions::similar(f).map(|similar| format!("did you mean `{similar}`?"))
+                unknown_functions::closest_known_function(f)
+                    .map(|similar| format!("did you mean `{similar}`?"))
             }
             _ => None,
         }
@@ -138,7 +142,7 @@ pub enum EvaluationError {
     #[error("the run's history cannot be read")]
     Read(#[from] LoadError),
     /// The temporary file that stores events grouped by key cannot be created, written or read.
-    #[error("cannot use a temporary file beside the history")]
+    #[error("cannot read or write a temporary file for the history's events")]
     Temporary(#[from] std::io::Error),
     /// The run's `remarks.json` file cannot be parsed.
     #[error("the run's remarks.json is invalid")]

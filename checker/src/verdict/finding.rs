@@ -1,8 +1,8 @@
 //! Findings, and the one rule that turns them into a verdict.
 //!
-//! A finding is a reason why a result is not valid: either proof of a violation, or a gap in the evidence.
-//! Verdicts are never assigned. [`Findings::verdict`] computes them by priority, as Jepsen's
-//! `checker/merge-valid` does.
+//! A finding is a reason why a result is not valid: either proof of a violation, or a gap in the
+//! evidence. Verdicts are never assigned. [`Findings::verdict`] computes them by priority, as
+//! Jepsen's `checker/merge-valid` does.
 
 use std::fmt;
 
@@ -44,8 +44,8 @@ impl VerdictKind {
     }
 }
 
-/// The category of a finding. Kinds are ordered by priority, and the first one explains the
-/// verdict.
+/// The category of a finding. Kinds are ordered by priority, and the finding with the highest
+/// priority explains the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -65,21 +65,21 @@ pub enum FindingKind {
     Invariant,
     /// The test itself failed midway: a fault command failed, or the disk was full.
     RunFailed,
-    /// The run was ended because it exceeded a resource limit.
+    /// The run was stopped early because it exceeded a resource limit.
     OverBudget,
     /// The run was ended before the system had recovered and the final reads were complete.
     Interrupted,
-    /// Some shards of the check have no result.
+    /// The check was split into shards by key, and some shards have no result.
     MissingShards,
     /// A guarantee could not be decided, usually because the search reached a limit.
     Undecided,
-    /// No read succeeded while clients were working.
+    /// No read succeeded during the workload, before the final reads.
     NoReads,
-    /// No write succeeded while clients were working.
+    /// No write succeeded during the workload.
     NoWrites,
     /// One kind of operation was tried often and never succeeded.
     AlwaysFailed,
-    /// No operation could have violated the main guarantee.
+    /// The history did not test the workload's main guarantee: no operation could have violated it.
     NotExercised,
     /// Faults were requested, and none was observed to take effect.
     NoEffectiveFault,
@@ -120,17 +120,19 @@ impl FindingKind {
         Self::all().find(|kind| kind.as_str() == name)
     }
 
-    /// Returns the verdict that a finding of this kind forces unless it is waived.
+    /// Returns the verdict that a finding of this kind causes, unless the finding is
+    /// [waived](Finding::waived).
     pub fn verdict(self) -> VerdictKind {
         if self <= FindingKind::Invariant { VerdictKind::Violation } else { VerdictKind::Unknown }
     }
 
-    /// Whether the run or check was complete, but tested too little.
+    /// Returns whether this kind means that the run or check finished, but tested too little for a
+    /// VALID verdict.
     pub fn is_lack_of_evidence(self) -> bool {
         self >= FindingKind::NoReads
     }
 
-    /// Whether the history ends before the system reached its final state.
+    /// Returns whether this kind means that the run ended before the final reads were complete.
     pub fn cuts_run_short(self) -> bool {
         matches!(self, FindingKind::RunFailed | FindingKind::Interrupted)
     }
@@ -142,15 +144,15 @@ impl fmt::Display for FindingKind {
     }
 }
 
-/// A reason why a result is not valid.
+/// A reason why the verdict is not VALID: a violation, or a gap in what was tested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Finding {
     /// The finding's category.
     pub kind: FindingKind,
-    /// The guarantee, invariant, log pattern or function concerned, if there is one. Equal across runs that
-    /// show the same problem.
+    /// The name of the guarantee, invariant, log pattern or operation that the finding is about, if
+    /// any. Runs that show the same problem have the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// A one-line description.
@@ -209,8 +211,8 @@ impl Finding {
         Value::map(fields.into_iter().filter_map(|(key, value)| Some((Value::text(key), value?))))
     }
 
-    /// Reads the finding that an event records, if it records one. An unknown kind, as a newer release may
-    /// write, is read as [`FindingKind::Undecided`], so that it never passes unnoticed.
+    /// Parses the finding that a history event records, if any. A kind that this release does not
+    /// know is read as [`FindingKind::Undecided`], so that it still prevents a VALID verdict.
     pub fn of_event(event: &Event) -> Option<Self> {
         if !matches!(&event.process, Process::Named(name) if &**name == Self::PROCESS) {
             return None;
@@ -243,12 +245,12 @@ impl Finding {
         }
     }
 
-    /// Returns the finding that a row represents: a claimed guarantee that did not hold, or a row
-    /// made by [`Finding::to_row`].
+    /// Converts a row of the table of guarantees to a finding. Returns `None` unless the row is a
+    /// claimed guarantee that is violated or undecided, or was made by [`Finding::to_row`].
     pub fn of_row(row: &Row) -> Option<Self> {
         if let Some((kind, name)) = row.finding_kind() {
             let finding = Finding::new(kind, row.why.as_deref().unwrap_or_default());
-            let waived = row.guarantee.starts_with(WAIVED);
+            let waived = row.guarantee.starts_with(WAIVED_PREFIX);
             return Some(Finding { name: name.map(str::to_owned), waived, ..finding });
         }
         let kind = match row.verdict {
@@ -260,11 +262,11 @@ impl Finding {
         Some(Finding { message, ..Finding::new(kind, "").named(&*row.guarantee) })
     }
 
-    /// Encodes this finding as a row, for results that store findings and guarantees in one list.
-    /// The row is neither claimed nor violated, so code that looks for a violated guarantee skips
-    /// it. Its name is `[waived:]kind[:name]`.
+    /// Encodes this finding as a row of the table of guarantees, for results that store both in one
+    /// list. The row is marked as neither claimed nor violated, so code that looks for a violated
+    /// guarantee skips it. Its name is `[waived:]kind[:name]`.
     pub fn to_row(&self) -> Row {
-        let waived = if self.waived { WAIVED } else { "" };
+        let waived = if self.waived { WAIVED_PREFIX } else { "" };
         let name = self.name.as_ref().map_or(String::new(), |name| format!(":{name}"));
         let guarantee = format!("{waived}{}{name}", self.kind).into();
         let row = Row { guarantee, ..Row::new("", false, Status::Unknown) };
@@ -273,8 +275,9 @@ impl Finding {
     }
 }
 
-/// Name prefix of a row that encodes a waived finding.
-const WAIVED: &str = "waived:";
+/// Prefix of a row's name that marks the encoded finding as waived, meaning that it does not affect
+/// the verdict.
+const WAIVED_PREFIX: &str = "waived:";
 
 impl Row {
     /// Whether this row was made by [`Finding::to_row`], and so is not about a guarantee.
@@ -284,7 +287,7 @@ impl Row {
 
     fn finding_kind(&self) -> Option<(FindingKind, Option<&str>)> {
         let mut parts =
-            self.guarantee.strip_prefix(WAIVED).unwrap_or(&self.guarantee).splitn(2, ':');
+            self.guarantee.strip_prefix(WAIVED_PREFIX).unwrap_or(&self.guarantee).splitn(2, ':');
         Some((FindingKind::named(parts.next()?)?, parts.next()))
     }
 }
@@ -301,13 +304,13 @@ impl Findings {
         events.iter().filter_map(Finding::of_event).collect()
     }
 
-    /// Returns the findings that `rows` represent.
+    /// Returns the findings implied by a table of guarantees. See [`Finding::of_row`].
     pub fn of_rows(rows: &[Row]) -> Self {
         rows.iter().filter_map(Finding::of_row).collect()
     }
 
-    /// Encodes these findings in `rows`, appending a row for each one that no guarantee's row
-    /// already represents.
+    /// Appends these findings to the table of guarantees `rows`, replacing any findings encoded
+    /// there before. Skips a finding if the row of a guarantee already reports it.
     pub fn attach_to(&self, rows: &mut Vec<Row>) {
         rows.retain(|row| !row.is_finding());
         let known = Findings::of_rows(rows);
@@ -316,8 +319,8 @@ impl Findings {
         rows.extend(self.iter().filter(is_new).map(Finding::to_row));
     }
 
-    /// Adds a finding, unless it is a duplicate. Lack-of-evidence findings with the same kind and
-    /// name count as duplicates even if their messages differ.
+    /// Adds a finding, unless it is a duplicate. Findings that report too little testing are
+    /// duplicates if their kind and name match, even if their messages differ.
     pub fn add(&mut self, finding: Finding) {
         let is_same = |known: &Finding| {
             (known.kind, &known.name) == (finding.kind, &finding.name)
@@ -350,7 +353,8 @@ impl Findings {
         self.iter().find(|finding| !finding.waived)
     }
 
-    /// Computes the verdict. Nothing masks a violation, and any other finding rules out valid.
+    /// Computes the verdict from the findings that are not waived: VIOLATION if one proves a
+    /// violation, UNKNOWN if there is any other, and otherwise VALID.
     pub fn verdict(&self) -> VerdictKind {
         self.decisive().map_or(VerdictKind::Valid, |finding| finding.kind.verdict())
     }
@@ -360,7 +364,7 @@ impl Findings {
         self.decisive().is_some_and(|finding| finding.kind.is_lack_of_evidence())
     }
 
-    /// Whether the history ends before the system reached its final state.
+    /// Returns whether a finding shows that the run ended before the final reads were complete.
     pub fn is_cut_short(&self) -> bool {
         self.iter().any(|finding| finding.kind.cuts_run_short())
     }
@@ -416,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_survives_histories_rows_and_json() {
+    fn every_finding_kind_round_trips_through_events_rows_and_json() {
         for (position, kind) in FindingKind::all().enumerate() {
             assert_eq!(kind as usize, position);
             assert_eq!(serde_json::json!(kind), kind.as_str());

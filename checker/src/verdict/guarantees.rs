@@ -27,7 +27,7 @@ pub use deprecated::*;
 pub const LINEARIZABLE: &str = "linearizable";
 
 /// The text form of an empty set of guarantees.
-const NONE: &str = "none";
+const NO_GUARANTEES: &str = "none";
 
 /// The guarantees that a system claims. The text form lists their names, as in `convergence,
 /// no-lost-writes`, or is `none`. If the system orders writes by imperfect clocks, a suffix names
@@ -92,18 +92,19 @@ impl Guarantees {
         let others = self.others.iter().map(ToString::to_string);
         let isolation = self.isolation.iter().map(Level::to_string);
         let names: Vec<String> = strongest.chain(others).chain(isolation).collect();
-        if names.is_empty() { NONE.to_owned() } else { names.join(", ") }
+        if names.is_empty() { NO_GUARANTEES.to_owned() } else { names.join(", ") }
     }
 }
 
-/// The suffixes of the text form for imperfect clocks.
-const CLOCKS: [(Clocks, &str); 2] =
+/// The text that follows a list of guarantees to say which kind of clocks the system orders writes
+/// by.
+const CLOCK_SUFFIXES: [(Clocks, &str); 2] =
     [(Clocks::Hybrid, " by hybrid clocks"), (Clocks::Unknown, " by unknown clocks")];
 
 /// The error returned when parsing an unknown guarantee name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "unknown guarantee `{name}`; expected {LINEARIZABLE}, {known}, `all` or `{NONE}`; for \
+    "unknown guarantee `{name}`; expected {LINEARIZABLE}, {known}, `all` or `{NO_GUARANTEES}`; for \
      transactions: {levels}"
 )]
 pub struct UnknownGuarantee {
@@ -117,8 +118,9 @@ impl FromStr for Guarantees {
 
     /// Parses a comma-separated list of guarantees, or `all`, or `none`.
     fn from_str(text: &str) -> Result<Self, UnknownGuarantee> {
-        let clocks =
-            CLOCKS.iter().find_map(|(clocks, suffix)| Some((*clocks, text.strip_suffix(suffix)?)));
+        let clocks = CLOCK_SUFFIXES
+            .iter()
+            .find_map(|(clocks, suffix)| Some((*clocks, text.strip_suffix(suffix)?)));
         let (clocks, names) = clocks.unwrap_or((Clocks::PERFECT, text));
         let mut guarantees = Guarantees::only([], clocks);
         if names == "all" {
@@ -128,13 +130,14 @@ impl FromStr for Guarantees {
                 ..guarantees
             });
         }
-        for name in names.split(',').map(str::trim).filter(|_| names != NONE) {
+        for name in names.split(',').map(str::trim).filter(|_| names != NO_GUARANTEES) {
             if name == LINEARIZABLE {
                 guarantees.linearizable = true;
                 continue;
             }
-            // Try single-object guarantees first, so that `causal` means that one. The isolation
-            // level also has a longer name.
+            // `causal` names both a single-object guarantee and an isolation level. Try
+            // single-object guarantees first, because the isolation level can be requested by a
+            // longer name.
             if let Ok(guarantee) = name.parse() {
                 guarantees.others.push(guarantee);
                 continue;
@@ -152,7 +155,7 @@ impl FromStr for Guarantees {
 
 impl fmt::Display for Guarantees {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let clocks = CLOCKS.iter().find(|(clocks, _)| *clocks == self.clocks);
+        let clocks = CLOCK_SUFFIXES.iter().find(|(clocks, _)| *clocks == self.clocks);
         write!(f, "{}{}", self.names(), clocks.map_or("", |(_, suffix)| suffix))
     }
 }
@@ -205,7 +208,7 @@ pub struct Row {
     pub given: bool,
     /// Whether the guarantee held.
     pub verdict: Status,
-    /// Number of times that the history exercised the guarantee.
+    /// Number of times that the history could have violated the guarantee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tested: Option<u64>,
     /// The reason why the guarantee is violated or undecided.
@@ -308,9 +311,9 @@ pub struct GuaranteeCheck<'a> {
 }
 
 impl GuaranteeCheck<'_> {
-    /// Returns a row for `linearizability`, if it is given, and one for each claimed guarantee.
-    /// With `all`, returns a row for every guarantee, unless the history is linearizable, which
-    /// implies them all.
+    /// Checks the claimed guarantees, and returns one row of results for each. If the caller passes
+    /// a `linearizability` verdict, its row comes first. If `self.all` is set, the unclaimed
+    /// guarantees are checked too, unless the history is linearizable, which implies them all.
     pub fn rows(&self, history: &History, linearizability: Option<&Verdict>) -> Vec<Row> {
         self.rows_within(history, linearizability, &Budget::unlimited())
     }
@@ -351,15 +354,17 @@ pub(super) fn linearizability_row(given: bool, history: &History, verdict: &Verd
     Row::of(LINEARIZABLE, given, finding, history)
 }
 
-/// Checks the properties of a collection, and returns a row for each.
+/// Checks the properties of a collection, such as a set or a bank, and returns one row of results
+/// for each.
 ///
-/// Snapshot isolation or stronger claims every required property. Otherwise, a property that
-/// corresponds to a guarantee is claimed if that guarantee is. The remaining properties are claimed
-/// by any system that claims something, except those of a bank, because weaker isolation allows
-/// lost updates.
+/// `given` determines which of the required properties count as claimed. A system that claims
+/// snapshot isolation or stronger claims them all. Otherwise, a property that corresponds to a
+/// guarantee is claimed if that guarantee is. Any other property is claimed if the system claims
+/// anything at all. The exception is a bank's properties, because weaker isolation allows lost
+/// updates.
 ///
 /// # Errors
-/// If an operation does not belong to the collection.
+/// If the collection does not support one of the operations.
 pub fn collection_rows(
     history: &History,
     collection: &Collection,
@@ -391,17 +396,17 @@ pub(super) fn collection_rows_within(
 }
 
 /// Returns the rows of the claimed guarantees.
-fn given(rows: &[Row]) -> impl Iterator<Item = &Row> {
+fn claimed_rows(rows: &[Row]) -> impl Iterator<Item = &Row> {
     rows.iter().filter(|row| row.given)
 }
 
 /// Returns the first claimed guarantee that was violated.
 pub fn first_violated(rows: &[Row]) -> Option<&Row> {
-    given(rows).find(|row| row.verdict == Status::Violated)
+    claimed_rows(rows).find(|row| row.verdict == Status::Violated)
 }
 
-/// Guarantees that can be checked only at the end of a history. Until then, a missing write may
-/// just be late, and the order of writes is inferred from the last of the final reads.
+/// Guarantees that can be checked only after the final reads. Until then, a missing write may just
+/// be late, and the order of writes, which is inferred from the final reads, is not known.
 const NEEDS_FINAL_STATE: [&str; 8] = [
     "monotonic-writes",
     "writes-follow-reads",
@@ -420,11 +425,12 @@ pub(super) fn needs_final_state(guarantee: &str) -> bool {
 
 /// Returns the first claimed guarantee with a violation that no later events can undo.
 pub fn first_certain_violation(rows: &[Row]) -> Option<&Row> {
-    given(rows).find(|row| row.verdict == Status::Violated && !needs_final_state(&row.guarantee))
+    claimed_rows(rows)
+        .find(|row| row.verdict == Status::Violated && !needs_final_state(&row.guarantee))
 }
 
-/// Marks as undecided the violations that an incomplete run cannot prove, because a missing write
-/// may just have been late.
+/// For a run that ended early, changes violations that depend on the final reads to undecided. A
+/// write that seems lost may only have been late.
 pub(super) fn mark_final_state_undecided(rows: &mut [Row]) {
     for row in rows {
         if row.verdict == Status::Violated && needs_final_state(&row.guarantee) {
@@ -435,10 +441,12 @@ pub(super) fn mark_final_state_undecided(rows: &mut [Row]) {
     }
 }
 
-/// Adds to `rows` the results for other keys of the same history. Of two violations, the first is kept.
+/// Merges into `rows` the results `others` for other keys of the same history. For each guarantee,
+/// the worse result wins. If both are violations, the one in `rows` is kept.
 pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
     let severity = |row: &Row| match (row.verdict, row.why.as_deref()) {
-        // Ignore keys without final reads, as long as some other key has them.
+        // A result that is undecided only for lack of final reads ranks lowest, so that any other
+        // key's result replaces it.
         (Status::Unknown, Some(consistency::NOT_READ | consistency::NOT_READ_TWICE)) => 0,
         (Status::Held, _) => 1,
         (Status::Unknown, _) => 2,
@@ -455,16 +463,16 @@ pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
 
 /// Returns the first claimed guarantee that could not be decided.
 pub fn undecided(rows: &[Row]) -> Option<&Row> {
-    given(rows).find(|row| row.verdict == Status::Unknown)
+    claimed_rows(rows).find(|row| row.verdict == Status::Unknown)
 }
 
 /// Returns `true` if there are claimed guarantees, and the history exercised none of them.
 pub fn untested(rows: &[Row]) -> bool {
-    given(rows).next().is_some() && given(rows).all(|row| row.tested == Some(0))
+    claimed_rows(rows).next().is_some() && claimed_rows(rows).all(|row| row.tested == Some(0))
 }
 
-/// Explains why a history checked as `model` is not evidence of correctness: it exercised no
-/// guarantee, or not the main one.
+/// Returns a message if the history tested too little for a VALID verdict: no operation could have
+/// violated any claimed guarantee, or the most important guarantee of `model`.
 pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
     let main = match model.parse() {
         Ok(Collection::Bank { .. }) => "constant-total",
@@ -474,7 +482,7 @@ pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
         Ok(Collection::Watch) => "nothing-skipped",
         _ => LINEARIZABLE,
     };
-    match given(rows).find(|row| row.guarantee == main && row.tested == Some(0)) {
+    match claimed_rows(rows).find(|row| row.guarantee == main && row.tested == Some(0)) {
         Some(_) if main == LINEARIZABLE => {
             Some("nothing was tested: no operation observed the effect of another".to_owned())
         }
@@ -503,7 +511,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn remark_includes_the_test_count() {
+    fn summary_includes_how_often_the_guarantee_was_tested() {
         let summary = |tested| {
             Row { tested: Some(tested), ..Row::new(LINEARIZABLE, true, Status::Held) }.summary()
         };
@@ -528,7 +536,7 @@ mod tests {
             let guarantees: Guarantees = text.parse().expect(text);
             assert_eq!(guarantees.to_string(), text);
         }
-        // Reports on queues print this alias.
+        // Reports on queues call `no-lost-writes` by this name, so it must parse too.
         let messages: Guarantees = "no-lost-messages".parse().expect("a known alias");
         assert_eq!(messages.to_string(), "no-lost-writes");
         let all: Guarantees = "all".parse().expect("`all` is accepted");

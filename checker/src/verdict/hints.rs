@@ -14,7 +14,7 @@ pub(super) fn hint(
 ) -> Option<String> {
     if let Model::MultiRegister { initial, .. } = model {
         let is_initial = explanation.cause == Cause::ValueFromNowhere && initial.is_empty();
-        return is_initial.then(|| initial_values(history, explanation));
+        return is_initial.then(|| initial_values_hint(history, explanation));
     }
     let (Model::Register { initial, nil } | Model::CasRegister { initial, nil }) = model else {
         return None;
@@ -28,12 +28,13 @@ pub(super) fn hint(
             .find(|it| *it != key && it.name() == name)
     {
         return Some(format!(
-            "{key} and {other} are different keys; if they are the same key, write it consistently"
+            "{key} and {other} are different keys; if they are meant to be the same, \
+             record them with the same type"
         ));
     }
     let observed = observed_value(operation);
     let name = model.name();
-    if let Some(value) = better_initial(history, model, operation, budget) {
+    if let Some(value) = find_linearizable_initial_value(history, model, operation, budget) {
         return Some(format!(
             "the history is linearizable if {value} is the initial value; \
              if so, use --model '{name}({value})'"
@@ -63,23 +64,27 @@ fn observed_value(operation: Operation<'_>) -> Value {
 /// Returns an initial value that makes the history of a register linearizable, if a short search
 /// finds one. It tries the value that the non-linearizable operation `stuck` observed, and the
 /// first few values that other operations observed on the same key.
-fn better_initial(
+fn find_linearizable_initial_value(
     history: &History,
     model: &Model,
     stuck: Operation<'_>,
     budget: &Budget,
 ) -> Option<Value> {
-    const CANDIDATES_MAX: usize = 8;
+    const MAX_INITIAL_VALUE_CANDIDATES: usize = 8;
     /// For a longer history, only one initial value is tried, because each costs a check of the
     /// whole history.
-    const OPERATIONS_MAX: usize = 100_000;
+    const MAX_OPS_FOR_EXTRA_CANDIDATES: usize = 100_000;
     let key = stuck.key();
     let observers = history.operations().filter(|it| {
         it.key() == key && it.outcome() == Outcome::Ok && !matches!(it.f(), "write" | "w")
     });
     let mut candidates = vec![observed_value(stuck)];
     for value in observers
-        .take(if history.len() > OPERATIONS_MAX { 0 } else { CANDIDATES_MAX })
+        .take(if history.len() > MAX_OPS_FOR_EXTRA_CANDIDATES {
+            0
+        } else {
+            MAX_INITIAL_VALUE_CANDIDATES
+        })
         .map(observed_value)
     {
         if !candidates.contains(&value) {
@@ -101,7 +106,7 @@ fn better_initial(
 
 /// Suggests a `--model` option that sets the registers' initial values to those that the
 /// non-linearizable transaction read.
-fn initial_values(history: &History, explanation: &Explanation) -> String {
+fn initial_values_hint(history: &History, explanation: &Explanation) -> String {
     let observed = history.operation(explanation.operation).output();
     let read = |step: &Value| match step.as_list() {
         Some([f, register, value]) if matches!(f.as_text(), Some("read" | "r")) => {
@@ -112,7 +117,7 @@ fn initial_values(history: &History, explanation: &Explanation) -> String {
     let read: Vec<String> =
         observed.as_list().unwrap_or_default().iter().filter_map(read).collect();
     let read = read.join(", ");
-    format!("if these are the initial values, use --model 'multi-register({read})'")
+    format!("if the values read are the initial values, use --model 'multi-register({read})'")
 }
 
 /// Returns `true` if a write to the same key completed before the non-linearizable operation was

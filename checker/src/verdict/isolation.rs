@@ -22,9 +22,9 @@ pub use deprecated::*;
 /// The result of checking a history of transactions.
 #[derive(Debug)]
 pub struct IsolationResult {
-    /// One row for each requested level.
+    /// The result for each requested isolation level.
     pub rows: Vec<Row>,
-    /// The results for all levels up to the strongest requested one.
+    /// The detailed results for all isolation levels up to the strongest requested one.
     pub report: Report,
     /// The line on which each transaction completed, indexed by its position in the history.
     pub lines: Vec<u32>,
@@ -34,20 +34,22 @@ pub struct IsolationResult {
     pub verified: Option<(Result<(), Contradiction>, Duration)>,
 }
 
-/// An order of the transactions that proves that a level holds.
+/// An order of the transactions that proves that the history satisfies an isolation level.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LevelOrder {
-    /// The level.
+    /// The isolation level that the order satisfies.
     pub level: Level,
-    /// The lines on which the transactions completed. A transaction that reads from a snapshot appears twice:
-    /// where it takes its snapshot, and where it commits.
+    /// The transactions in order, each identified by the line of its completion in the history
+    /// file. A transaction that reads from a snapshot appears twice: where it takes its snapshot,
+    /// and where it commits.
     pub lines: Vec<u32>,
 }
 
 impl IsolationResult {
-    /// Returns the orders that prove the strongest levels which hold.
-    pub(super) fn orders(&self) -> Vec<LevelOrder> {
+    /// Returns a witness for each of the strongest isolation levels that the history satisfies. A
+    /// witness is an order of the transactions that is valid at that level.
+    pub(super) fn witness_orders(&self) -> Vec<LevelOrder> {
         let line = |position: &u32| self.lines[*position as usize];
         let order = |it: &Witness| LevelOrder {
             level: it.level,
@@ -56,8 +58,10 @@ impl IsolationResult {
         self.report.witnesses.iter().map(order).collect()
     }
 
-    /// Explains the weakest violated level of those required, or lists all levels if the user named none.
-    pub(super) fn proof(&self, has_named_levels: bool) -> String {
+    /// Returns the text that explains the result. If the user requested isolation levels, it
+    /// describes the violation of the weakest required level. Otherwise it lists the results for
+    /// all levels.
+    pub(super) fn explanation_text(&self, has_named_levels: bool) -> String {
         let report = &self.report;
         if !has_named_levels {
             return format!("\n{report}");
@@ -73,10 +77,10 @@ impl IsolationResult {
     }
 }
 
-/// Returns the weakest level that forbids an anomaly, given Elle's name for it.
+/// Returns the weakest isolation level that forbids an anomaly, given Elle's name for the anomaly.
 ///
 /// # Errors
-/// Lists the known names if this is none of them.
+/// If the name is unknown. The message lists the known names.
 pub fn weakest_level_forbidding(anomaly: &str) -> Result<Level, String> {
     if let Some(level) = anomaly.strip_suffix("-cycle-exists").and_then(|it| it.parse().ok()) {
         return Ok(level);
@@ -116,12 +120,12 @@ pub fn check(
 ) -> Result<IsolationResult, InvalidHistory> {
     let transactions = History::from_operations(history)?;
     let mut checked = check_transactions(&transactions, (given, others), certify);
-    add_operations(&mut checked.rows, history);
+    attach_violating_operations(&mut checked.rows, history);
     Ok(checked)
 }
 
 /// Adds to each violation the operations of `history` that take part in it.
-pub(super) fn add_operations(rows: &mut [Row], history: &history::History) {
+pub(super) fn attach_violating_operations(rows: &mut [Row], history: &history::History) {
     for row in rows {
         let Some(violation) = &row.transactions else { continue };
         row.operations = violation
@@ -143,8 +147,8 @@ pub fn check_transactions(
     check_within(history, (given, others), &[], certify, &budget).0
 }
 
-/// Like [`check_transactions`], within `budget`, with the `elle` levels required too. Also returns notes for the
-/// reader of the result.
+/// Like [`check_transactions`], but limited by `budget`, and also requires Elle's consistency
+/// models in `elle`. Also returns notes to print with the result.
 pub(super) fn check_within(
     history: &History,
     (given, others): (&[Level], &[Level]),
@@ -153,12 +157,14 @@ pub(super) fn check_within(
     budget: &Budget,
 ) -> (IsolationResult, Vec<String>) {
     let requested = || given.iter().chain(others);
-    // Levels that are checked only for information get a part of the time.
+    // The required levels may use the whole time limit. Levels that do not affect the verdict get
+    // only a part of it.
     let required: Vec<Level> =
         given.iter().copied().chain(elle.iter().map(|it| it.basis())).collect();
     let up_to = required.iter().chain(others).map(|level| level.isolation).max();
     let up_to = up_to.unwrap_or(Isolation::Serializable);
-    // A step of this search is much smaller than one of the linearizability engines, so their limit does not apply.
+    // Do not use the step limit of `budget`. It is meant for the linearizability search, whose
+    // steps cost much more than those of the isolation search.
     let steps = match budget.remaining() {
         Limit::Time(_) => u64::MAX,
         Limit::Steps(_) => Options::default().steps,
@@ -171,7 +177,7 @@ pub(super) fn check_within(
         let verified = witnesses.try_for_each(|witness| transactions::verify(history, witness));
         (verified, began.elapsed())
     });
-    // Without any read nothing was tested.
+    // If no committed transaction read anything, no isolation level could have been violated.
     let is_tested = history.transactions().any(|transaction| {
         transaction.outcome() == Outcome::Ok
             && transaction.operations().iter().any(|it| matches!(it, MicroOp::Read(..)))
@@ -229,12 +235,12 @@ fn row(level: Level, given: bool, decided: &Decided, transactions: usize) -> Row
         Answer::Violation(_) => {
             let violation = report.violation(level);
             let why = violation.map(|violation| violation.anomaly.to_string());
-            Row { why, transactions: violation.map(boxed), ..row(Status::Violated) }
+            Row { why, transactions: violation.map(clone_boxed), ..row(Status::Violated) }
         }
     }
 }
 
-fn boxed(violation: &Violation) -> Box<Violation> {
+fn clone_boxed(violation: &Violation) -> Box<Violation> {
     Box::new(violation.clone())
 }
 

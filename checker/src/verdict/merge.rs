@@ -11,7 +11,7 @@ use crate::history::{
 
 /// If the last timestamps of two files differ by more than this factor, the files are assumed to
 /// use different units.
-const UNIT_RATIO: i128 = 100_000;
+const TIME_UNIT_MISMATCH_RATIO: i128 = 100_000;
 
 /// Merges the events of several files into one history, and returns it with a combined name for
 /// messages. Each event keeps its line number from its own file.
@@ -29,7 +29,11 @@ pub(super) fn load(
         if let Some(event) = part.events.iter().find(|event| event.time.is_none()) {
             return Err(not_mergeable(
                 file,
-                &format!("line {} has no time; every event needs one, from one clock", event.line),
+                &format!(
+                    "line {} has no time; to merge files, every event needs a timestamp from the \
+                     same clock",
+                    event.line
+                ),
             ));
         }
         // Pair invocations with completions here, so that errors can name the file.
@@ -44,7 +48,7 @@ pub(super) fn load(
     };
     let ends: Vec<_> = parts.iter().map(|part| end(part).abs()).zip(&names).collect();
     if let Some(((early, file), (late, other))) = ends.iter().min().zip(ends.iter().max())
-        && late / UNIT_RATIO > *early
+        && late / TIME_UNIT_MISMATCH_RATIO > *early
         && !spec.map.as_ref().is_some_and(Mapping::has_unit)
     {
         let why = format!(
@@ -58,9 +62,11 @@ pub(super) fn load(
     let has_keys = |part: &Part| part.events.iter().any(|event| event.key.is_some());
     if spec.read.keyed.is_none()
         && parts.iter().any(has_keys)
-        && let Some(part) = parts.iter().position(|part| !has_keys(part) && has_only_pairs(part))
+        && let Some(part) =
+            parts.iter().position(|part| !has_keys(part) && all_arguments_are_pairs(part))
     {
-        let why = "its values may be [key value] pairs; use --keyed true or --keyed false";
+        let why = "cannot detect whether its values are [key value] pairs; \
+                   use --keyed true or --keyed false";
         return Err(not_mergeable(&names[part], why));
     }
     // Shift all times to a common origin. In formats with one record per operation, each file's
@@ -71,8 +77,11 @@ pub(super) fn load(
     for (number, (part, file)) in parts.into_iter().zip(&names).enumerate() {
         for mut event in part.events {
             let time = u64::try_from(part.origin - origin + i128::from(event.time.unwrap_or(0)));
-            let out_of_range =
-                |_| not_mergeable(file, "its times are centuries after the others; use one clock");
+            let out_of_range = |_| {
+                let why = "its times are centuries after those of the other files; \
+                           record all files with the same clock";
+                not_mergeable(file, why)
+            };
             event.time = Some(time.map_err(out_of_range)?);
             events.push((number, event));
         }
@@ -112,7 +121,7 @@ pub(super) fn load(
 }
 
 /// Returns `true` if `part` has client invocations, and every argument is a two-element list.
-fn has_only_pairs(part: &Part) -> bool {
+fn all_arguments_are_pairs(part: &Part) -> bool {
     let is_call =
         |it: &&Event| it.kind == EventType::Invoke && matches!(it.process, Process::Client(_));
     let mut calls = part.events.iter().filter(is_call).peekable();

@@ -28,7 +28,6 @@ mod detect;
 mod durability;
 mod error;
 mod finding;
-mod functions;
 pub mod guarantees;
 mod hints;
 pub mod isolation;
@@ -41,6 +40,7 @@ mod spec;
 #[cfg(feature = "stream")]
 pub mod stream;
 pub mod subject;
+mod unknown_functions;
 mod visibility;
 
 pub use counterexample::{Counterexample, OperationLine};

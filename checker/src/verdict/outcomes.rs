@@ -14,11 +14,11 @@ use crate::consistency::FINAL_READS;
 use crate::history::{Event, EventType, History, Outcome, Process, Value};
 
 /// Maximum number of distinct errors counted per function.
-const ERRORS_MAX: usize = 32;
+const MAX_DISTINCT_ERRORS: usize = 32;
 /// Maximum number of characters kept of an error.
-const ERROR_LENGTH_MAX: usize = 200;
+const MAX_ERROR_LENGTH: usize = 200;
 
-/// Counts of operations by function.
+/// For each kind of operation (`f`), how many were attempted and how many succeeded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcomes(BTreeMap<Arc<str>, Counts>);
 
@@ -32,29 +32,29 @@ struct Counts {
 }
 
 impl Counts {
-    fn succeed(&mut self, times: u64) {
+    fn record_successes(&mut self, times: u64) {
         self.ok += times;
         if self.ok > 0 && !self.errors.is_empty() {
             self.errors.clear();
         }
     }
 
-    fn fail(&mut self, error: impl FnOnce() -> Option<Value>) {
+    fn record_failure(&mut self, error: impl FnOnce() -> Option<Value>) {
         if let Some(error) = (self.ok == 0).then(error).flatten() {
-            self.add_error(error.name().chars().take(ERROR_LENGTH_MAX).collect(), 1);
+            self.add_error(error.name().chars().take(MAX_ERROR_LENGTH).collect(), 1);
         }
     }
 
     fn add_error(&mut self, error: String, times: u64) {
-        if self.errors.len() < ERRORS_MAX || self.errors.contains_key(&error) {
+        if self.errors.len() < MAX_DISTINCT_ERRORS || self.errors.contains_key(&error) {
             *self.errors.entry(error).or_default() += times;
         }
     }
 }
 
 impl Outcomes {
-    /// Minimum number of attempts before a function that never succeeded is reported. In a short
-    /// run under faults, fewer attempts may all fail by chance.
+    /// Minimum number of attempts before a kind of operation is reported as never succeeding. In a
+    /// short run under faults, fewer attempts may all fail by chance.
     pub const MIN_ATTEMPTS: u64 = 20;
 
     /// Counts the operations of a history.
@@ -64,8 +64,8 @@ impl Outcomes {
             let counts = &mut counts[operation.function_id()];
             counts.tried += 1;
             match operation.outcome() {
-                Outcome::Ok => counts.succeed(1),
-                Outcome::Fail | Outcome::Info => counts.fail(|| operation.error()),
+                Outcome::Ok => counts.record_successes(1),
+                Outcome::Fail | Outcome::Info => counts.record_failure(|| operation.error()),
             }
         }
         let named = history.functions().map(Arc::from).zip(counts);
@@ -83,7 +83,7 @@ impl Outcomes {
             let counts = self.0.entry(f).or_default();
             counts.tried += tried;
             errors.into_iter().for_each(|(error, times)| counts.add_error(error, times));
-            counts.succeed(ok);
+            counts.record_successes(ok);
         }
     }
 
@@ -100,8 +100,8 @@ impl Outcomes {
         })
     }
 
-    /// Names the most common error of the functions that never succeeded, as a clause to append to a message.
-    /// Empty if there is none.
+    /// Returns a clause such as `; most common error: "timeout" (5 times)`, for appending to a
+    /// message. Only kinds of operation that never succeeded count. Empty if they had no errors.
     pub fn error_clause(&self) -> String {
         most_common_error(self.0.values())
     }
@@ -123,14 +123,14 @@ fn most_common_error<'a>(counts: impl IntoIterator<Item = &'a Counts>) -> String
 #[derive(Clone, Debug, Default)]
 pub struct OutcomeCounter {
     outcomes: Outcomes,
-    /// The function that each process is performing, unless that is a final read.
+    /// The function (`f`) of each process's pending operation. Final reads are not included.
     pending: FxHashMap<u64, Arc<str>>,
     is_final: bool,
 }
 
 impl OutcomeCounter {
-    /// Counts the next event. Returns `true` if it completes, successfully, an operation that was invoked while
-    /// clients were working.
+    /// Counts the next event. Returns `true` if it is the successful completion of a workload
+    /// operation, as opposed to a final read.
     pub fn add(&mut self, event: &Event) -> bool {
         let Process::Client(process) = event.process else {
             self.is_final |= &*event.f == FINAL_READS;
@@ -146,8 +146,8 @@ impl OutcomeCounter {
         let Some(f) = self.pending.remove(&process) else { return false };
         let counts = self.outcomes.0.entry(f).or_default();
         match event.kind {
-            EventType::Ok => counts.succeed(1),
-            _ => counts.fail(|| event.error.clone()),
+            EventType::Ok => counts.record_successes(1),
+            _ => counts.record_failure(|| event.error.clone()),
         }
         event.kind == EventType::Ok
     }

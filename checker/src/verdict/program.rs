@@ -38,7 +38,10 @@ impl Spec {
         check.finish().map_err(ModelError::from)?;
         report.certified = certified.transpose()?.map(|()| true);
         report.guarantees = vec![row];
-        report.add_history(Outcomes::of(history), Findings::of_events(history.named_events()));
+        report.add_outcomes_and_findings(
+            Outcomes::of(history),
+            Findings::of_events(history.named_events()),
+        );
         Ok(report)
     }
 }

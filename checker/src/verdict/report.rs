@@ -28,7 +28,7 @@ pub struct Report {
     pub keys: usize,
     /// The number of those objects that each engine checked.
     pub engines: BTreeMap<Engine, usize>,
-    // These three are derived from `findings`, and only `conclude` sets them.
+    // `verdict`, `why` and `untested` are derived from `findings`. Only `update_verdict` sets them.
     verdict: VerdictKind,
     why: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -39,7 +39,7 @@ pub struct Report {
     /// `nil`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// For transactions, which levels hold and why the others do not, as text.
+    /// For transactions, text that says which isolation levels hold, and why the others do not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub proof: String,
     /// Whether the independent verifier accepted the witness, if verification was requested.
@@ -54,13 +54,14 @@ pub struct Report {
     /// A linearization, if one was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<Witness>,
-    /// Orders of the transactions that prove the levels which hold.
+    /// For transactions, a valid order for each of the strongest isolation levels that hold.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub orders: Vec<LevelOrder>,
     /// One row for each guarantee that was checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guarantees: Vec<Row>,
-    /// Absent only in reports stored by releases that had no findings.
+    /// Counts of attempted and successful operations. `None` only in a report that was stored by an
+    /// older release.
     #[serde(default)]
     outcomes: Option<Outcomes>,
     /// The duration of each phase.
@@ -72,8 +73,9 @@ pub struct Report {
     /// The object, collection or transaction model that was used. Not serialized.
     #[serde(skip)]
     pub subject: Option<Subject>,
-    /// The operations, which the counterexample refers to. Empty after [`Spec::check_as`](super::Spec::check_as),
-    /// which borrows them, and for a plain file of transactions. Not serialized.
+    /// The checked history, which the counterexample refers to. Empty after
+    /// [`Spec::check_as`](super::Spec::check_as), which only borrows the history, and after the
+    /// fast reader for files of transactions. Not serialized.
     #[serde(skip)]
     pub history: History,
     #[serde(skip)]
@@ -104,9 +106,10 @@ impl Milliseconds {
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Memory {
-    /// The history's columns and values.
+    /// Bytes used to store the history.
     pub history: usize,
-    /// The peak of all linearizability engines together.
+    /// Peak bytes used by the linearizability searches, summed over those that ran at the same
+    /// time.
     pub engines: usize,
 }
 
@@ -141,8 +144,9 @@ impl Report {
         }
     }
 
-    /// Builds the report of a history that was checked piece by piece: `rows` are the results for its
-    /// `operations`, and `recorded` are the findings among its events.
+    /// Builds the report for a history that was checked incrementally. `rows` holds the result for
+    /// each guarantee, and `recorded` holds the findings that the history's own events record, such
+    /// as node crashes.
     pub fn of_rows(
         subject: Subject,
         operations: usize,
@@ -151,7 +155,7 @@ impl Report {
         recorded: Findings,
     ) -> Self {
         let mut report = Report { guarantees: rows, ..Report::new(Some(subject), operations) };
-        report.add_history(outcomes, recorded);
+        report.add_outcomes_and_findings(outcomes, recorded);
         report
     }
 
@@ -180,23 +184,23 @@ impl Report {
         self.findings.iter().find(|finding| finding.is_certain_violation())
     }
 
-    /// Adds a finding from outside the history.
+    /// Adds a finding that the history does not record, and updates the verdict.
     pub fn add(&mut self, finding: Finding) {
         self.findings.add(finding);
-        self.conclude();
+        self.update_verdict();
     }
 
     /// Stops findings of `kind` from affecting the verdict.
     pub fn waive(&mut self, kind: FindingKind) {
         self.waived.push(kind);
-        self.conclude();
+        self.update_verdict();
     }
 
-    /// Adds the report on another [share](super::Spec::share) of the same history. Returns `true` if the
-    /// counterexample now shown is that of `other`.
+    /// Merges in the report for another [shard of the keys](super::Spec::share) of the same
+    /// history. Returns `true` if the merged report shows the counterexample of `other`.
     pub fn merge(&mut self, mut other: Report) -> bool {
-        self.upgrade();
-        other.upgrade();
+        self.upgrade_old_format();
+        other.upgrade_old_format();
         let is_swapped = other.merge_priority() > self.merge_priority();
         if is_swapped {
             mem::swap(self, &mut other);
@@ -220,12 +224,12 @@ impl Report {
         guarantees::merge(&mut self.guarantees, other.guarantees);
         self.outcomes.get_or_insert_default().merge(other.outcomes.unwrap_or_default());
         self.findings.extend(other.findings);
-        self.conclude();
+        self.update_verdict();
         is_swapped
     }
 
-    /// Ranks the reports of shards for merging: the earliest violation wins, and then a limit that
-    /// was reached.
+    /// Returns a sort key that selects which shard's report leads a merged report. The earliest
+    /// violation wins, and then a report whose check hit a limit.
     fn merge_priority(&self) -> (Reverse<u32>, bool, bool) {
         let place = self.counterexample.as_ref().map_or(u32::MAX, |it| it.explanation.place.event);
         (
@@ -236,16 +240,16 @@ impl Report {
     }
 
     /// Adds the history's outcome counts and recorded findings, and computes the verdict.
-    pub(super) fn add_history(&mut self, outcomes: Outcomes, recorded: Findings) {
+    pub(super) fn add_outcomes_and_findings(&mut self, outcomes: Outcomes, recorded: Findings) {
         self.outcomes = Some(outcomes);
         self.findings.extend(recorded);
-        self.conclude();
+        self.update_verdict();
     }
 
     /// Recomputes the findings that derive from guarantees and outcomes, and then the verdict.
-    pub(super) fn conclude(&mut self) {
+    pub(super) fn update_verdict(&mut self) {
         use FindingKind::{AlwaysFailed, Guarantee, NotExercised, Undecided};
-        self.upgrade();
+        self.upgrade_old_format();
         let is_derived = |it: &Finding| match it.kind {
             Guarantee | Undecided => {
                 self.guarantees.iter().any(|row| it.name.as_deref() == Some(&row.guarantee))
@@ -278,9 +282,9 @@ impl Report {
         self.findings = findings;
     }
 
-    /// Adds the linearizability row to a report from an older release, which stored neither
-    /// findings nor that row.
-    fn upgrade(&mut self) {
+    /// Upgrades a report that an older release stored without findings. If the report has no
+    /// results per guarantee, derives the result for linearizability from its verdict.
+    fn upgrade_old_format(&mut self) {
         if self.outcomes.is_some() {
             return;
         }

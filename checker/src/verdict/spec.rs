@@ -21,9 +21,9 @@ use crate::transactions::{self, ElleLevel, Isolation, Level, Order};
 
 /// The settings of a check: how to read a history, and what it must satisfy.
 ///
-/// By default the format and the model are detected, objects must be linearizable, and transactions must be
-/// strictly serializable. Each setter corresponds to a flag of `rashomon check`, and accepts `None` for the
-/// default.
+/// By default the format and the model are detected, objects must be linearizable, and transactions
+/// must be strictly serializable. Each setter corresponds to a flag of `rashomon check`, and
+/// accepts `None` for the default.
 #[derive(Clone, Debug, Default)]
 pub struct Spec {
     pub(super) model: Option<ModelChoice>,
@@ -183,12 +183,13 @@ impl Spec {
         Spec { keeps_operations: true, ..self }
     }
 
-    /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or [`levels`](Self::levels) is set.
+    /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or
+    /// [`levels`](Self::levels) is set.
     pub fn is_explicit(&self) -> bool {
         self.model.is_some()
             || self.has_model_program()
             || self.guarantees.is_some()
-            || self.has_levels()
+            || self.has_requested_levels()
     }
 
     /// Returns the guarantees that objects must satisfy.
@@ -205,10 +206,11 @@ impl Spec {
     pub fn check_file(&self, path: impl AsRef<Path>) -> Result<Report, CheckError> {
         let (path, began) = (path.as_ref(), Instant::now());
         let file = path.display().to_string();
-        let scanned = self.can_scan().then(|| transactions::scan_file(path)).flatten();
+        let scanned =
+            self.can_use_fast_transaction_reader().then(|| transactions::scan_file(path)).flatten();
         if let Some(history) = scanned {
             let format = Format::of_file(path).map(|format| format.to_string());
-            return self.check_transactions_of(file, format, &history, began);
+            return self.check_loaded_transactions(file, format, &history, began);
         }
         match self.load_file(path) {
             Ok(loaded) => self.check_loaded(file, loaded, began),
@@ -220,7 +222,7 @@ impl Spec {
                         && self.read.share.is_none()
                         && !self.has_model_program() =>
                 {
-                    self.check_transactions_of(file, None, &history, began)
+                    self.check_loaded_transactions(file, None, &history, began)
                 }
                 _ => Err(error.into()),
             },
@@ -240,8 +242,9 @@ impl Spec {
         self.check_loaded(name.to_owned(), loaded?, began)
     }
 
-    /// Reads several files as one history, such as one file for each client, and checks it. The events are ordered
-    /// by their times. If two files use the same process number, the processes are numbered anew.
+    /// Reads several files as one history, such as one file for each client, and checks it. The
+    /// events are ordered by their times. If two files use the same process number, the processes
+    /// are numbered anew.
     ///
     /// # Errors
     /// As [`Self::check_file`], and when an event has no time.
@@ -270,7 +273,7 @@ impl Spec {
 
     /// Returns whether the settings allow the fast reader for files of transactions, which supports
     /// no format options.
-    fn can_scan(&self) -> bool {
+    fn can_use_fast_transaction_reader(&self) -> bool {
         let ReadOptions { format, keyed, share } = self.read;
         let is_plain = format.is_none() && keyed.is_none() && share.is_none() && self.map.is_none();
         is_plain
@@ -284,28 +287,32 @@ impl Spec {
     /// Returns the format whose conventions, such as the meaning of `nil`, apply to the history.
     /// JSON that needs a field mapping was not written by Jepsen, so Jepsen's conventions do not
     /// apply to it.
-    fn dialect(&self, format: Format) -> Format {
+    fn format_for_conventions(&self, format: Format) -> Format {
         if self.map.is_some() && format == Format::Json { Format::Jsonl } else { format }
     }
 
     /// Returns the model that was set explicitly or by [`Self::system`], without detecting one from
     /// the operations.
-    pub(super) fn named_subject(&self, history: &History, format: Format) -> Option<Subject> {
-        let chosen =
-            self.model.as_ref().and_then(|choice| choice.resolve(history, self.dialect(format)));
+    pub(super) fn configured_subject(&self, history: &History, format: Format) -> Option<Subject> {
+        let chosen = self
+            .model
+            .as_ref()
+            .and_then(|choice| choice.resolve(history, self.format_for_conventions(format)));
         chosen.or_else(|| self.system.as_ref().map(|(subject, _)| subject.clone()))
     }
 
     /// Returns the model that was set, or else the one detected from the operations.
     pub(super) fn subject(&self, history: &History, format: Format) -> Option<Subject> {
         let subject = self
-            .named_subject(history, format)
-            .or_else(|| detect::suggest(history, self.dialect(format)));
+            .configured_subject(history, format)
+            .or_else(|| detect::suggest(history, self.format_for_conventions(format)));
         match subject {
             Some(Subject::Transactions(_)) => subject,
             // The user asked for isolation levels, so treat the history as transactions even if it
             // does not look like that.
-            _ if self.has_levels() => Some(Subject::Transactions(Transactions::RwRegister)),
+            _ if self.has_requested_levels() => {
+                Some(Subject::Transactions(Transactions::RwRegister))
+            }
             _ => subject,
         }
     }
@@ -314,7 +321,7 @@ impl Spec {
     pub(super) fn required_levels(&self) -> Vec<Level> {
         let is_long_fork = self.model.as_ref().and_then(ModelChoice::subject)
             == Some(&Subject::Transactions(Transactions::LongFork));
-        if self.has_levels() {
+        if self.has_requested_levels() {
             self.levels.clone()
         } else if is_long_fork && self.guarantees.is_none() && self.system.is_none() {
             // Jepsen's `long-fork` checker looks only for long forks, so require only prefix
@@ -326,7 +333,7 @@ impl Spec {
     }
 
     /// Returns whether the user requested any isolation levels.
-    pub(super) fn has_levels(&self) -> bool {
+    pub(super) fn has_requested_levels(&self) -> bool {
         !self.levels.is_empty() || !self.elle_levels.is_empty()
     }
 

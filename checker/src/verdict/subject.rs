@@ -51,12 +51,14 @@ impl Transactions {
     pub fn recognise(history: &History) -> Option<Self> {
         let first = history.operations().find(|operation| operation.f() != "init")?;
         // Transactions whose steps are named `read` and `write` belong to the multi-register model.
-        let has_long_names = functions(history, first).any(|f| matches!(f, "read" | "write"));
+        let has_long_names =
+            step_function_names(history, first).any(|f| matches!(f, "read" | "write"));
         if has_long_names || !transactions::History::is_transactional(history) {
             return None;
         }
-        let appends =
-            |operation: Operation<'_>| functions(history, operation).any(|f| f == "append");
+        let appends = |operation: Operation<'_>| {
+            step_function_names(history, operation).any(|f| f == "append")
+        };
         Some(Transactions::new(history.operations().any(appends)))
     }
 
@@ -67,7 +69,7 @@ impl Transactions {
 }
 
 /// Returns the function name of each step of `transaction`.
-fn functions<'h>(
+fn step_function_names<'h>(
     history: &'h History,
     transaction: Operation<'_>,
 ) -> impl Iterator<Item = &'h str> + use<'h> {

@@ -43,33 +43,33 @@ impl Visibility {
     pub(super) fn row(self, history: &History) -> Result<Row, CollectionError> {
         if let Some(other) = history.operations().find(|it| !matches!(it.f(), "read" | "write")) {
             let what =
-                format!("{} has no operation `{}`, only read, write", self.name(), other.f());
+                format!("{} has no operation `{}`; expected read or write", self.name(), other.f());
             return Err(CollectionError { place: other.call_place(), what });
         }
         let finding = match self {
-            Visibility::Comments => comments(history)?,
-            Visibility::Sequential => sequential(history)?,
+            Visibility::Comments => check_comments_workload(history)?,
+            Visibility::Sequential => check_sequential_workload(history)?,
         };
         Ok(Row::of("writes-visible-in-order", true, finding, history))
     }
 }
 
-fn reads(history: &History) -> impl Iterator<Item = Operation<'_>> {
+fn successful_reads(history: &History) -> impl Iterator<Item = Operation<'_>> {
     history.operations().filter(|it| it.f() == "read" && it.outcome() == Outcome::Ok)
 }
 
-fn malformed(read: Operation<'_>, expected: &str) -> CollectionError {
+fn malformed_read_error(read: Operation<'_>, expected: &str) -> CollectionError {
     let what = format!("a read needs {expected}, but the value is {}", read.output());
     CollectionError { place: read.return_place().unwrap_or(read.call_place()), what }
 }
 
-fn violated(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> Finding {
+fn violation_finding(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> Finding {
     let place = read.return_place().unwrap_or(read.call_place());
     let proof = writes.iter().chain([&read]).map(|it| it.id()).collect();
     Finding::Violated(Violation::new(format!("{} read {what} ({place})", read.client()), proof))
 }
 
-fn comments(history: &History) -> Result<Finding, CollectionError> {
+fn check_comments_workload(history: &History) -> Result<Finding, CollectionError> {
     // Collect the first attempt to write each ID, and each key's acknowledged writes in completion
     // order.
     let mut attempts = FxHashMap::default();
@@ -86,10 +86,13 @@ fn comments(history: &History) -> Result<Finding, CollectionError> {
         writes.retain(|write| ids.insert(write.input_id()));
     }
     let mut tested = 0;
-    for read in reads(history) {
+    for read in successful_reads(history) {
         let seen = match read.output_id() {
             ValueId::NIL => &[],
-            ids => history.values().items(ids).ok_or_else(|| malformed(read, "a list of ids"))?,
+            ids => history
+                .values()
+                .items(ids)
+                .ok_or_else(|| malformed_read_error(read, "a list of ids"))?,
         };
         let writes = seen.iter().filter_map(|id| attempts.get(&(read.key_id(), *id)));
         let Some(latest) = writes.max_by_key(|write| write.call()) else { continue };
@@ -101,15 +104,15 @@ fn comments(history: &History) -> Result<Finding, CollectionError> {
             let (new, old) = (latest.input(), missing.input());
             let what =
                 format!("{new} without {old}, which was acknowledged before {new} was written");
-            return Ok(violated(read, &what, &[*missing, *latest]));
+            return Ok(violation_finding(read, &what, &[*missing, *latest]));
         }
     }
     Ok(Finding::Held { tested })
 }
 
-fn sequential(history: &History) -> Result<Finding, CollectionError> {
+fn check_sequential_workload(history: &History) -> Result<Finding, CollectionError> {
     let mut tested = 0;
-    for read in reads(history) {
+    for read in successful_reads(history) {
         let output = read.output();
         let subkeys = match (read.key_id(), output.as_list()) {
             (None, Some([_, subkeys])) => subkeys.as_list(),
@@ -118,12 +121,13 @@ fn sequential(history: &History) -> Result<Finding, CollectionError> {
             // value.
             (Some(_), subkeys) => subkeys,
         };
-        let subkeys = subkeys.ok_or_else(|| malformed(read, "a pair of a key and its subkeys"))?;
+        let subkeys =
+            subkeys.ok_or_else(|| malformed_read_error(read, "a pair of a key and its subkeys"))?;
         let Some(first) = subkeys.iter().position(|subkey| !subkey.is_nil()) else { continue };
         tested += u64::from(first + 1 < subkeys.len());
         if subkeys[first..].iter().any(Value::is_nil) {
             let what = format!("{} without a subkey that was written before it", subkeys[first]);
-            return Ok(violated(read, &what, &[]));
+            return Ok(violation_finding(read, &what, &[]));
         }
     }
     Ok(Finding::Held { tested })

@@ -46,20 +46,20 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
     // among the pending additions or reads.
     let bytes = calls.len() * (3 * size_of::<u32>() + size_of::<(u32, u32)>());
     run_engine(budget, bytes, |meter| {
-        let mut scan = Scan { done: vec![false; calls.len()], ..Scan::default() };
+        let mut scan = CounterScan { done: vec![false; calls.len()], ..CounterScan::default() };
         for event in timeline(calls) {
-            meter.tick()?;
+            meter.poll_deadline()?;
             let index = event.call();
             let call = &calls[index as usize];
             match (call.operation, event.is_return()) {
                 (_, true) if scan.done[index as usize] => {}
-                (Add(0), false) => scan.place(index),
+                (Add(0), false) => scan.linearize(index),
                 (Add(_) | AddAndTell { .. }, false) => {
                     scan.pending.push(Reverse((call.ret, index)));
                 }
                 (Read(_), false) if call.ret == NEVER => {}
                 (Read(value), false) => match height(value) {
-                    Some(height) if height == scan.height => scan.place(index),
+                    Some(height) if height == scan.height => scan.linearize(index),
                     Some(height) => scan.waiting.entry(height).or_default().push(index),
                     None => {}
                 },
@@ -68,7 +68,7 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
                     // that is too low or unreachable never is, so the additions run out, which is a
                     // violation.
                     while !scan.done[index as usize] {
-                        if !scan.increment() {
+                        if !scan.apply_next_addition() {
                             return Ok(Some(Err(index)));
                         }
                     }
@@ -81,7 +81,7 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
 
 /// State of the single pass over a counter's history.
 #[derive(Default)]
-struct Scan {
+struct CounterScan {
     /// Number of additions applied.
     height: usize,
     /// Pending additions, earliest completion first.
@@ -93,18 +93,18 @@ struct Scan {
     order: Vec<u32>,
 }
 
-impl Scan {
-    fn place(&mut self, index: u32) {
+impl CounterScan {
+    fn linearize(&mut self, index: u32) {
         self.done[index as usize] = true;
         self.order.push(index);
     }
 
-    fn increment(&mut self) -> bool {
+    fn apply_next_addition(&mut self) -> bool {
         let Some(Reverse((_, index))) = self.pending.pop() else { return false };
         self.height += 1;
-        self.place(index);
+        self.linearize(index);
         for reader in self.waiting.remove(&self.height).unwrap_or_default() {
-            self.place(reader);
+            self.linearize(reader);
         }
         true
     }

@@ -16,44 +16,45 @@
 //!
 //! Each engine is tested against the brute-force check on small random histories.
 
+mod container_history;
 mod counter;
-mod coverage;
-mod inclusion;
-mod items;
-mod lock;
-mod priority;
+mod fencing_token;
+mod grow_only_set;
+mod interval_coverage;
+mod owner_lock;
+mod priority_queue;
 mod queue;
 mod stack;
 mod timeline;
-mod toggle;
-mod token;
+mod two_state;
 
 use super::Outcome;
-use super::budget::{Budget, Meter, Resource};
+use super::budget::{Budget, BudgetMeter, Resource};
 
+pub(crate) use container_history::{Items, decide as decide_container};
 pub(crate) use counter::decide as decide_counter;
-pub(crate) use inclusion::decide as decide_grow_only_set;
-pub(crate) use items::{Items, decide as decide_container};
-pub(crate) use lock::decide as decide_owner_lock;
-pub(crate) use priority::order as order_priority_queue;
+pub(crate) use fencing_token::decide as decide_fencing_token;
+pub(crate) use grow_only_set::decide as decide_grow_only_set;
+pub(crate) use owner_lock::decide as decide_owner_lock;
+pub(crate) use priority_queue::order as order_priority_queue;
 pub(crate) use queue::order as order_queue;
 pub(crate) use stack::order as order_stack;
-pub(crate) use toggle::{decide_mutex, decide_set};
-pub(crate) use token::decide as decide_fencing_token;
+pub(crate) use two_state::{decide_mutex, decide_set};
 
 /// A linearization as a list of operation indices, or else the index of the operation whose
 /// completion first makes the history non-linearizable.
-type Answer = Result<Vec<u32>, u32>;
+type OrderOrViolation = Result<Vec<u32>, u32>;
 
 /// Reserves `bytes` of memory, runs the check `find`, and converts its result to an [`Outcome`].
 /// Returns `None` if `find` does not support the history.
 fn run_engine<State>(
     budget: &Budget,
     bytes: usize,
-    find: impl FnOnce(&mut Meter<'_>) -> Result<Option<Answer>, Resource>,
+    find: impl FnOnce(&mut BudgetMeter<'_>) -> Result<Option<OrderOrViolation>, Resource>,
 ) -> Option<Outcome<State>> {
     let mut meter = budget.meter();
-    let found = meter.tick().and_then(|()| meter.reserve(bytes)).and_then(|()| find(&mut meter));
+    let found =
+        meter.poll_deadline().and_then(|()| meter.reserve(bytes)).and_then(|()| find(&mut meter));
     match found {
         Ok(Some(Ok(order))) => Some(Outcome::Linearizable(order)),
         Ok(Some(Err(stuck))) => Some(Outcome::Violation { stuck, states: Vec::new() }),
@@ -90,7 +91,7 @@ mod tests {
             for part in &parts {
                 let (specification, calls) = (&part.specification, &part.calls[..]);
                 let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-                let start = &start(part, self.seed);
+                let start = &choose_start_state(part, self.seed);
                 let problem = Problem { specification, start, calls };
                 let context = format!("{} from {start:?}: {calls:#?}", self.context);
                 let is_linearizable = |calls: &[Call<S::Operation>]| {
@@ -99,18 +100,21 @@ mod tests {
                 let verdict = match S::decide_with(Engine::Elements, &problem, &budget) {
                     None => 0,
                     Some(Outcome::Violation { stuck, .. }) => {
-                        let rank = calls[stuck as usize].ret;
-                        assert_ne!(rank, NEVER, "{context}");
+                        let position = calls[stuck as usize].ret;
+                        assert_ne!(position, NEVER, "{context}");
                         assert!(
-                            !is_linearizable(&prefix(part, rank)),
+                            !is_linearizable(&history_prefix(part, position)),
                             "{context} is still linearizable after operation {stuck}"
                         );
-                        let before = prefix(part, rank - 1);
-                        assert!(is_linearizable(&before), "{context} has a violation before operation {stuck}");
+                        let before = history_prefix(part, position - 1);
+                        assert!(
+                            is_linearizable(&before),
+                            "{context} has a violation before operation {stuck}"
+                        );
                         1
                     }
                     Some(Outcome::Linearizable(order)) => {
-                        check_order(part, start, &order, &context);
+                        assert_valid_linearization(part, start, &order, &context);
                         2
                     }
                     Some(Outcome::Exhausted { .. }) => panic!("{context}"),
@@ -122,7 +126,7 @@ mod tests {
 
     /// Returns a starting state: usually the initial state, and sometimes one reached by a subset
     /// of the operations.
-    fn start<S: Specification>(part: &Part<S>, seed: u64) -> S::State {
+    fn choose_start_state<S: Specification>(part: &Part<S>, seed: u64) -> S::State {
         let init = part.specification.init();
         if !seed.is_multiple_of(8) {
             return init;
@@ -135,18 +139,18 @@ mod tests {
     }
 
     /// Returns the operations of `part` as they were known just after the event at history position
-    /// `rank`.
-    fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
-        let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
+    /// `position`.
+    fn history_prefix<S: Specification>(part: &Part<S>, position: u32) -> Vec<Call<S::Operation>> {
+        let invoked = part.calls.iter().filter(|call| call.call < position).cloned();
         let cut = invoked
-            .map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..call });
+            .map(|call| Call { ret: if call.ret > position { NEVER } else { call.ret }, ..call });
         let is_read = |call: &Call<_>| part.specification.is_read(&call.operation);
         cut.filter(|call| call.ret != NEVER || !is_read(call)).collect()
     }
 
     /// Asserts that `order` is valid for the model, respects real time and contains every completed
     /// operation.
-    fn check_order<S: Specification>(
+    fn assert_valid_linearization<S: Specification>(
         part: &Part<S>,
         start: &S::State,
         order: &[u32],

@@ -11,34 +11,34 @@
 //! Items enqueued before that instant are also dequeued before it, and the rest come later. Such
 //! instants therefore split the items into consecutive *sections*.
 
-use super::items::{Item, Items, NONE};
+use super::container_history::{Item, Items, NONE};
 
 /// Finds a linearization of a queue's history, and calls `emit` with each operation's index in that
 /// order. Returns `false` if there is none.
 pub(crate) fn order<T>(items: &Items<T>, mut emit: impl FnMut(u32)) -> bool {
-    let Some(cuts) = cuts(items) else { return false };
-    let Some(order) = order_of_items(items, &sections(items, &cuts)) else { return false };
+    let Some(cuts) = empty_queue_instants(items) else { return false };
+    let Some(order) = order_of_items(items, &section_numbers(items, &cuts)) else { return false };
     let mut order = &order[..];
     for (instant, empty) in cuts {
         let here = order.partition_point(|&index| items.list[index as usize].put_ret <= instant);
         let (section, rest) = order.split_at(here);
-        interleave(items, section, &mut emit);
+        interleave_enqueues_and_dequeues(items, section, &mut emit);
         emit(empty);
         order = rest;
     }
-    interleave(items, order, &mut emit);
+    interleave_enqueues_and_dequeues(items, order, &mut emit);
     true
 }
 
 /// For each dequeue that found the queue empty, returns the earliest instant at which the queue
 /// could have been empty, and the operation's index. Instant `i` lies just after event `i`. Returns
 /// `None` if the queue was never empty during one of these dequeues.
-fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
+fn empty_queue_instants<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     let mut cuts = Vec::with_capacity(items.empties.len());
     if items.empties.is_empty() {
         return Some(cuts);
     }
-    let by_put_ret = items.by(|item| item.put_ret);
+    let by_put_ret = items.sorted_by_event(|item| item.put_ret);
     let mut arrivals = by_put_ret.iter().map(|&index| &items.list[index as usize]).peekable();
     // `instant` is the candidate time for the queue to be empty. Some item that was enqueued by
     // then is definitely in the queue up to time `until`.
@@ -59,7 +59,7 @@ fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
 
 /// Returns each item's section number: how many dequeues found the queue empty before the item was
 /// enqueued.
-fn sections<T>(items: &Items<T>, cuts: &[(u32, u32)]) -> Vec<u32> {
+fn section_numbers<T>(items: &Items<T>, cuts: &[(u32, u32)]) -> Vec<u32> {
     let section = |item: &Item<T>| cuts.partition_point(|&(instant, _)| instant < item.put_ret);
     items.list.iter().map(|item| section(item) as u32).collect()
 }
@@ -67,7 +67,7 @@ fn sections<T>(items: &Items<T>, cuts: &[(u32, u32)]) -> Vec<u32> {
 /// A cursor over the invocations and completions of either all enqueues or all dequeues, in time
 /// order. Items separated by a moment at which the queue was empty are scanned one section after
 /// the other.
-struct Scan<'a, T> {
+struct EventCursor<'a, T> {
     items: &'a Items<T>,
     sections: &'a [u32],
     begin: fn(&Item<T>) -> u32,
@@ -78,7 +78,7 @@ struct Scan<'a, T> {
     next_end: usize,
 }
 
-impl<'a, T> Scan<'a, T> {
+impl<'a, T> EventCursor<'a, T> {
     fn new(
         items: &'a Items<T>,
         sections: &'a [u32],
@@ -86,7 +86,7 @@ impl<'a, T> Scan<'a, T> {
         end: fn(&Item<T>) -> u32,
     ) -> Self {
         let by = |place: fn(&Item<T>) -> u32| {
-            let mut order = items.by(place);
+            let mut order = items.sorted_by_event(place);
             if !items.empties.is_empty() {
                 // The sort must be stable, so that items with the same section number stay in time
                 // order.
@@ -95,10 +95,10 @@ impl<'a, T> Scan<'a, T> {
             order
         };
         let (begins, ends) = (by(begin), by(end));
-        Scan { items, sections, begin, end, begins, ends, next_begin: 0, next_end: 0 }
+        EventCursor { items, sections, begin, end, begins, ends, next_begin: 0, next_end: 0 }
     }
 
-    fn key(&self, index: u32, place: fn(&Item<T>) -> u32) -> (u32, u32) {
+    fn sort_key(&self, index: u32, place: fn(&Item<T>) -> u32) -> (u32, u32) {
         (self.sections[index as usize], place(&self.items.list[index as usize]))
     }
 
@@ -110,10 +110,10 @@ impl<'a, T> Scan<'a, T> {
         let is_done = |index: &u32| seen[*index as usize] == 2;
         self.next_end +=
             self.ends[self.next_end..].iter().take_while(|index| is_done(index)).count();
-        let stop = self.ends.get(self.next_end).map(|&index| self.key(index, self.end));
+        let stop = self.ends.get(self.next_end).map(|&index| self.sort_key(index, self.end));
         while let Some(&index) = self.begins.get(self.next_begin)
             // An invocation and a completion compare equal only if both are at `NEVER`.
-            && stop.is_some_and(|stop| self.key(index, self.begin) <= stop)
+            && stop.is_some_and(|stop| self.sort_key(index, self.begin) <= stop)
         {
             seen[index as usize] += 1;
             if seen[index as usize] == 2 {
@@ -128,8 +128,8 @@ impl<'a, T> Scan<'a, T> {
 /// Returns an order of the items that is valid both for their enqueues and for their dequeues, if
 /// there is one.
 fn order_of_items<T>(items: &Items<T>, sections: &[u32]) -> Option<Vec<u32>> {
-    let mut puts = Scan::new(items, sections, |item| item.put_call, |item| item.put_ret);
-    let mut takes = Scan::new(items, sections, |item| item.take_call, |item| item.take_ret);
+    let mut puts = EventCursor::new(items, sections, |item| item.put_call, |item| item.put_ret);
+    let mut takes = EventCursor::new(items, sections, |item| item.take_call, |item| item.take_ret);
     let mut seen = vec![0; items.list.len()];
     let mut order = Vec::with_capacity(items.list.len());
     while puts.advance(&mut seen, &mut order) | takes.advance(&mut seen, &mut order) {}
@@ -138,7 +138,11 @@ fn order_of_items<T>(items: &Items<T>, sections: &[u32]) -> Option<Vec<u32>> {
 
 /// Merges the enqueues and dequeues of the items in `order` into one sequence, each as early as
 /// possible, and passes their indices to `emit`.
-fn interleave<T>(items: &Items<T>, order: &[u32], emit: &mut impl FnMut(u32)) {
+fn interleave_enqueues_and_dequeues<T>(
+    items: &Items<T>,
+    order: &[u32],
+    emit: &mut impl FnMut(u32),
+) {
     let item = |index: &u32| &items.list[*index as usize];
     let mut puts = order.iter().map(item).enumerate().peekable();
     let (mut put_at, mut taken_at) = (0, 0);

@@ -14,32 +14,32 @@
 //! The result that the spans alone decide linearizability is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
-use super::coverage::Coverage;
-use super::items::{Empty, Items, NONE};
+use super::container_history::{EmptyRemoval, Items, NONE};
+use super::interval_coverage::IntervalCoverage;
 use crate::history::NEVER;
 
 /// Finds a linearization of a stack's history, and calls `emit` with each operation's index in that
 /// order. Returns `false` if there is none.
 pub(crate) fn order<T>(items: &Items<T>, emit: impl FnMut(u32)) -> bool {
-    let mut stack = Stack::new(items);
-    let mut emitter = Emitter::new(items, emit);
+    let mut stack = SimulatedStack::new(items);
+    let mut emitter = LinearizationWriter::new(items, emit);
     for first in 0..stack.spans.len() {
         while !stack.seen[first] {
             let start = stack.spans[first].put_ret;
-            while let Some((end, take)) = stack.pop_before(start) {
-                emitter.take(end, take);
+            while let Some((end, take)) = stack.pop_if_due_before(start) {
+                emitter.emit_pop(end, take);
             }
             if stack.on_stack.is_empty() && !emitter.emit_empty_pops_until(start) {
                 return false;
             }
-            match stack.push_bottom(first) {
-                Some(put) => emitter.put(start, put),
+            match stack.push_bottom_item(first) {
+                Some(put) => emitter.emit_push(start, put),
                 None => return false,
             }
         }
     }
-    while let Some((end, take)) = stack.pop_before(NEVER) {
-        emitter.take(end, take);
+    while let Some((end, take)) = stack.pop_if_due_before(NEVER) {
+        emitter.emit_pop(end, take);
     }
     let is_empty = stack.on_stack.is_empty();
     emitter.finish(is_empty)
@@ -48,7 +48,7 @@ pub(crate) fn order<T>(items: &Items<T>, emit: impl FnMut(u32)) -> bool {
 /// The interval during which an item is definitely on the stack: from the completion of its push to
 /// the invocation of its pop.
 #[derive(Clone, Copy, Debug)]
-struct Span {
+struct PresenceInterval {
     put_ret: u32,
     take_ret: u32,
     put: u32,
@@ -60,14 +60,14 @@ struct Span {
 }
 
 /// The stack as the linearization builds it, and the items that have yet to be pushed.
-struct Stack {
+struct SimulatedStack {
     /// The interval during which each item is definitely on the stack, ordered by start time.
-    spans: Vec<Span>,
+    spans: Vec<PresenceInterval>,
     seen: Vec<bool>,
     /// The event index at which each interval in `spans` ends, in ascending order. `coverage`
     /// counts the intervals that continue past each of these events.
     ends: Vec<u32>,
-    coverage: Coverage,
+    coverage: IntervalCoverage,
     /// Items whose push has not been invoked yet, as `(invocation time, index into spans)` in
     /// invocation order.
     arrivals: std::iter::Peekable<std::vec::IntoIter<(u32, u32)>>,
@@ -79,34 +79,34 @@ struct Stack {
     on_stack: Vec<(u32, u32)>,
 }
 
-impl Stack {
+impl SimulatedStack {
     fn new<T>(items: &Items<T>) -> Self {
         let is_span = |&index: &u32| {
             let item = &items.list[index as usize];
             item.put_ret < item.take_call
         };
-        let mut by_end = items.by(|item| item.take_call);
+        let mut by_end = items.sorted_by_event(|item| item.take_call);
         by_end.retain(is_span);
         let take_call = |&index: &u32| items.list[index as usize].take_call;
         let ends: Vec<u32> = by_end.iter().map(take_call).take_while(|&end| end != NEVER).collect();
         let mut number = vec![NONE; items.list.len()];
         let mut spans = Vec::with_capacity(by_end.len());
         let mut from = 0;
-        for index in items.by(|item| item.put_ret).into_iter().filter(is_span) {
+        for index in items.sorted_by_event(|item| item.put_ret).into_iter().filter(is_span) {
             let item = &items.list[index as usize];
             from += ends[from..].iter().take_while(|&&end| end < item.put_ret).count();
             number[index as usize] = spans.len() as u32;
             let (put_ret, take_ret, put, take) = (item.put_ret, item.take_ret, item.put, item.take);
-            spans.push(Span { put_ret, take_ret, put, take, from: from as u32, to: 0 });
+            spans.push(PresenceInterval { put_ret, take_ret, put, take, from: from as u32, to: 0 });
         }
         for (&index, end) in by_end.iter().zip(0..) {
             spans[number[index as usize] as usize].to = ends.len().min(end) as u32;
         }
         let arrivals = items.list.iter().zip(number).filter(|&(_, number)| number != NONE);
         let arrivals: Vec<_> = arrivals.map(|(item, number)| (item.put_call, number)).collect();
-        Stack {
+        SimulatedStack {
             seen: vec![false; spans.len()],
-            coverage: Coverage::new(&counts(&spans, ends.len())),
+            coverage: IntervalCoverage::new(&coverage_counts(&spans, ends.len())),
             spans,
             ends,
             arrivals: arrivals.into_iter().peekable(),
@@ -117,7 +117,7 @@ impl Stack {
 
     /// Pops the top item if it is scheduled to be popped before the event `place`. Returns the
     /// scheduled event and the index of the pop operation.
-    fn pop_before(&mut self, place: u32) -> Option<(u32, u32)> {
+    fn pop_if_due_before(&mut self, place: u32) -> Option<(u32, u32)> {
         let (span, end) = self.on_stack.pop_if(|&mut (_, end)| end < place)?;
         Some((end, self.spans[span as usize].take))
     }
@@ -125,12 +125,12 @@ impl Stack {
     /// Pushes an item that can stay below all others from the start of the interval `spans[first]`
     /// until the next instant at which no unpushed item has to be on the stack. Returns the index
     /// of the push operation, or `None` if no item qualifies.
-    fn push_bottom(&mut self, first: usize) -> Option<u32> {
-        let Span { put_ret: start, from, .. } = self.spans[first];
+    fn push_bottom_item(&mut self, first: usize) -> Option<u32> {
+        let PresenceInterval { put_ret: start, from, .. } = self.spans[first];
         while let Some((_, span)) = self.arrivals.next_if(|&(call, _)| call < start) {
             self.pending.push(span);
         }
-        let gap = self.coverage.next_free(from as usize);
+        let gap = self.coverage.next_uncovered(from as usize);
         let end = gap.map_or(NEVER, |point| self.ends[point]);
         let spans = &self.spans;
         let begins = |&(_, &span): &(usize, &u32)| spans[span as usize].put_ret < end;
@@ -143,7 +143,7 @@ impl Stack {
         }
         self.pending.swap_remove(place);
         self.seen[bottom as usize] = true;
-        self.coverage.uncover(span.from as usize..span.to as usize);
+        self.coverage.remove_interval(span.from as usize..span.to as usize);
         self.on_stack.push((bottom, end));
         Some(span.put)
     }
@@ -151,7 +151,7 @@ impl Stack {
 
 /// For each of the `ends` events at which an interval in `spans` ends, returns the number of
 /// intervals that continue past that event.
-fn counts(spans: &[Span], ends: usize) -> Vec<u32> {
+fn coverage_counts(spans: &[PresenceInterval], ends: usize) -> Vec<u32> {
     let mut counts = vec![0_i32; ends + 1];
     for span in spans {
         counts[span.from as usize] += 1;
@@ -167,17 +167,17 @@ fn counts(spans: &[Span], ends: usize) -> Vec<u32> {
 
 /// Outputs the linearization of a stack's history. It also inserts the operations that leave the
 /// stack unchanged: a push with an immediate pop, and a pop that found the stack empty.
-struct Emitter<F> {
+struct LinearizationWriter<F> {
     emit: F,
     /// Items that are popped immediately after being pushed, as `(event index, push operation, pop
     /// operation)`.
     transient: std::iter::Peekable<std::vec::IntoIter<(u32, u32, u32)>>,
-    empties: std::iter::Peekable<std::vec::IntoIter<Empty>>,
+    empties: std::iter::Peekable<std::vec::IntoIter<EmptyRemoval>>,
     /// Index of the event after which the most recent pop was linearized.
     last_end: u32,
 }
 
-impl<F: FnMut(u32)> Emitter<F> {
+impl<F: FnMut(u32)> LinearizationWriter<F> {
     fn new<T>(items: &Items<T>, emit: F) -> Self {
         let mut transient: Vec<_> = items
             .list
@@ -186,7 +186,7 @@ impl<F: FnMut(u32)> Emitter<F> {
             .map(|item| (item.take_call, item.put, item.take))
             .collect();
         transient.sort_unstable();
-        Emitter {
+        LinearizationWriter {
             emit,
             transient: transient.into_iter().peekable(),
             empties: items.empties.clone().into_iter().peekable(),
@@ -196,7 +196,7 @@ impl<F: FnMut(u32)> Emitter<F> {
 
     /// Emits a push and an immediate pop for each item whose push and pop are both pending at some
     /// time before the event `place`.
-    fn emit_transient_until(&mut self, place: u32) {
+    fn emit_push_pop_pairs_until(&mut self, place: u32) {
         while let Some((_, put, take)) = self.transient.next_if(|&(at, ..)| at < place) {
             (self.emit)(put);
             (self.emit)(take);
@@ -204,14 +204,14 @@ impl<F: FnMut(u32)> Emitter<F> {
     }
 
     /// Emits a push that is linearized just before the event with index `place`.
-    fn put(&mut self, place: u32, put: u32) {
-        self.emit_transient_until(place);
+    fn emit_push(&mut self, place: u32, put: u32) {
+        self.emit_push_pop_pairs_until(place);
         (self.emit)(put);
     }
 
     /// Emits a pop that is linearized just after the event with index `place`.
-    fn take(&mut self, place: u32, take: u32) {
-        self.emit_transient_until(place);
+    fn emit_pop(&mut self, place: u32, take: u32) {
+        self.emit_push_pop_pairs_until(place);
         (self.emit)(take);
         self.last_end = place;
     }
@@ -225,7 +225,7 @@ impl<F: FnMut(u32)> Emitter<F> {
             if empty.ret <= instant {
                 return false;
             }
-            self.emit_transient_until(instant + 1);
+            self.emit_push_pop_pairs_until(instant + 1);
             (self.emit)(empty.index);
         }
         true
@@ -238,7 +238,7 @@ impl<F: FnMut(u32)> Emitter<F> {
             true => self.emit_empty_pops_until(NEVER),
             false => self.empties.peek().is_none(),
         };
-        self.emit_transient_until(NEVER);
+        self.emit_push_pop_pairs_until(NEVER);
         all_found
     }
 }

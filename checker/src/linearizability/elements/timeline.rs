@@ -26,18 +26,18 @@ impl Event {
 
 /// Events are ordered by bucket sort if the history positions that they span number at most this
 /// many per operation. Sparser events are ordered by a comparison sort.
-const MAX_RANKS_PER_CALL: usize = 8;
+const MAX_BUCKETS_PER_OP: usize = 8;
 
 /// Returns the invocations and completions of `calls` in history order. `calls` must be in
 /// invocation order. Indeterminate operations have no completion event.
 pub(super) fn timeline<O>(calls: &[Call<O>]) -> Vec<Event> {
     let Some(first) = calls.first().map(|call| call.call) else { return Vec::new() };
     let ends = calls.iter().map(|call| if call.ret == NEVER { call.call } else { call.ret });
-    let ranks = (ends.max().unwrap_or(first) - first) as usize + 1;
-    if ranks > MAX_RANKS_PER_CALL * calls.len() {
-        return sorted(calls);
+    let buckets = (ends.max().unwrap_or(first) - first) as usize + 1;
+    if buckets > MAX_BUCKETS_PER_OP * calls.len() {
+        return timeline_by_sorting(calls);
     }
-    let mut timeline = vec![Event::NONE; ranks];
+    let mut timeline = vec![Event::NONE; buckets];
     for (index, call) in calls.iter().enumerate() {
         timeline[(call.call - first) as usize] = Event::new(index, false);
         if call.ret != NEVER {
@@ -48,7 +48,7 @@ pub(super) fn timeline<O>(calls: &[Call<O>]) -> Vec<Event> {
     timeline
 }
 
-fn sorted<O>(calls: &[Call<O>]) -> Vec<Event> {
+fn timeline_by_sorting<O>(calls: &[Call<O>]) -> Vec<Event> {
     let mut points = Vec::with_capacity(2 * calls.len());
     for (index, call) in calls.iter().enumerate() {
         points.push((call.call, Event::new(index, false)));
@@ -56,6 +56,6 @@ fn sorted<O>(calls: &[Call<O>]) -> Vec<Event> {
             points.push((call.ret, Event::new(index, true)));
         }
     }
-    points.sort_unstable_by_key(|&(rank, _)| rank);
+    points.sort_unstable_by_key(|&(position, _)| position);
     points.into_iter().map(|(_, event)| event).collect()
 }

@@ -5,14 +5,14 @@
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use super::places::Places;
+use super::independence::OperationFootprints;
 use crate::history::NEVER;
 use crate::linearizability::Problem;
 use crate::model::Specification;
 
 /// The per-operation metadata that the search uses.
 #[derive(Debug)]
-pub(super) struct Metadata {
+pub(super) struct OperationMetadata {
     /// The history positions of each operation's invocation and completion.
     times: Vec<(u32, u32)>,
     /// The equivalence class of each operation. Equal operations (same function, argument and
@@ -27,10 +27,10 @@ pub(super) struct Metadata {
     pub(super) skip: Vec<bool>,
     /// The parts of the state, such as keys, that each operation touches. `None` if they are
     /// unknown or pruning is off.
-    pub(super) places: Option<Places>,
+    pub(super) places: Option<OperationFootprints>,
 }
 
-impl Metadata {
+impl OperationMetadata {
     /// Returns the metadata, and the distinct operations indexed by class number. With `prune`,
     /// operations that the specification reports as unneeded are marked to be skipped.
     pub(super) fn of<'a, S: Specification>(
@@ -50,13 +50,13 @@ impl Metadata {
         for (op, skip) in skip.iter_mut().enumerate() {
             *skip |= calls[op].ret == NEVER && reads[op];
         }
-        let metadata = Metadata {
+        let metadata = OperationMetadata {
             times: calls.iter().map(|call| (call.call, call.ret)).collect(),
             classes: class,
             reads,
             prune,
             skip,
-            places: if prune { Places::new(specification, calls) } else { None },
+            places: if prune { OperationFootprints::new(specification, calls) } else { None },
         };
         (metadata, classes.into_keys().collect())
     }
@@ -64,12 +64,17 @@ impl Metadata {
     /// Returns the metadata of the operations that overlap the period from the invocation of
     /// `first` to the history position `end`. `first` gets the class number `class`. Operations
     /// that complete after `end` become indeterminate.
-    pub(super) fn between(&self, first: u32, class: u32, end: u32) -> Metadata {
+    pub(super) fn restricted_to_period(
+        &self,
+        first: u32,
+        class: u32,
+        end: u32,
+    ) -> OperationMetadata {
         let invoked = (0..self.len() as u32).take_while(|&op| self.call(op) < end);
         let ops: Vec<u32> = invoked.filter(|&op| self.ret(op) > self.call(first)).collect();
         let ret = |op: u32| if self.ret(op) > end { NEVER } else { self.ret(op) };
         let skip = |&op: &u32| self.skip[op as usize] || ret(op) == NEVER && self.is_read(op);
-        Metadata {
+        OperationMetadata {
             times: ops.iter().map(|&op| (self.call(op), ret(op))).collect(),
             classes: ops
                 .iter()
@@ -106,7 +111,7 @@ impl Metadata {
         self.reads[op as usize]
     }
 
-    pub(super) fn is_crashed(&self, op: u32) -> bool {
+    pub(super) fn is_indeterminate(&self, op: u32) -> bool {
         self.ret(op) == NEVER
     }
 }

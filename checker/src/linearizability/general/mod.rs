@@ -27,23 +27,23 @@
 //! violation among the operations since a recent overwrite ([`local_violation`]), and repairs a
 //! likely order ([`order_repair`]).
 
-mod guide;
+mod independence;
+mod local_violation;
 mod memo;
 mod metadata;
-mod places;
-mod repair;
+mod order_heuristic;
+mod order_repair;
 mod search;
-mod steps;
-mod suffix;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod transition_cache;
 
 use std::cmp::max_by_key;
 
-use guide::Guide;
-use metadata::Metadata;
-use steps::{InternedModel, States};
+use metadata::OperationMetadata;
+use order_heuristic::OrderHeuristic;
+use transition_cache::{InternedModel, InternedStates};
 
 use super::{Budget, Outcome, Problem, Resource};
 use crate::model::Specification;
@@ -58,51 +58,60 @@ pub(crate) fn decide<S: Specification>(
     budget: &Budget,
     complete: bool,
 ) -> Outcome<S::State> {
-    let (metadata, operations) = Metadata::of(problem, !complete);
-    let mut states = States::new(problem, &operations);
+    let (metadata, operations) = OperationMetadata::of(problem, !complete);
+    let mut states = InternedStates::new(problem, &operations);
     let outcome = match complete {
         true => search::decide(&metadata, &mut states, None, budget),
-        false => decide_in_stages(&metadata, &mut states, budget),
+        false => decide_with_heuristics_first(&metadata, &mut states, budget),
     };
     outcome.map_states(|state| states.get(state))
 }
 
 /// Tries the heuristics that are usually fast, and then the exhaustive search. Each heuristic
 /// counts its own steps, so that the exhaustive search still gets the whole step limit.
-fn decide_in_stages(
-    metadata: &Metadata,
+fn decide_with_heuristics_first(
+    metadata: &OperationMetadata,
     states: &mut dyn InternedModel,
     budget: &Budget,
 ) -> Outcome<u32> {
     let new_budget = || budget.for_object(metadata.len());
-    let short =
-        || new_budget().capped(ATTEMPT_STEPS_PER_CALL * metadata.len() as u64 + ATTEMPT_STEPS);
-    let return_rank = |reached: &Option<u32>| reached.map(|op| metadata.ret(op));
-    let guide = Guide::new(metadata, states);
+    let short = || {
+        new_budget()
+            .capped(QUICK_SEARCH_STEPS_PER_OP * metadata.len() as u64 + QUICK_SEARCH_BASE_STEPS)
+    };
+    let return_position = |reached: &Option<u32>| reached.map(|op| metadata.ret(op));
+    let heuristic = OrderHeuristic::new(metadata, states);
     let mut furthest = None;
-    for guide in guide.iter().map(Some).chain([None]) {
-        let reached = match search::decide(metadata, states, guide, &short()) {
+    for heuristic in heuristic.iter().map(Some).chain([None]) {
+        let reached = match search::decide(metadata, states, heuristic, &short()) {
             Outcome::Exhausted { reached, .. } => reached,
             decided => return decided,
         };
-        if let Some(stuck) = reached.filter(|_| return_rank(&reached) > return_rank(&furthest)) {
-            if suffix::refutes(metadata, states, stuck, &short()) {
+        if let Some(stuck) =
+            reached.filter(|_| return_position(&reached) > return_position(&furthest))
+        {
+            if local_violation::proves_violation(metadata, states, stuck, &short()) {
                 return Outcome::Violation { stuck, states: Vec::new() };
             }
             furthest = reached;
         }
     }
-    if let Some(order) = repair::order(metadata, states, &new_budget()) {
+    if let Some(order) = order_repair::find_linearization(metadata, states, &new_budget()) {
         return Outcome::Linearizable(order);
     }
     if let Some(stuck) = furthest
-        && suffix::refutes(metadata, states, stuck, &new_budget().capped(SUFFIX_STEPS))
+        && local_violation::proves_violation(
+            metadata,
+            states,
+            stuck,
+            &new_budget().capped(LOCAL_VIOLATION_SEARCH_STEPS),
+        )
     {
         return Outcome::Violation { stuck, states: Vec::new() };
     }
     match search::decide(metadata, states, None, budget) {
         Outcome::Exhausted { resource, reached } => {
-            Outcome::Exhausted { resource, reached: max_by_key(reached, furthest, return_rank) }
+            Outcome::Exhausted { resource, reached: max_by_key(reached, furthest, return_position) }
         }
         decided => decided,
     }
@@ -120,19 +129,19 @@ pub(crate) struct Reachable<State> {
     pub(crate) order: Vec<u32>,
 }
 
-/// Returns the possible states just before the history position `rank`, each with the pending
+/// Returns the possible states just before the history position `position`, each with the pending
 /// operations that have taken effect. Only orders that linearize each operation as late as possible
 /// are considered. That loses nothing, because the other orders allow no further continuations.
 pub(crate) fn configurations<S: Specification>(
     problem: &Problem<'_, S>,
-    rank: u32,
+    position: u32,
     budget: &Budget,
 ) -> Result<Vec<Reachable<S::State>>, Resource> {
-    let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < rank)];
+    let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < position)];
     let problem = Problem { calls, ..*problem };
-    let (metadata, operations) = Metadata::of(&problem, false);
-    let mut states = States::new(&problem, &operations);
-    let ends = search::ends(&metadata, &mut states, rank, budget)?;
+    let (metadata, operations) = OperationMetadata::of(&problem, false);
+    let mut states = InternedStates::new(&problem, &operations);
+    let ends = search::configurations_before(&metadata, &mut states, position, budget)?;
     let resolve_state = |Reachable { state, effective, order }| Reachable {
         state: states.get(state),
         effective,
@@ -143,8 +152,8 @@ pub(crate) fn configurations<S: Specification>(
 
 /// Step limit of each quick search that runs before the exhaustive one: a base amount, plus an
 /// amount per operation.
-const ATTEMPT_STEPS: u64 = 1_000;
-const ATTEMPT_STEPS_PER_CALL: u64 = 10;
+const QUICK_SEARCH_BASE_STEPS: u64 = 1_000;
+const QUICK_SEARCH_STEPS_PER_OP: u64 = 10;
 /// Step limit for trying to prove a violation from only the operations since a recent overwrite.
 /// This is the last shortcut before the exhaustive search.
-const SUFFIX_STEPS: u64 = 2_000_000;
+const LOCAL_VIOLATION_SEARCH_STEPS: u64 = 2_000_000;

@@ -1,47 +1,47 @@
 //! The depth-first search for a linearization that works for any model.
 
 use super::Reachable;
-use super::guide::Guide;
-use super::memo::{Configuration, Inserted, Memo};
-use super::metadata::Metadata;
-use super::places::{ALL, Groups};
-use super::steps::{InternedModel, START, TransitionCache};
-use super::timeline::{Event, Timeline, Window, has, ones, set};
+use super::independence::{ALL_GROUPS, GroupSet};
+use super::memo::{InsertOutcome, MemoTable, SearchConfiguration};
+use super::metadata::OperationMetadata;
+use super::order_heuristic::OrderHeuristic;
+use super::timeline::{Event, PendingOperations, Timeline, is_bit_set, set_bit, set_bit_indices};
+use super::transition_cache::{InternedModel, START_STATE, TransitionCache};
 use crate::linearizability::Outcome;
-use crate::linearizability::budget::{Budget, Meter, Resource};
+use crate::linearizability::budget::{Budget, BudgetMeter, Resource};
 
 /// Checks whether the operations are linearizable. States in the result are interned IDs.
 pub(super) fn decide(
-    metadata: &Metadata,
+    metadata: &OperationMetadata,
     states: &mut dyn InternedModel,
-    guide: Option<&Guide>,
+    heuristic: Option<&OrderHeuristic>,
     budget: &Budget,
 ) -> Outcome<u32> {
     if budget.is_exhausted() {
         return Outcome::Exhausted { resource: budget.exhausted(), reached: None };
     }
-    let mut search = Search::new(metadata, states, budget);
-    search.guide = guide;
+    let mut search = DepthFirstSearch::new(metadata, states, budget);
+    search.heuristic = heuristic;
     match search.run() {
         Ok(true) => Outcome::Linearizable(search.order),
-        Ok(false) => search.violation(),
+        Ok(false) => search.violation_outcome(),
         Err(resource) => Outcome::Exhausted { resource, reached: search.furthest },
     }
 }
 
-/// Returns the possible states just before the history position `rank`, each with the pending
+/// Returns the possible states just before the history position `position`, each with the pending
 /// operations that have taken effect.
-pub(super) fn ends(
-    metadata: &Metadata,
+pub(super) fn configurations_before(
+    metadata: &OperationMetadata,
     states: &mut dyn InternedModel,
-    rank: u32,
+    position: u32,
     budget: &Budget,
 ) -> Result<Vec<Reachable<u32>>, Resource> {
     if budget.is_exhausted() {
         return Err(budget.exhausted());
     }
-    let mut search = Search::new(metadata, states, budget);
-    search.end = search.timeline.position_of(rank, metadata);
+    let mut search = DepthFirstSearch::new(metadata, states, budget);
+    search.end = search.timeline.position_of(position, metadata);
     search.collect = true;
     search.run()?;
     Ok(search.ends)
@@ -53,7 +53,7 @@ const NONE: u32 = u32::MAX;
 /// A stack frame of the depth-first search: a point at which it chooses which operation to
 /// linearize next.
 #[derive(Debug)]
-struct Frame {
+struct SearchFrame {
     /// Index of the event at which this frame branches: the completion of `returning`, which has
     /// not been linearized yet.
     at: u32,
@@ -65,40 +65,40 @@ struct Frame {
     /// that operation. Both are `NONE` if this is the first frame at this event.
     via: u32,
     before: u32,
-    /// Offset in `Search::candidates` at which this frame's untried operations start.
+    /// Offset in `DepthFirstSearch::candidates` at which this frame's untried operations start.
     candidates: u32,
-    stage: Stage,
+    stage: FrameStage,
     /// Index of this frame's entry in the memo table.
     entry: u32,
     /// Conflict set for backjumping: the groups of operations that have caused branches from this
     /// frame to fail.
-    blame: Groups,
+    blame: GroupSet,
     /// Whether one of this frame's branches was skipped because an earlier frame at the same event
     /// explores an equivalent one.
     is_pruned: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum FrameStage {
     /// Try the operation that is completing first, unless the order heuristic prefers another.
     Returning,
     /// The order heuristic's choice has been tried, but the operation that is completing has not.
-    Guided,
+    HeuristicTried,
     /// The other pending operations are next, but have not been pushed on the candidate stack yet.
     Unlisted,
     /// The remaining operations to try are on the candidate stack.
     Listed,
 }
 
-struct Search<'a> {
-    metadata: &'a Metadata,
-    guide: Option<&'a Guide>,
+struct DepthFirstSearch<'a> {
+    metadata: &'a OperationMetadata,
+    heuristic: Option<&'a OrderHeuristic>,
     timeline: Timeline,
-    window: Window,
+    window: PendingOperations,
     steps: TransitionCache<'a>,
-    memo: Memo,
-    meter: Meter<'a>,
-    frames: Vec<Frame>,
+    memo: MemoTable,
+    meter: BudgetMeter<'a>,
+    frames: Vec<SearchFrame>,
     /// One saved copy of `mask` per stack frame, concatenated, for backtracking.
     masks: Vec<u64>,
     candidates: Vec<u32>,
@@ -125,23 +125,27 @@ struct Search<'a> {
     last_positions: Vec<u32>,
 }
 
-impl<'a> Search<'a> {
-    fn new(metadata: &'a Metadata, states: &'a mut dyn InternedModel, budget: &'a Budget) -> Self {
+impl<'a> DepthFirstSearch<'a> {
+    fn new(
+        metadata: &'a OperationMetadata,
+        states: &'a mut dyn InternedModel,
+        budget: &'a Budget,
+    ) -> Self {
         let timeline = Timeline::new(metadata);
-        let words = timeline.words();
-        Search {
+        let words = timeline.bit_set_words();
+        DepthFirstSearch {
             metadata,
-            guide: None,
-            window: Window::new(&timeline),
+            heuristic: None,
+            window: PendingOperations::new(&timeline),
             steps: TransitionCache::new(metadata, states),
-            memo: Memo::new(words),
+            memo: MemoTable::new(words),
             meter: budget.meter(),
             frames: Vec::new(),
             masks: Vec::new(),
             candidates: Vec::new(),
             order: Vec::with_capacity(metadata.len()),
             mask: vec![0; words],
-            state: START,
+            state: START_STATE,
             furthest: None,
             furthest_at: 0,
             end: timeline.len(),
@@ -160,13 +164,13 @@ impl<'a> Search<'a> {
         // Reserve the memory that does not depend on the search: for each event, the event itself
         // and its share of the per-operation tables.
         self.meter.reserve(self.timeline.len() * size_of::<[u32; 5]>())?;
-        if self.advance(NONE, NONE)? {
+        if self.advance_to_branch_point(NONE, NONE)? {
             return Ok(true);
         }
         while !self.frames.is_empty() {
             self.meter.step()?;
             let Some(op) = self.next_candidate()? else {
-                self.pop();
+                self.pop_and_backjump();
                 continue;
             };
             if self.linearize(op)? {
@@ -179,41 +183,41 @@ impl<'a> Search<'a> {
     /// Advances over events until an operation completes that is not linearized yet, and pushes a
     /// frame there unless the memo table covers it. Returns `true` if the search has reached the
     /// last event and is done.
-    fn advance(&mut self, mut via: u32, before: u32) -> Result<bool, Resource> {
-        while self.window.at() < self.end {
-            match self.timeline.event(self.window.at()) {
+    fn advance_to_branch_point(&mut self, mut via: u32, before: u32) -> Result<bool, Resource> {
+        while self.window.event_index() < self.end {
+            match self.timeline.event(self.window.event_index()) {
                 Event::Call(op) => {
-                    self.window.forward(&self.timeline, self.metadata);
+                    self.window.advance_one_event(&self.timeline, self.metadata);
                     let slot = self.timeline.slot(op);
-                    if has(&self.window.reads, slot) {
-                        self.try_read(op)?;
+                    if is_bit_set(&self.window.reads, slot) {
+                        self.try_linearize_read(op)?;
                     }
                 }
                 Event::Return(op) => {
                     let slot = self.timeline.slot(op);
-                    if !has(&self.mask, slot) {
+                    if !is_bit_set(&self.mask, slot) {
                         self.push_frame(op, via, before)?;
                         return Ok(false);
                     }
-                    set(&mut self.mask, slot, false);
-                    self.window.forward(&self.timeline, self.metadata);
+                    set_bit(&mut self.mask, slot, false);
+                    self.window.advance_one_event(&self.timeline, self.metadata);
                 }
             }
             via = NONE;
         }
         if self.collect {
-            self.collect_end();
+            self.record_final_configuration();
         }
         Ok(!self.collect)
     }
 
     /// Adds the current state and its linearized pending operations to `ends`, unless they are
     /// already there.
-    fn collect_end(&mut self) {
+    fn record_final_configuration(&mut self) {
         let mut effective = Vec::new();
         for (word, &mask) in self.mask.iter().enumerate() {
-            let slots = ones(mask & !self.window.crashed[word], word);
-            effective.extend(slots.map(|slot| self.window.owner(slot)));
+            let slots = set_bit_indices(mask & !self.window.indeterminate[word], word);
+            effective.extend(slots.map(|slot| self.window.operation_in_slot(slot)));
         }
         effective.sort_unstable();
         let is_known = |end: &Reachable<u32>| end.state == self.state && end.effective == effective;
@@ -224,10 +228,10 @@ impl<'a> Search<'a> {
 
     /// Linearizes the pending read `op` if it matches the current state, and returns whether it
     /// did.
-    fn try_read(&mut self, op: u32) -> Result<bool, Resource> {
+    fn try_linearize_read(&mut self, op: u32) -> Result<bool, Resource> {
         let is_match = self.steps.step(self.state, op, &mut self.meter)?.is_some();
         if is_match {
-            set(&mut self.mask, self.timeline.slot(op), true);
+            set_bit(&mut self.mask, self.timeline.slot(op), true);
             self.order.push(op);
         }
         Ok(is_match)
@@ -236,18 +240,18 @@ impl<'a> Search<'a> {
     /// Pushes a stack frame at the completion of `returning`, which is not linearized yet. Does
     /// nothing if the memo table shows that this search configuration was already explored.
     fn push_frame(&mut self, returning: u32, via: u32, before: u32) -> Result<(), Resource> {
-        let at = self.window.at() as u32;
-        let [exact, good] = &mut self.scratch;
+        let at = self.window.event_index() as u32;
+        let [applied_updates, slack] = &mut self.scratch;
         for word in 0..self.mask.len() {
-            let (mask, crashed) = (self.mask[word], self.window.crashed[word]);
+            let (mask, indeterminate) = (self.mask[word], self.window.indeterminate[word]);
             let reads = self.window.reads[word];
-            exact[word] = mask & !crashed & !reads;
-            good[word] = mask & reads | !mask & crashed;
+            applied_updates[word] = mask & !indeterminate & !reads;
+            slack[word] = mask & reads | !mask & indeterminate;
         }
-        let configuration = Configuration { at, state: self.state, exact, good };
+        let configuration = SearchConfiguration { at, state: self.state, applied_updates, slack };
         let entry = match self.memo.insert(&configuration, &mut self.meter)? {
-            Inserted::New(entry) => entry,
-            Inserted::Known(blame) => {
+            InsertOutcome::New(entry) => entry,
+            InsertOutcome::Known(blame) => {
                 if let Some(frame) = self.frames.last_mut() {
                     frame.blame |= blame;
                 }
@@ -257,19 +261,19 @@ impl<'a> Search<'a> {
         if self.furthest.is_none() || self.furthest_at < at {
             (self.furthest, self.furthest_at) = (Some(returning), at);
         }
-        if self.is_past(returning) {
-            self.memo.blame(entry, ALL);
+        if self.is_dead_end(returning) {
+            self.memo.add_to_conflict_set(entry, ALL_GROUPS);
             if let Some(frame) = self.frames.last_mut() {
-                frame.blame = ALL;
+                frame.blame = ALL_GROUPS;
             }
             return Ok(());
         }
         if self.frames.len() == self.frames.capacity() {
-            let frame = size_of::<Frame>() + self.mask.len() * size_of::<u64>();
+            let frame = size_of::<SearchFrame>() + self.mask.len() * size_of::<u64>();
             self.meter.reserve(self.frames.len().max(16) * frame)?;
         }
         self.masks.extend_from_slice(&self.mask);
-        self.frames.push(Frame {
+        self.frames.push(SearchFrame {
             at,
             returning,
             state: self.state,
@@ -277,9 +281,9 @@ impl<'a> Search<'a> {
             via,
             before,
             candidates: self.candidates.len() as u32,
-            stage: Stage::Returning,
+            stage: FrameStage::Returning,
             entry,
-            blame: self.group(returning),
+            blame: self.dependency_group(returning),
             is_pruned: false,
         });
         Ok(())
@@ -287,33 +291,32 @@ impl<'a> Search<'a> {
 
     /// Returns `true` if the operation `returning` is impossible in the current state and in every
     /// state reachable from it. Always `false` if pruning is off.
-    fn is_past(&self, returning: u32) -> bool {
-        self.metadata.prune && self.steps.is_past(self.state, returning)
+    fn is_dead_end(&self, returning: u32) -> bool {
+        self.metadata.prune && self.steps.is_dead_end(self.state, returning)
     }
 
     /// Returns the group of dependent operations that `op` belongs to, or all groups if the model
     /// does not report dependencies.
-    fn group(&self, op: u32) -> Groups {
-        self.metadata.places.as_ref().map_or(ALL, |places| places.group(op))
+    fn dependency_group(&self, op: u32) -> GroupSet {
+        self.metadata.places.as_ref().map_or(ALL_GROUPS, |places| places.dependency_group(op))
     }
 
     /// Pops the top frame after all its branches failed, and backjumps over the frames whose
     /// choices could not have caused that failure.
-    fn pop(&mut self) {
+    fn pop_and_backjump(&mut self) {
         let Some(mut last) = self.frames.pop() else { return };
         let blame = last.blame;
         loop {
             // If a branch was pruned, the conflict set is incomplete, so the memo entry must
             // conservatively list every group of operations.
-            self.memo.blame(last.entry, if last.is_pruned { ALL } else { blame });
+            self.memo
+                .add_to_conflict_set(last.entry, if last.is_pruned { ALL_GROUPS } else { blame });
             self.candidates.truncate(last.candidates as usize);
             match self.frames.last_mut() {
                 Some(frame)
-                    if self
-                        .metadata
-                        .places
-                        .as_ref()
-                        .is_some_and(|places| places.group(frame.returning) & blame == 0) => {}
+                    if self.metadata.places.as_ref().is_some_and(|places| {
+                        places.dependency_group(frame.returning) & blame == 0
+                    }) => {}
                 Some(frame) => {
                     frame.blame |= blame;
                     break;
@@ -321,7 +324,7 @@ impl<'a> Search<'a> {
                 None => break,
             }
             match self.frames.pop() {
-                Some(frame) => last = Frame { is_pruned: false, ..frame },
+                Some(frame) => last = SearchFrame { is_pruned: false, ..frame },
                 None => break,
             }
         }
@@ -332,32 +335,32 @@ impl<'a> Search<'a> {
     fn next_candidate(&mut self) -> Result<Option<u32>, Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(None) };
         let op = frame.returning;
-        if frame.stage == Stage::Guided {
-            self.restore();
-            self.list_candidates(true)?;
-        } else if frame.stage == Stage::Returning {
-            if let Some(first) = self.guided(op)?.filter(|&first| first != op) {
-                self.set_stage(Stage::Guided);
+        if frame.stage == FrameStage::HeuristicTried {
+            self.backtrack_to_top_frame();
+            self.push_candidates(true)?;
+        } else if frame.stage == FrameStage::Returning {
+            if let Some(first) = self.heuristic_choice(op)?.filter(|&first| first != op) {
+                self.set_stage(FrameStage::HeuristicTried);
                 return Ok(Some(first));
             }
-            self.set_stage(Stage::Unlisted);
-            if self.had_predecessor(op) || self.hides_state(op)? {
-                self.restore();
-                self.list_candidates(true)?;
-            } else if self.should_try_returning(op)? {
+            self.set_stage(FrameStage::Unlisted);
+            if self.was_preceded_on_last_attempt(op) || self.makes_state_unobservable(op)? {
+                self.backtrack_to_top_frame();
+                self.push_candidates(true)?;
+            } else if self.should_try_completing_op(op)? {
                 return Ok(Some(op));
             }
         }
-        if self.frames.last().is_some_and(|frame| frame.stage == Stage::Unlisted) {
-            self.restore();
-            self.list_candidates(false)?;
+        if self.frames.last().is_some_and(|frame| frame.stage == FrameStage::Unlisted) {
+            self.backtrack_to_top_frame();
+            self.push_candidates(false)?;
         }
         let Some(frame) = self.frames.last() else { return Ok(None) };
         let listed = self.candidates.len() > frame.candidates as usize;
         Ok(listed.then(|| self.candidates.pop()).flatten())
     }
 
-    fn set_stage(&mut self, stage: Stage) {
+    fn set_stage(&mut self, stage: FrameStage) {
         if let Some(frame) = self.frames.last_mut() {
             frame.stage = stage;
         }
@@ -365,27 +368,31 @@ impl<'a> Search<'a> {
 
     /// Returns the pending operation that the order heuristic would linearize next, or `None` if
     /// the search runs without the heuristic.
-    fn guided(&mut self, returning: u32) -> Result<Option<u32>, Resource> {
-        let Some(guide) = self.guide else { return Ok(None) };
+    fn heuristic_choice(&mut self, returning: u32) -> Result<Option<u32>, Resource> {
+        let Some(heuristic) = self.heuristic else { return Ok(None) };
         self.open.clear();
         for word in 0..self.mask.len() {
             let open = self.window.pending[word] & !self.window.reads[word] & !self.mask[word];
-            self.open.extend(ones(open, word).map(|slot| self.window.owner(slot)));
+            self.open.extend(
+                set_bit_indices(open, word).map(|slot| self.window.operation_in_slot(slot)),
+            );
         }
         let step = &mut |state, op| self.steps.step(state, op, &mut self.meter);
-        guide.choose(self.metadata, returning, &self.open, self.state, step).map(Some)
+        heuristic
+            .choose_next_operation(self.metadata, returning, &self.open, self.state, step)
+            .map(Some)
     }
 
     /// Returns the likely position of `op` in the linearization, for sorting candidates.
-    fn position(&self, op: u32) -> u32 {
-        match self.guide {
-            Some(guide) => guide.rank(op),
+    fn likely_position(&self, op: u32) -> u32 {
+        match self.heuristic {
+            Some(heuristic) => heuristic.likely_position(op),
             None => self.last_positions.get(op as usize).copied().unwrap_or(NONE),
         }
     }
 
     /// Backtracks to the top frame: restores its event index, state and linearized operations.
-    fn restore(&mut self) {
+    fn backtrack_to_top_frame(&mut self) {
         if let Some(frame) = self.frames.last() {
             self.window.rewind(frame.at as usize, &self.timeline, self.metadata);
             self.state = frame.state;
@@ -397,17 +404,17 @@ impl<'a> Search<'a> {
 
     /// Returns `true` if `op`, the operation that is completing, is possible in the top frame's
     /// state, and no other branch explores an equivalent order.
-    fn should_try_returning(&mut self, op: u32) -> Result<bool, Resource> {
+    fn should_try_completing_op(&mut self, op: u32) -> Result<bool, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(false) };
         let (state, via, before) = (frame.state, frame.via, frame.before);
         let Some(after) = self.steps.step(state, op, &mut self.meter)? else { return Ok(false) };
         // With the order heuristic, follow its order even if another branch explores an equivalent
         // one.
-        if via == NONE || self.guide.is_some() {
+        if via == NONE || self.heuristic.is_some() {
             return Ok(true);
         }
         let Some(without) = self.steps.step(before, op, &mut self.meter)? else { return Ok(true) };
-        let is_redundant = self.metadata.is_crashed(via) && without == after;
+        let is_redundant = self.metadata.is_indeterminate(via) && without == after;
         let is_covered =
             is_redundant || self.steps.step(without, via, &mut self.meter)? == Some(after);
         if is_covered {
@@ -428,24 +435,25 @@ impl<'a> Search<'a> {
     /// sort criteria are, in order: likely position in the linearization, how little of the state
     /// becomes unobservable, whether the completing operation is possible afterwards, and
     /// completion time. The completing operation itself is included if `with_returning` is set.
-    fn list_candidates(&mut self, with_returning: bool) -> Result<(), Resource> {
+    fn push_candidates(&mut self, with_returning: bool) -> Result<(), Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(()) };
-        frame.stage = Stage::Listed;
+        frame.stage = FrameStage::Listed;
         let (state, returning) = (frame.state, frame.returning);
         let mut ranked = Vec::new();
-        if with_returning && self.should_try_returning(returning)? {
+        if with_returning && self.should_try_completing_op(returning)? {
             let lost = self.unobservable_after(state, returning)?;
-            let position = if self.guide.is_some() { 0 } else { self.position(returning) };
+            let position =
+                if self.heuristic.is_some() { 0 } else { self.likely_position(returning) };
             ranked.push((position, lost, false, 0, returning));
         }
         let returning_class = self.metadata.class(returning);
-        for (class, ret, op, after) in self.possible()? {
+        for (class, ret, op, after) in self.possible_pending_ops()? {
             // Skip operations that are equal to the completing one. They are interchangeable with
             // it, and it has the earliest deadline.
             if class != returning_class {
                 let follows = self.steps.step(after, returning, &mut self.meter)?.is_some();
-                let lost = self.steps.lost(after);
-                ranked.push((self.position(op), lost, !follows, ret, op));
+                let lost = self.steps.unobservable_amount(after);
+                ranked.push((self.likely_position(op), lost, !follows, ret, op));
             }
         }
         ranked.sort_unstable();
@@ -457,23 +465,23 @@ impl<'a> Search<'a> {
     /// possible in the top frame's state and not independent of it. Each is `(class, completion,
     /// operation, next state)`. Of equal operations, only the first to complete is kept or, if all
     /// are indeterminate, the first invoked.
-    fn possible(&mut self) -> Result<Vec<(u32, u32, u32, u32)>, Resource> {
+    fn possible_pending_ops(&mut self) -> Result<Vec<(u32, u32, u32, u32)>, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(Vec::new()) };
         let (state, returning) = (frame.state, frame.returning);
         let (via, before) = (frame.via, frame.before);
         let mut possible = Vec::new();
         let related = match &self.metadata.places {
-            Some(places) => places.related(returning, &self.window, &self.mask),
+            Some(places) => places.dependent_pending_ops(returning, &self.window, &self.mask),
             None => self.window.pending.clone(),
         };
         for (word, related) in related.into_iter().enumerate() {
             let open = related & !self.window.reads[word] & !self.mask[word];
-            for slot in ones(open, word) {
+            for slot in set_bit_indices(open, word) {
                 self.meter.step()?;
-                let op = self.window.owner(slot);
+                let op = self.window.operation_in_slot(slot);
                 let Some(after) = self.steps.step(state, op, &mut self.meter)? else { continue };
                 let is_redundant = via != NONE
-                    && self.metadata.is_crashed(via)
+                    && self.metadata.is_indeterminate(via)
                     && self.steps.step(before, op, &mut self.meter)? == Some(after);
                 if is_redundant {
                     self.mark_pruned();
@@ -493,55 +501,59 @@ impl<'a> Search<'a> {
     /// itself.
     fn unobservable_after(&mut self, state: u32, op: u32) -> Result<usize, Resource> {
         let after = self.steps.step(state, op, &mut self.meter)?.unwrap_or(state);
-        Ok(self.steps.lost(after))
+        Ok(self.steps.unobservable_amount(after))
     }
 
     /// Returns `true` if `op` would increase the part of the state that no operation can observe.
     /// That suggests a wrong choice, so other operations should be tried first.
-    fn hides_state(&mut self, op: u32) -> Result<bool, Resource> {
-        let lost = self.steps.lost(self.state);
+    fn makes_state_unobservable(&mut self, op: u32) -> Result<bool, Resource> {
+        let lost = self.steps.unobservable_amount(self.state);
         Ok(self.unobservable_after(self.state, op)? > lost)
     }
 
     /// Returns `true` if, on the previous attempt, a pending operation that is not independent of
     /// `returning` was linearized before it. Backjumping also undoes choices that did not cause the
     /// failure, and the search should make those choices again.
-    fn had_predecessor(&self, returning: u32) -> bool {
+    fn was_preceded_on_last_attempt(&self, returning: u32) -> bool {
         let Some(places) = &self.metadata.places else { return false };
-        let related = places.related(returning, &self.window, &self.mask);
+        let related = places.dependent_pending_ops(returning, &self.window, &self.mask);
         let limit = self.last_positions[returning as usize];
         let mut slots = related
             .into_iter()
             .enumerate()
-            .flat_map(|(word, slots)| ones(slots & !self.window.reads[word], word));
-        slots.any(|slot| self.last_positions[self.window.owner(slot) as usize] < limit)
+            .flat_map(|(word, slots)| set_bit_indices(slots & !self.window.reads[word], word));
+        slots.any(|slot| self.last_positions[self.window.operation_in_slot(slot) as usize] < limit)
     }
 
     /// Backtracks to the top frame, linearizes `op`, and advances to the next branch point. Returns
     /// `true` if the search is done.
     fn linearize(&mut self, op: u32) -> Result<bool, Resource> {
-        self.restore();
+        self.backtrack_to_top_frame();
         let before = self.state;
         let Some(after) = self.steps.step(before, op, &mut self.meter)? else { return Ok(false) };
         self.state = after;
-        set(&mut self.mask, self.timeline.slot(op), true);
+        set_bit(&mut self.mask, self.timeline.slot(op), true);
         if self.metadata.places.is_some() {
             self.last_positions[op as usize] = self.order.len() as u32;
         }
         self.order.push(op);
         let mut satisfied_read = false;
         for word in 0..self.mask.len() {
-            for slot in ones(self.window.reads[word] & !self.mask[word], word) {
-                satisfied_read |= self.try_read(self.window.owner(slot))?;
+            for slot in set_bit_indices(self.window.reads[word] & !self.mask[word], word) {
+                satisfied_read |= self.try_linearize_read(self.window.operation_in_slot(slot))?;
             }
         }
         // The next frame prunes by testing whether `op` could be dropped or deferred. That is
         // unsound if a read has just observed `op`, so do not pass `op` on in that case.
-        if satisfied_read { self.advance(NONE, NONE) } else { self.advance(op, before) }
+        if satisfied_read {
+            self.advance_to_branch_point(NONE, NONE)
+        } else {
+            self.advance_to_branch_point(op, before)
+        }
     }
 
     /// Returns the outcome of a search in which every branch failed.
-    fn violation(&self) -> Outcome<u32> {
+    fn violation_outcome(&self) -> Outcome<u32> {
         let Some(stuck) = self.furthest else { return Outcome::Linearizable(Vec::new()) };
         Outcome::Violation { stuck, states: self.memo.states_at(self.furthest_at) }
     }

@@ -27,7 +27,7 @@ enum Op {
     Get,
     Take,
     /// An append that the model wrongly declares to be an overwrite.
-    FalsePut(u32),
+    FakeOverwrite(u32),
 }
 
 impl List {
@@ -35,7 +35,7 @@ impl List {
         let (first, rest) = self.0.split_at(self.0.len().min(1));
         match op {
             Op::Put(value) => (List(vec![value]), vec![]),
-            Op::Append(value) | Op::FalsePut(value) => {
+            Op::Append(value) | Op::FakeOverwrite(value) => {
                 (List([first, rest, &[value]].concat()), vec![])
             }
             Op::Get => (self.clone(), self.0.clone()),
@@ -58,20 +58,21 @@ impl SequentialModel for List {
     }
 
     fn overwrites(op: &Op) -> bool {
-        matches!(op, Op::Put(_) | Op::FalsePut(_))
+        matches!(op, Op::Put(_) | Op::FakeOverwrite(_))
     }
 }
 
-type Mix = [fn(u32) -> Op];
+type OperationMix = [fn(u32) -> Op];
 
-const LIST: &Mix = &[Op::Put, Op::Append, Op::Append, Op::Append, |_| Op::Get];
-const QUEUE: &Mix = &[Op::Append, |_| Op::Take];
-const BOTH: &Mix = &[Op::Put, Op::Append, Op::Append, |_| Op::Get, |_| Op::Get, |_| Op::Take];
+const LIST_OPS: &OperationMix = &[Op::Put, Op::Append, Op::Append, Op::Append, |_| Op::Get];
+const QUEUE_OPS: &OperationMix = &[Op::Append, |_| Op::Take];
+const LIST_AND_QUEUE_OPS: &OperationMix =
+    &[Op::Put, Op::Append, Op::Append, |_| Op::Get, |_| Op::Get, |_| Op::Take];
 
 /// Operations with their results, if known, in the order in which they take effect.
-type Run = Vec<(Op, Option<Vec<u32>>)>;
+type SequentialExecution = Vec<(Op, Option<Vec<u32>>)>;
 
-fn run(mix: &Mix, count: u32, rng: &mut ChaCha8Rng) -> Run {
+fn random_execution(mix: &OperationMix, count: u32, rng: &mut ChaCha8Rng) -> SequentialExecution {
     let mut list = List::default();
     let apply = |value| {
         let op = mix.choose(rng).expect("an operation")(value);
@@ -84,8 +85,8 @@ fn run(mix: &Mix, count: u32, rng: &mut ChaCha8Rng) -> Run {
 
 /// Records the sequential execution `run` as a concurrent history, with about `overlap` operations
 /// pending at a time. Also returns the ID of each operation.
-fn record(
-    run: &Run,
+fn record_concurrently(
+    run: &SequentialExecution,
     overlap: usize,
     rng: &mut ChaCha8Rng,
 ) -> (TypedHistory<Op, Vec<u32>>, Vec<OpId>) {
@@ -115,7 +116,7 @@ fn record(
 /// indeterminate, and often one result is wrong.
 fn short_history(seed: u64) -> TypedHistory<Op, Vec<u32>> {
     let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-    let mut run = run(BOTH, brute::LIMIT as u32, rng);
+    let mut run = random_execution(LIST_AND_QUEUE_OPS, brute::LIMIT as u32, rng);
     for (op, ret) in &mut run {
         if rng.random_bool(0.1) {
             *ret = None;
@@ -123,7 +124,7 @@ fn short_history(seed: u64) -> TypedHistory<Op, Vec<u32>> {
             *ret = Some((0..rng.random_range(0..3)).map(|_| rng.random_range(0..7)).collect());
         }
     }
-    record(&run, rng.random_range(1..4), rng).0
+    record_concurrently(&run, rng.random_range(1..4), rng).0
 }
 
 #[test]
@@ -134,11 +135,11 @@ fn search_with_the_order_heuristic_agrees_with_brute_force() {
         for part in history.parts(&List::default(), true, &Arc::default()) {
             let (specification, calls) = (&part.specification, &part.calls[..]);
             let problem = Problem { specification, start: &specification.init(), calls };
-            let (metadata, operations) = Metadata::of(&problem, true);
-            let states = &mut States::new(&problem, &operations);
-            let Some(guide) = Guide::new(&metadata, states) else { continue };
+            let (metadata, operations) = OperationMetadata::of(&problem, true);
+            let states = &mut InternedStates::new(&problem, &operations);
+            let Some(heuristic) = OrderHeuristic::new(&metadata, states) else { continue };
             let budget = &Budget::unlimited();
-            match search::decide(&metadata, states, Some(&guide), budget) {
+            match search::decide(&metadata, states, Some(&heuristic), budget) {
                 Outcome::Linearizable(order) => {
                     let order = order.iter().map(|&op| calls[op as usize].id).collect();
                     let certified = history.certify(&List::default(), &Witness { order });
@@ -166,19 +167,22 @@ fn search_with_the_order_heuristic_agrees_with_brute_force() {
 
 /// Visitor that tries to prove a violation at each operation from a recent overwrite. It confirms
 /// each proof by brute force, and counts the proofs.
-struct Refutations(u64);
+struct CheckLocalViolations(u64);
 
-impl Visitor for Refutations {
+impl Visitor for CheckLocalViolations {
     type Output = usize;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
         let mut count = 0;
         for Part { specification, calls, .. } in &parts {
             let problem = Problem { specification, start: &specification.init(), calls };
-            let (metadata, operations) = Metadata::of(&problem, true);
-            let states = &mut States::new(&problem, &operations);
-            let mut completed = (0..metadata.len() as u32).filter(|&op| !metadata.is_crashed(op));
-            if completed.any(|op| suffix::refutes(&metadata, states, op, &Budget::unlimited())) {
+            let (metadata, operations) = OperationMetadata::of(&problem, true);
+            let states = &mut InternedStates::new(&problem, &operations);
+            let mut completed =
+                (0..metadata.len() as u32).filter(|&op| !metadata.is_indeterminate(op));
+            if completed.any(|op| {
+                local_violation::proves_violation(&metadata, states, op, &Budget::unlimited())
+            }) {
                 let verdict = brute::linearizable(specification, calls);
                 assert_eq!(verdict, Some(false), "seed {}: {specification:?} {calls:#?}", self.0);
                 count += 1;
@@ -193,9 +197,9 @@ fn local_violation_proofs_are_sound_for_custom_models() {
     let (mut lists, mut random) = (0, 0);
     for seed in 0..cases(6_000) {
         let parts = short_history(seed).parts(&List::default(), true, &Arc::default());
-        lists += Refutations(seed).visit(parts);
+        lists += CheckLocalViolations(seed).visit(parts);
         let (start, history) = machines::draw(seed);
-        random += Refutations(seed).visit(history.parts(&start, false, &Arc::default()));
+        random += CheckLocalViolations(seed).visit(history.parts(&start, false, &Arc::default()));
     }
     assert!(lists > 30 && random > 0, "{lists} lists and {random} random models were refuted");
 }
@@ -207,12 +211,12 @@ fn local_violation_proofs_are_sound_for_built_in_models() {
         for workload in WORKLOADS {
             let (history, mut rng) = history(workload, seed, brute::LIMIT);
             let model: Model = workload.model(&mut rng).parse().expect("a model");
-            count += model.decode(&history, Refutations(seed)).expect("decodes");
+            count += model.decode(&history, CheckLocalViolations(seed)).expect("decodes");
         }
         for of in STRUCTURES {
             let (history, name) = structure(of, seed, brute::LIMIT);
             let model: Model = name.parse().expect("a model");
-            count += model.decode(&history, Refutations(seed)).expect("decodes");
+            count += model.decode(&history, CheckLocalViolations(seed)).expect("decodes");
         }
     }
     assert!(count > 50, "only {count} histories were refuted");
@@ -220,11 +224,11 @@ fn local_violation_proofs_are_sound_for_built_in_models() {
 
 #[test]
 fn lists_and_queues_are_checked_in_a_few_search_steps_per_operation() {
-    for (seed, mix, unknown) in [(1, LIST, 0.0), (2, QUEUE, 0.0), (3, LIST, 0.02)] {
+    for (seed, mix, unknown) in [(1, LIST_OPS, 0.0), (2, QUEUE_OPS, 0.0), (3, LIST_OPS, 0.02)] {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let mut run = run(mix, 2_000, rng);
+        let mut run = random_execution(mix, 2_000, rng);
         run.iter_mut().filter(|_| rng.random_bool(unknown)).for_each(|(_, ret)| *ret = None);
-        let (history, _) = record(&run, 12, rng);
+        let (history, _) = record_concurrently(&run, 12, rng);
         // With a limit of zero, the search gets only its fixed allowance of ten steps per
         // operation.
         let options = Options { limit: Limit::Steps(0), ..Options::default() };
@@ -237,12 +241,12 @@ fn lists_and_queues_are_checked_in_a_few_search_steps_per_operation() {
 #[test]
 fn a_late_violation_is_proved_and_minimised_from_a_recent_overwrite() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    let mut run = run(LIST, 2_000, rng);
+    let mut run = random_execution(LIST_OPS, 2_000, rng);
     // Repeat the history's first read at the end, after enough puts to make its result stale in any
     // order.
     let stale = run.iter().find(|(op, _)| *op == Op::Get).expect("a read").clone();
     run.extend((2_000..2_008).map(|value| (Op::Put(value), Some(vec![]))).chain([stale]));
-    let (history, ids) = record(&run, 4, rng);
+    let (history, ids) = record_concurrently(&run, 4, rng);
     let (limit, explanation_limit) = (Limit::Steps(0), Limit::Steps(40_000));
     let options = Options { limit, explanation_limit, ..Options::default() };
     let verdict = history.check(&List::default(), &options);
@@ -254,20 +258,20 @@ fn a_late_violation_is_proved_and_minimised_from_a_recent_overwrite() {
 #[test]
 fn an_undecided_check_reports_how_far_the_heuristic_search_got() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    let mut run = run(QUEUE, 400, rng);
+    let mut run = random_execution(QUEUE_OPS, 400, rng);
     run.extend((400..420).map(|value| (Op::Append(value), Some(vec![]))));
     run.push((Op::Take, Some(vec![999])));
     let options = Options { limit: Limit::Steps(0), ..Options::default() };
-    let verdict = record(&run, 4, rng).0.check(&List::default(), &options);
+    let verdict = record_concurrently(&run, 4, rng).0.check(&List::default(), &options);
     let Verdict::Unknown(bound) = verdict else { panic!("{verdict:?}") };
     assert_eq!(bound.reached, run.len());
 }
 
 #[test]
-#[should_panic(expected = "the model says that FalsePut(2) overwrites the state")]
+#[should_panic(expected = "the model says that FakeOverwrite(2) overwrites the state")]
 fn a_model_that_wrongly_declares_an_overwrite_panics() {
     let recorder = Recorder::new();
     recorder.client(0).invoke(Op::Append(1)).ok(vec![]);
-    recorder.client(0).invoke(Op::FalsePut(2)).ok(vec![]);
+    recorder.client(0).invoke(Op::FakeOverwrite(2)).ok(vec![]);
     recorder.history().check(&List::default(), &Options::default());
 }

@@ -7,7 +7,7 @@ use crate::model::RegisterOperation;
 
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Action {
+pub(super) enum RegisterAction {
     /// An operation that is valid for every value, and changes nothing.
     Nothing,
     /// A read that returned this value.
@@ -20,71 +20,73 @@ pub(super) enum Action {
     Cas(u32, u32),
 }
 
-impl Action {
+impl RegisterAction {
     /// Returns `true` if the operation is valid when the register holds `value`, and leaves the
     /// register unchanged: a read or a write of that value, or a failed compare-and-set that
     /// expected another one.
     pub(super) fn is_satisfied_by(self, value: u32) -> bool {
         match self {
-            Action::Nothing => true,
-            Action::Read(own) | Action::Write(own) => own == value,
-            Action::Mismatch(other) => other != value,
-            Action::Cas(..) => false,
+            RegisterAction::Nothing => true,
+            RegisterAction::Read(own) | RegisterAction::Write(own) => own == value,
+            RegisterAction::Mismatch(other) => other != value,
+            RegisterAction::Cas(..) => false,
         }
     }
 
     /// Returns the register's new value if this write or compare-and-set is applied to `value`.
     /// Returns `None` if the compare-and-set does not match, or if the operation does not write.
-    pub(super) fn apply(self, value: u32) -> Option<u32> {
+    pub(super) fn apply_to_value(self, value: u32) -> Option<u32> {
         match self {
-            Action::Write(new) => Some(new),
-            Action::Cas(expected, new) => (expected == value).then_some(new),
-            Action::Nothing | Action::Read(_) | Action::Mismatch(_) => None,
+            RegisterAction::Write(new) => Some(new),
+            RegisterAction::Cas(expected, new) => (expected == value).then_some(new),
+            RegisterAction::Nothing | RegisterAction::Read(_) | RegisterAction::Mismatch(_) => None,
         }
     }
 
     /// Returns the value that the operation writes, if it is a write or a successful
     /// compare-and-set.
-    pub(super) fn produces(self) -> Option<u32> {
+    pub(super) fn written_value(self) -> Option<u32> {
         match self {
-            Action::Write(new) | Action::Cas(_, new) => Some(new),
-            Action::Nothing | Action::Read(_) | Action::Mismatch(_) => None,
+            RegisterAction::Write(new) | RegisterAction::Cas(_, new) => Some(new),
+            RegisterAction::Nothing | RegisterAction::Read(_) | RegisterAction::Mismatch(_) => None,
         }
     }
 
     /// Returns the values that the operation refers to.
-    pub(super) fn mentions(self) -> [Option<u32>; 2] {
+    pub(super) fn mentioned_values(self) -> [Option<u32>; 2] {
         match self {
-            Action::Nothing => [None, None],
-            Action::Read(value) | Action::Mismatch(value) | Action::Write(value) => {
-                [Some(value), None]
-            }
-            Action::Cas(expected, new) => [Some(expected), Some(new)],
+            RegisterAction::Nothing => [None, None],
+            RegisterAction::Read(value)
+            | RegisterAction::Mismatch(value)
+            | RegisterAction::Write(value) => [Some(value), None],
+            RegisterAction::Cas(expected, new) => [Some(expected), Some(new)],
         }
     }
 
     /// Returns the value that the register must hold, if the operation requires a specific one.
-    pub(super) fn needs(self) -> Option<u32> {
+    pub(super) fn required_value(self) -> Option<u32> {
         match self {
-            Action::Read(value) | Action::Cas(value, _) => Some(value),
-            Action::Nothing | Action::Mismatch(_) | Action::Write(_) => None,
+            RegisterAction::Read(value) | RegisterAction::Cas(value, _) => Some(value),
+            RegisterAction::Nothing | RegisterAction::Mismatch(_) | RegisterAction::Write(_) => {
+                None
+            }
         }
     }
 
     /// Returns `true` if the operation is valid when the register holds `value`.
     pub(super) fn is_possible_at(self, value: u32) -> bool {
-        self.is_satisfied_by(value) || self.apply(value).is_some()
+        self.is_satisfied_by(value) || self.apply_to_value(value).is_some()
     }
 }
 
 /// Numbers the values of one register consecutively from 0.
 #[derive(Debug, Default)]
-pub(super) struct Values {
+pub(super) struct ValueNumbering {
     numbers: FxHashMap<ValueId, u32>,
 }
 
-impl Values {
-    pub(super) fn number(&mut self, value: ValueId) -> u32 {
+impl ValueNumbering {
+    pub(super) fn value_number(&mut self, value: ValueId) -> u32 {
         let next = self.numbers.len() as u32;
         *self.numbers.entry(value).or_insert(next)
     }
@@ -95,17 +97,19 @@ impl Values {
 
     /// Converts an operation to use the consecutive value numbers. A compare-and-set that writes
     /// its expected value becomes a read.
-    pub(super) fn action(&mut self, operation: RegisterOperation) -> Action {
+    pub(super) fn to_action(&mut self, operation: RegisterOperation) -> RegisterAction {
         match operation {
-            RegisterOperation::ReadUnknown => Action::Nothing,
-            RegisterOperation::Read(value) => Action::Read(self.number(value)),
-            RegisterOperation::CasMismatch(value) => Action::Mismatch(self.number(value)),
-            RegisterOperation::Write(value) => Action::Write(self.number(value)),
+            RegisterOperation::ReadUnknown => RegisterAction::Nothing,
+            RegisterOperation::Read(value) => RegisterAction::Read(self.value_number(value)),
+            RegisterOperation::CasMismatch(value) => {
+                RegisterAction::Mismatch(self.value_number(value))
+            }
+            RegisterOperation::Write(value) => RegisterAction::Write(self.value_number(value)),
             RegisterOperation::Cas(expected, new) if expected == new => {
-                Action::Read(self.number(expected))
+                RegisterAction::Read(self.value_number(expected))
             }
             RegisterOperation::Cas(expected, new) => {
-                Action::Cas(self.number(expected), self.number(new))
+                RegisterAction::Cas(self.value_number(expected), self.value_number(new))
             }
         }
     }

@@ -24,24 +24,24 @@
 //! The rest of the order is derived once the search succeeds ([`full_order`]).
 
 mod action;
-mod antichain;
+mod dominance_memo;
 mod full_order;
-mod moves;
-mod needs;
-mod plan;
+mod last_use;
+mod move_generation;
+mod packed_counters;
+mod pending_operations;
+mod preprocess;
 mod search;
 mod solve;
-mod spent;
 #[cfg(test)]
 mod tests;
-mod window;
 
 use crate::history::ValueId;
 use crate::linearizability::{Budget, Outcome};
 use crate::model::{Call, RegisterOperation};
 
-use plan::Plan;
-use solve::{Exhausted, Tuning, solve};
+use preprocess::PreparedHistory;
+use solve::{LimitReached, PauseSettings, solve};
 
 /// Checks whether `calls`, in invocation order, is linearizable on a register that initially holds
 /// `start`. Returns `None` if any of them is not a register operation.
@@ -52,30 +52,30 @@ pub(crate) fn decide<O>(
     budget: &Budget,
 ) -> Option<Outcome<ValueId>> {
     let mut meter = budget.meter();
-    let plan = match Plan::new(start, calls, as_register, &mut meter) {
+    let plan = match PreparedHistory::new(start, calls, as_register, &mut meter) {
         Ok(plan) => plan?,
         Err(resource) => return Some(Outcome::Exhausted { resource, reached: None }),
     };
-    Some(solve(&plan, Tuning::default(), budget).unwrap_or_else(
-        |Exhausted { resource, reached }| Outcome::Exhausted {
+    Some(solve(&plan, PauseSettings::default(), budget).unwrap_or_else(
+        |LimitReached { resource, reached }| Outcome::Exhausted {
             resource,
-            reached: plan.returning(reached),
+            reached: plan.operation_completing_at(reached),
         },
     ))
 }
 
 /// Number of bits in one word of a bit set.
-const WORD: usize = u64::BITS as usize;
+const WORD_BITS: usize = u64::BITS as usize;
 
 /// Returns the word index and the mask that select bit number `slot` of a bit set.
-fn bit(slot: u32) -> (usize, u64) {
-    (slot as usize / WORD, 1 << (slot as usize % WORD))
+fn word_and_mask(slot: u32) -> (usize, u64) {
+    (slot as usize / WORD_BITS, 1 << (slot as usize % WORD_BITS))
 }
 
 /// Returns the indices of the set bits in `word`, which is word number `index` of a bit set.
-fn ones(mut word: u64, index: usize) -> impl Iterator<Item = u32> {
+fn set_bit_indices(mut word: u64, index: usize) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
-        let slot = (index * WORD) as u32 + word.trailing_zeros();
+        let slot = (index * WORD_BITS) as u32 + word.trailing_zeros();
         let found = (word != 0).then_some(slot);
         word &= word.wrapping_sub(1);
         found

@@ -16,25 +16,25 @@
 //! the operation now, or to apply another pending operation first
 //! ([`move_generation`](super::move_generation)).
 
-use super::action::Action;
-use super::antichain::{Antichains, Entry, Inserted};
-use super::plan::{Event, Plan, START};
-use super::spent::nonzero;
-use super::window::Window;
-use super::{bit, ones};
-use crate::linearizability::budget::{Budget, Meter, Resource};
+use super::action::RegisterAction;
+use super::dominance_memo::{DominanceMemo, InsertOutcome, MemoEntryId};
+use super::packed_counters::nonzero_counters_mask;
+use super::pending_operations::PendingOperations;
+use super::preprocess::{Event, PreparedHistory, START_VALUE};
+use super::{set_bit_indices, word_and_mask};
+use crate::linearizability::budget::{Budget, BudgetMeter, Resource};
 
 /// A write or compare-and-set `op` that the search linearized just before the event with index
 /// `at`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Taken {
+pub(super) struct AppliedUpdate {
     pub(super) at: u32,
     pub(super) op: u32,
 }
 
 /// The status of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum SearchStatus {
     /// A linearization of all events before the search's end position was found.
     Found,
     /// The events before the search's end position are not linearizable.
@@ -45,7 +45,7 @@ pub(super) enum Progress {
 
 /// How often the search lets one indeterminate operation take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Crashed {
+pub(super) enum IndeterminateUse {
     /// At most once, as linearizability requires.
     Once,
     /// Any number of times after its invocation. This relaxation allows more orders than
@@ -56,18 +56,18 @@ pub(super) enum Crashed {
 /// A stack frame of the depth-first search: a point at which it chooses which update to linearize
 /// next.
 #[derive(Debug)]
-struct Frame {
+struct SearchFrame {
     /// Index of the completion event at which this frame branches.
     at: u32,
     value: u32,
     /// Number of writes and compare-and-sets that the search had linearized when this frame was
     /// created.
     taken: u32,
-    /// Offset in `Search::candidates` at which this frame's untried operations start.
+    /// Offset in `RegisterSearch::candidates` at which this frame's untried operations start.
     candidates: u32,
-    stage: Stage,
+    stage: FrameStage,
     /// This frame's entry in the memo table.
-    entry: Entry,
+    entry: MemoEntryId,
     /// The history position of the completion at which this frame branches.
     ret: u32,
     /// Whether this frame tries every possible move. If not, it skips treating the returning write
@@ -77,41 +77,41 @@ struct Frame {
 
 /// The kind of move that a stack frame of the search tries next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum FrameStage {
     /// Treat the write that is about to return as overwritten before anything observed it.
-    Absorb,
+    SkipUnobservedWrite,
     /// Linearize a pending update. The candidates have not been pushed on the candidate stack yet.
-    Take,
+    ApplyUpdate,
     /// The remaining updates to try are on the candidate stack.
     Listed,
 }
 
 /// A choice that the search can make when an operation is about to return.
 #[derive(Clone, Copy, Debug)]
-enum Move {
+enum SearchMove {
     /// The write that is about to return is treated as having had no observable effect.
-    Absorb,
+    SkipUnobservedWrite,
     /// The write or compare-and-set with this index is linearized.
-    Take(u32),
+    ApplyUpdate(u32),
 }
 
 /// A search for a linearization of a register's history, which can be paused and resumed.
 #[derive(Debug)]
-pub(super) struct Search<'a> {
-    pub(super) plan: &'a Plan,
-    pub(super) window: Window,
+pub(super) struct RegisterSearch<'a> {
+    pub(super) plan: &'a PreparedHistory,
+    pub(super) window: PendingOperations,
     /// The history position at which the search ends. Only operations that complete before it need
     /// to be linearized.
     pub(super) horizon: u32,
-    known: Antichains,
-    meter: Meter<'a>,
+    known: DominanceMemo,
+    meter: BudgetMeter<'a>,
     /// Where the search starts: the index of the first event (`from`), the register values still to
     /// try there (`roots`), and the initial bit sets and counters (`root`).
     from: usize,
     roots: Vec<u32>,
     root: Vec<u64>,
-    crashed: Crashed,
-    frames: Vec<Frame>,
+    indeterminate: IndeterminateUse,
+    frames: Vec<SearchFrame>,
     /// One saved copy of `current` per stack frame, concatenated, for backtracking.
     saved: Vec<u64>,
     /// Each stack frame's conflict set, concatenated. It holds the constraints that made the
@@ -120,7 +120,7 @@ pub(super) struct Search<'a> {
     blames: Vec<u64>,
     pub(super) candidates: Vec<u32>,
     /// The writes and compare-and-sets linearized so far, in order.
-    taken: Vec<Taken>,
+    taken: Vec<AppliedUpdate>,
     /// The register's current value. `current` holds the rest of the search configuration: the bit
     /// sets of operations that may return and that have taken effect, and the counters of
     /// indeterminate operations.
@@ -136,56 +136,56 @@ pub(super) struct Search<'a> {
 
 /// The starting point of a search.
 #[derive(Debug)]
-pub(super) struct Root {
-    pub(super) window: Window,
+pub(super) struct SearchStart {
+    pub(super) window: PendingOperations,
     /// The values that the register may hold.
     pub(super) values: Vec<u32>,
     /// The initial bit sets of pending operations, and the counters of indeterminate ones.
     pub(super) configuration: Vec<u64>,
-    pub(super) crashed: Crashed,
+    pub(super) indeterminate: IndeterminateUse,
 }
 
-impl Root {
+impl SearchStart {
     /// Returns the starting point for a search of the whole history.
-    pub(super) fn beginning(plan: &Plan) -> Self {
-        let configuration = vec![0; plan.widths.total()];
-        Root {
-            window: Window::new(plan),
-            values: vec![START],
+    pub(super) fn at_history_start(plan: &PreparedHistory) -> Self {
+        let configuration = vec![0; plan.widths.total_words()];
+        SearchStart {
+            window: PendingOperations::new(plan),
+            values: vec![START_VALUE],
             configuration,
-            crashed: Crashed::Once,
+            indeterminate: IndeterminateUse::Once,
         }
     }
 }
 
-impl<'a> Search<'a> {
+impl<'a> RegisterSearch<'a> {
     /// Creates a search for a linearization of the events before the history position `horizon`.
     pub(super) fn new(
-        plan: &'a Plan,
+        plan: &'a PreparedHistory,
         horizon: u32,
-        root: impl FnOnce(&Plan) -> Root,
+        root: impl FnOnce(&PreparedHistory) -> SearchStart,
         budget: &'a Budget,
     ) -> Result<Self, Resource> {
         let mut meter = budget.meter();
-        meter.reserve(Window::size(plan) + plan.events.len() * size_of::<[u32; 2]>())?;
-        let Root { window, values, configuration, crashed } = root(plan);
-        Ok(Search {
+        meter.reserve(PendingOperations::size(plan) + plan.events.len() * size_of::<[u32; 2]>())?;
+        let SearchStart { window, values, configuration, indeterminate } = root(plan);
+        Ok(RegisterSearch {
             plan,
             horizon,
-            from: window.at(),
+            from: window.event_index(),
             window,
-            known: Antichains::new(plan.events.len(), plan.widths, &plan.spare),
+            known: DominanceMemo::new(plan.events.len(), plan.widths, &plan.guard_bits),
             meter,
             roots: values,
             current: configuration.clone(),
             root: configuration,
-            crashed,
+            indeterminate,
             frames: Vec::new(),
             saved: Vec::new(),
             blames: Vec::new(),
             candidates: Vec::new(),
             taken: Vec::new(),
-            value: START,
+            value: START_VALUE,
             reached: 0,
             failing_return: 0,
             steps: 0,
@@ -193,13 +193,13 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the writes and compare-and-sets that the search linearized explicitly, in order.
-    pub(super) fn chosen_mutators(&self) -> &[Taken] {
+    pub(super) fn chosen_updates(&self) -> &[AppliedUpdate] {
         &self.taken
     }
 
     /// Returns the event index and the history position of the latest completion that the search
     /// reached, or zeros if there is none.
-    pub(super) fn reached(&self) -> (usize, u32) {
+    pub(super) fn furthest_completion(&self) -> (usize, u32) {
         match self.plan.events.get(self.reached) {
             Some(&Event::Return(op)) => (self.reached, self.plan.returns[op as usize]),
             _ => (0, 0),
@@ -208,43 +208,43 @@ impl<'a> Search<'a> {
 
     /// Returns the history position of a completion by which the history is certainly not
     /// linearizable. Only meaningful after the search has returned [`SearchStatus::Refuted`].
-    pub(super) fn end(&self) -> u32 {
-        self.failing_return.max(self.reached().1)
+    pub(super) fn violation_upper_bound(&self) -> u32 {
+        self.failing_return.max(self.furthest_completion().1)
     }
 
     /// Continues the search until it has a result or has done about `effort` more steps.
-    pub(super) fn run(&mut self, effort: u64) -> Result<Progress, Resource> {
+    pub(super) fn run(&mut self, effort: u64) -> Result<SearchStatus, Resource> {
         let pause_at = self.steps + self.known.compared + effort;
         loop {
             self.meter.step()?;
             self.steps += 1;
             let reached_horizon = match self.frames.last() {
                 None => match self.roots.pop() {
-                    None => return Ok(Progress::Refuted),
-                    Some(value) => self.begin(value)?,
+                    None => return Ok(SearchStatus::Refuted),
+                    Some(value) => self.restart_with_value(value)?,
                 },
-                Some(&Frame { at, .. }) => match self.next_move() {
+                Some(&SearchFrame { at, .. }) => match self.next_move() {
                     None => self.pop_frame(),
                     Some(next) => self.make_move(next, at as usize)?,
                 },
             };
             if reached_horizon {
-                return Ok(Progress::Found);
+                return Ok(SearchStatus::Found);
             }
             if self.steps + self.known.compared > pause_at {
-                return Ok(Progress::Paused);
+                return Ok(SearchStatus::Paused);
             }
         }
     }
 
     /// Restarts the search from its first event, with `value` in the register. Returns `true` if
     /// that reaches the end without branching.
-    fn begin(&mut self, value: u32) -> Result<bool, Resource> {
+    fn restart_with_value(&mut self, value: u32) -> Result<bool, Resource> {
         self.window.rewind(self.from, self.plan);
         self.value = value;
         self.current.copy_from_slice(&self.root);
         self.taken.clear();
-        self.advance(true)
+        self.advance_to_branch_point(true)
     }
 
     /// Pops the top frame after all its branches failed, and generalises its memo entry to the
@@ -254,22 +254,22 @@ impl<'a> Search<'a> {
         let base = self.frames.len() * self.current.len();
         let blame = self.blames.split_off(base);
         if frame.is_complete {
-            self.known.learn(frame.entry, &self.saved[base..], &blame);
+            self.known.generalise_failed_entry(frame.entry, &self.saved[base..], &blame);
         }
         self.saved.truncate(base);
         self.window.rewind(frame.at as usize, self.plan);
-        self.blame(&blame);
+        self.add_to_conflict_set(&blame);
         false
     }
 
     /// Adds the constraints in `blame` to the top frame's conflict set, ignoring operations that
     /// were not yet pending in that frame.
-    fn blame(&mut self, blame: &[u64]) {
+    fn add_to_conflict_set(&mut self, blame: &[u64]) {
         let slots = self.plan.widths.slots;
         for (word, &bits) in blame.iter().enumerate() {
             match word / slots {
-                0 => self.blame_waiting(word, bits),
-                1 => self.blame_used(word - slots, bits),
+                0 => self.add_unlinearized_to_conflict_set(word, bits),
+                1 => self.add_applied_to_conflict_set(word - slots, bits),
                 _ => {
                     if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
                         self.blames[base + word] |= bits;
@@ -281,7 +281,7 @@ impl<'a> Search<'a> {
 
     /// Records in the top frame's conflict set that a move failed because the operations in `bits`
     /// may not return yet.
-    pub(super) fn blame_waiting(&mut self, word: usize, bits: u64) {
+    pub(super) fn add_unlinearized_to_conflict_set(&mut self, word: usize, bits: u64) {
         let bits = self.pending_at_top_frame(word, bits);
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             self.blames[base + word] |= bits;
@@ -290,7 +290,7 @@ impl<'a> Search<'a> {
 
     /// Records in the top frame's conflict set that a move failed because the operations in `bits`
     /// have already taken effect.
-    pub(super) fn blame_used(&mut self, word: usize, bits: u64) {
+    pub(super) fn add_applied_to_conflict_set(&mut self, word: usize, bits: u64) {
         let bits = self.pending_at_top_frame(word, bits);
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             self.blames[base + self.plan.widths.slots + word] |= bits;
@@ -299,10 +299,10 @@ impl<'a> Search<'a> {
 
     /// Records in the top frame's conflict set that a move failed because all invoked indeterminate
     /// operations in group `kind` have already taken effect.
-    pub(super) fn blame_spent(&mut self, kind: u32) {
+    pub(super) fn add_used_up_group_to_conflict_set(&mut self, kind: u32) {
         if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             let spent = base + 2 * self.plan.widths.slots;
-            self.plan.kinds[kind as usize].counter.mark(&mut self.blames[spent..]);
+            self.plan.kinds[kind as usize].counter.set_all_bits(&mut self.blames[spent..]);
         }
     }
 
@@ -310,46 +310,48 @@ impl<'a> Search<'a> {
     /// was created.
     fn pending_at_top_frame(&self, word: usize, bits: u64) -> u64 {
         let Some(frame) = self.frames.last() else { return 0 };
-        let known = |&slot: &u32| self.plan.calls[self.window.owner(slot) as usize] < frame.ret;
-        let known = ones(bits & self.window.pending(word), word).filter(known);
-        known.map(|slot| bit(slot).1).sum()
+        let known =
+            |&slot: &u32| self.plan.calls[self.window.operation_in_slot(slot) as usize] < frame.ret;
+        let known = set_bit_indices(bits & self.window.pending_bits(word), word).filter(known);
+        known.map(|slot| word_and_mask(slot).1).sum()
     }
 
     /// Backtracks to the top frame, which is at the event `at`, and makes the move `next`. Returns
     /// `true` if the search then reaches its end.
-    fn make_move(&mut self, next: Move, at: usize) -> Result<bool, Resource> {
-        self.restore();
+    fn make_move(&mut self, next: SearchMove, at: usize) -> Result<bool, Resource> {
+        self.backtrack_to_top_frame();
         let Event::Return(returning) = self.plan.events[at] else { return Ok(false) };
         match next {
-            Move::Absorb => {
-                self.pass_return(returning);
-                let lost = self.plan.actions[returning as usize].produces();
-                Ok(self.is_still_obtainable(lost) && self.advance(true)?)
+            SearchMove::SkipUnobservedWrite => {
+                self.advance_past_return(returning);
+                let lost = self.plan.actions[returning as usize].written_value();
+                Ok(self.can_still_provide_value(lost) && self.advance_to_branch_point(true)?)
             }
-            Move::Take(op) => {
+            SearchMove::ApplyUpdate(op) => {
                 // If the returning write could already be treated as unobserved, this frame has
                 // tried that. The next frame need not try it again.
-                let was_free = self.is_free(returning);
+                let was_free = self.may_return(returning);
                 let lost = Some(self.value);
-                self.take(op);
-                Ok(self.is_still_obtainable(lost) && self.advance(!was_free || op == returning)?)
+                self.apply_update(op);
+                Ok(self.can_still_provide_value(lost)
+                    && self.advance_to_branch_point(!was_free || op == returning)?)
             }
         }
     }
 
     /// Advances over events until the search must branch, and pushes a frame there. Stops early at
     /// a dead end, or if the memo table covers the configuration. Returns `true` if the search has
-    /// reached its end. If `may_absorb` is `false`, a write that returns at the very next event is
-    /// not tried as unobserved.
-    fn advance(&mut self, mut may_absorb: bool) -> Result<bool, Resource> {
-        while let Some(&event) = self.plan.events.get(self.window.at()) {
+    /// reached its end. If `may_skip_write` is `false`, a write that returns at the very next event
+    /// is not tried as unobserved.
+    fn advance_to_branch_point(&mut self, mut may_skip_write: bool) -> Result<bool, Resource> {
+        while let Some(&event) = self.plan.events.get(self.window.event_index()) {
             match event {
                 Event::Call(op) => {
-                    self.window.forward(self.plan);
+                    self.window.advance_one_event(self.plan);
                     let action = self.plan.actions[op as usize];
                     if action.is_satisfied_by(self.value) {
-                        self.set_free(op);
-                    } else if !self.is_still_obtainable(action.needs()) {
+                        self.allow_return(op);
+                    } else if !self.can_still_provide_value(action.required_value()) {
                         return Ok(false);
                     }
                 }
@@ -357,126 +359,130 @@ impl<'a> Search<'a> {
                     if self.plan.returns[op as usize] >= self.horizon {
                         return Ok(true);
                     }
-                    if self.needs_decision(op) {
-                        self.push_frame(op, may_absorb)?;
+                    if self.must_branch_at_return(op) {
+                        self.push_frame(op, may_skip_write)?;
                         return Ok(false);
                     }
-                    self.pass_return(op);
+                    self.advance_past_return(op);
                 }
-                Event::Crash(_) => self.window.forward(self.plan),
-                Event::Retire(kind) => {
+                Event::InvokeIndeterminate(_) => self.window.advance_one_event(self.plan),
+                Event::RetireGroup(kind) => {
                     let spent = 2 * self.plan.widths.slots;
                     self.plan.kinds[kind as usize].counter.clear(&mut self.current[spent..]);
-                    self.window.forward(self.plan);
+                    self.window.advance_one_event(self.plan);
                 }
             }
-            may_absorb = true;
+            may_skip_write = true;
         }
         Ok(true)
     }
 
     /// Advances past the completion of `op`, and clears its bits for reuse.
-    fn pass_return(&mut self, op: u32) {
-        let (word, bit) = bit(self.plan.places[op as usize]);
+    fn advance_past_return(&mut self, op: u32) {
+        let (word, bit) = word_and_mask(self.plan.places[op as usize]);
         self.current[word] &= !bit;
         self.current[self.plan.widths.slots + word] &= !bit;
-        self.window.forward(self.plan);
+        self.window.advance_one_event(self.plan);
     }
 
     /// Returns `true` if `op` may return now: it is linearized, or is a write that could have been
     /// overwritten unobserved.
-    pub(super) fn is_free(&self, op: u32) -> bool {
-        let (word, bit) = bit(self.plan.places[op as usize]);
+    pub(super) fn may_return(&self, op: u32) -> bool {
+        let (word, bit) = word_and_mask(self.plan.places[op as usize]);
         self.current[word] & bit != 0
     }
 
-    fn set_free(&mut self, op: u32) {
-        if self.plan.actions[op as usize] != Action::Nothing {
-            let (word, bit) = bit(self.plan.places[op as usize]);
+    fn allow_return(&mut self, op: u32) {
+        if self.plan.actions[op as usize] != RegisterAction::Nothing {
+            let (word, bit) = word_and_mask(self.plan.places[op as usize]);
             self.current[word] |= bit;
         }
     }
 
     /// Returns `true` if the write or compare-and-set `op` has taken effect. `op` must not be
     /// indeterminate.
-    pub(super) fn is_used(&self, op: u32) -> bool {
-        let (word, bit) = bit(self.plan.places[op as usize]);
+    pub(super) fn has_taken_effect(&self, op: u32) -> bool {
+        let (word, bit) = word_and_mask(self.plan.places[op as usize]);
         self.current[self.plan.widths.slots + word] & bit != 0
     }
 
     /// Pushes a stack frame just before the completion of `op`, unless the memo table shows that
     /// the current search configuration need not be explored.
-    fn push_frame(&mut self, op: u32, may_absorb: bool) -> Result<(), Resource> {
-        let at = self.window.at();
+    fn push_frame(&mut self, op: u32, may_skip_write: bool) -> Result<(), Resource> {
+        let at = self.window.event_index();
         self.reached = self.reached.max(at);
         let entry = match self.known.insert(at, self.value, &self.current, &mut self.meter)? {
-            Inserted::New(entry) => entry,
-            Inserted::Covered(entry) => {
-                self.blame_covering(entry);
+            InsertOutcome::New(entry) => entry,
+            InsertOutcome::Covered(entry) => {
+                self.add_memo_entry_to_conflict_set(entry);
                 return Ok(());
             }
         };
         if self.frames.len() == self.frames.capacity() {
-            let frame = size_of::<Frame>() + 2 * size_of_val::<[u64]>(&self.current);
+            let frame = size_of::<SearchFrame>() + 2 * size_of_val::<[u64]>(&self.current);
             self.meter.reserve(self.frames.len().max(16) * frame)?;
         }
-        let is_free = self.is_free(op);
+        let may_return = self.may_return(op);
         self.saved.extend_from_slice(&self.current);
         self.blames.resize(self.saved.len(), 0);
-        self.frames.push(Frame {
+        self.frames.push(SearchFrame {
             at: at as u32,
             value: self.value,
             taken: self.taken.len() as u32,
             candidates: self.candidates.len() as u32,
-            stage: if may_absorb && is_free { Stage::Absorb } else { Stage::Take },
-            is_complete: may_absorb || !is_free,
+            stage: if may_skip_write && may_return {
+                FrameStage::SkipUnobservedWrite
+            } else {
+                FrameStage::ApplyUpdate
+            },
+            is_complete: may_skip_write || !may_return,
             entry,
             ret: self.plan.returns[op as usize],
         });
-        if !is_free {
-            let (word, bit) = bit(self.plan.places[op as usize]);
-            self.blame_waiting(word, bit);
+        if !may_return {
+            let (word, bit) = word_and_mask(self.plan.places[op as usize]);
+            self.add_unlinearized_to_conflict_set(word, bit);
         }
         Ok(())
     }
 
     /// Adds the constraints of the memo `entry` that pruned the current configuration to the top
     /// frame's conflict set. They are the reason why this branch fails.
-    fn blame_covering(&mut self, entry: Entry) {
+    fn add_memo_entry_to_conflict_set(&mut self, entry: MemoEntryId) {
         let slots = self.plan.widths.slots;
         let mut blame = self.known.get(entry).to_vec();
         blame[..slots].iter_mut().for_each(|free| *free = !*free);
-        let spent = blame[2 * slots..].iter_mut().zip(&self.plan.spare);
-        spent.for_each(|(word, &spare)| *word = nonzero(*word, spare));
-        self.blame(&blame);
+        let spent = blame[2 * slots..].iter_mut().zip(&self.plan.guard_bits);
+        spent.for_each(|(word, &guard_bits)| *word = nonzero_counters_mask(*word, guard_bits));
+        self.add_to_conflict_set(&blame);
     }
 
     /// Returns the next move to try from the top frame.
-    fn next_move(&mut self) -> Option<Move> {
+    fn next_move(&mut self) -> Option<SearchMove> {
         let frame = self.frames.last_mut()?;
         match frame.stage {
-            Stage::Absorb => {
-                frame.stage = Stage::Take;
-                return Some(Move::Absorb);
+            FrameStage::SkipUnobservedWrite => {
+                frame.stage = FrameStage::ApplyUpdate;
+                return Some(SearchMove::SkipUnobservedWrite);
             }
-            Stage::Take => {
-                frame.stage = Stage::Listed;
+            FrameStage::ApplyUpdate => {
+                frame.stage = FrameStage::Listed;
                 let Event::Return(returning) = self.plan.events[frame.at as usize] else {
                     return None;
                 };
-                self.restore();
-                self.list_candidates(returning);
+                self.backtrack_to_top_frame();
+                self.push_candidates(returning);
             }
-            Stage::Listed => {}
+            FrameStage::Listed => {}
         }
         let first = self.frames.last()?.candidates as usize;
         let next = if self.candidates.len() > first { self.candidates.pop() } else { None };
-        next.map(Move::Take)
+        next.map(SearchMove::ApplyUpdate)
     }
 
     /// Backtracks to the top frame: restores its event index, register value and linearized
     /// operations.
-    fn restore(&mut self) {
+    fn backtrack_to_top_frame(&mut self) {
         if let Some(frame) = self.frames.last() {
             self.window.rewind(frame.at as usize, self.plan);
             self.value = frame.value;
@@ -488,23 +494,23 @@ impl<'a> Search<'a> {
 
     /// Linearizes the write or compare-and-set `op`, and marks the pending operations that may
     /// return as a result.
-    fn take(&mut self, op: u32) {
+    fn apply_update(&mut self, op: u32) {
         let action = self.plan.actions[op as usize];
-        let Some(value) = action.apply(self.value) else { return };
+        let Some(value) = action.apply_to_value(self.value) else { return };
         let (slots, place) = (self.plan.widths.slots, self.plan.places[op as usize]);
-        if !self.plan.is_crashed(op) {
-            let (word, bit) = bit(place);
+        if !self.plan.is_indeterminate(op) {
+            let (word, bit) = word_and_mask(place);
             self.current[word] |= bit;
             self.current[slots + word] |= bit;
-        } else if self.crashed == Crashed::Once {
+        } else if self.indeterminate == IndeterminateUse::Once {
             self.plan.kinds[place as usize].counter.increment(&mut self.current[2 * slots..]);
         }
-        let absorbs = matches!(action, Action::Write(_));
+        let is_write = matches!(action, RegisterAction::Write(_));
         for word in 0..slots {
-            let absorbed = if absorbs { self.window.writes(word) } else { 0 };
-            self.current[word] |= absorbed | self.window.satisfied_by(value, word);
+            let hidden_writes = if is_write { self.window.pending_writes(word) } else { 0 };
+            self.current[word] |= hidden_writes | self.window.satisfied_by(value, word);
         }
         self.value = value;
-        self.taken.push(Taken { at: self.window.at() as u32, op });
+        self.taken.push(AppliedUpdate { at: self.window.event_index() as u32, op });
     }
 }

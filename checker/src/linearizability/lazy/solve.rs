@@ -21,12 +21,12 @@ use std::iter::successors;
 
 use rustc_hash::FxHashSet;
 
-use super::action::Action;
-use super::bit;
+use super::action::RegisterAction;
 use super::full_order::full_order;
-use super::plan::{Event, Plan};
-use super::search::{Crashed, Progress, Root, Search};
-use super::window::Window;
+use super::pending_operations::PendingOperations;
+use super::preprocess::{Event, PreparedHistory};
+use super::search::{IndeterminateUse, RegisterSearch, SearchStart, SearchStatus};
+use super::word_and_mask;
 use crate::history::{NEVER, ValueId};
 use crate::linearizability::Outcome;
 use crate::linearizability::budget::{Budget, Resource};
@@ -34,7 +34,7 @@ use crate::linearizability::budget::{Budget, Resource};
 /// Settings for when to pause the search of the whole history, and look for a violation in the most
 /// recent events instead.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Tuning {
+pub(super) struct PauseSettings {
     /// Search steps allowed per event before the search of the whole history is first paused.
     pub(super) steps: u64,
     /// Number of recent events that are first searched on their own, counted back from where the
@@ -42,14 +42,14 @@ pub(super) struct Tuning {
     pub(super) reach: usize,
 }
 
-impl Default for Tuning {
+impl Default for PauseSettings {
     fn default() -> Self {
-        Tuning { steps: 4, reach: 32 }
+        PauseSettings { steps: 4, reach: 32 }
     }
 }
 
 /// The result of searching for a linearization of a prefix of the history.
-enum HorizonResult {
+enum PrefixResult {
     /// A linearization of the prefix, as operation indices.
     Order(Vec<u32>),
     /// The prefix is not linearizable. The first completion that makes it so has a history position
@@ -60,7 +60,7 @@ enum HorizonResult {
 /// The limit that stopped the search, and the history position of the latest completion that it
 /// reached.
 #[derive(Debug)]
-pub(super) struct Exhausted {
+pub(super) struct LimitReached {
     pub(super) resource: Resource,
     pub(super) reached: u32,
 }
@@ -69,43 +69,44 @@ pub(super) struct Exhausted {
 /// which the history stops being linearizable. If the budget runs out while narrowing that down,
 /// reports a later completion.
 pub(super) fn solve(
-    plan: &Plan,
-    tuning: Tuning,
+    plan: &PreparedHistory,
+    tuning: PauseSettings,
     budget: &Budget,
-) -> Result<Outcome<ValueId>, Exhausted> {
-    let (mut lower, mut upper) = match find(plan, NEVER, tuning, budget)? {
-        HorizonResult::Order(order) => return Ok(Outcome::Linearizable(order)),
-        HorizonResult::None { lower, upper } => (lower, upper),
+) -> Result<Outcome<ValueId>, LimitReached> {
+    let (mut lower, mut upper) = match search_prefix(plan, NEVER, tuning, budget)? {
+        PrefixResult::Order(order) => return Ok(Outcome::Linearizable(order)),
+        PrefixResult::None { lower, upper } => (lower, upper),
     };
     // Binary search for the first non-linearizable completion. It is usually at the upper bound, so
     // try that first.
     let mut horizon = upper;
     while lower < upper {
-        match find(plan, horizon, tuning, budget) {
-            Ok(HorizonResult::Order(_)) => lower = horizon,
-            Ok(HorizonResult::None { lower: new_lower, upper: new_upper }) => {
+        match search_prefix(plan, horizon, tuning, budget) {
+            Ok(PrefixResult::Order(_)) => lower = horizon,
+            Ok(PrefixResult::None { lower: new_lower, upper: new_upper }) => {
                 (lower, upper) = (lower.max(new_lower), new_upper);
             }
             // The violation is already proved, so report the earliest non-linearizable completion
             // found so far.
-            Err(Exhausted { .. }) => break,
+            Err(LimitReached { .. }) => break,
         }
         horizon = upper - upper.saturating_sub(lower) / 2;
     }
-    let stuck = plan.returning(upper).expect("an operation completes at the upper bound");
+    let stuck =
+        plan.operation_completing_at(upper).expect("an operation completes at the upper bound");
     Ok(Outcome::Violation { stuck, states: Vec::new() })
 }
 
 /// Searches for a linearization of the events before the history position `horizon`.
-fn find(
-    plan: &Plan,
+fn search_prefix(
+    plan: &PreparedHistory,
     horizon: u32,
-    tuning: Tuning,
+    tuning: PauseSettings,
     budget: &Budget,
-) -> Result<HorizonResult, Exhausted> {
-    let exhausted_at_start = |resource| Exhausted { resource, reached: 0 };
-    let mut search =
-        Search::new(plan, horizon, Root::beginning, budget).map_err(exhausted_at_start)?;
+) -> Result<PrefixResult, LimitReached> {
+    let exhausted_at_start = |resource| LimitReached { resource, reached: 0 };
+    let mut search = RegisterSearch::new(plan, horizon, SearchStart::at_history_start, budget)
+        .map_err(exhausted_at_start)?;
     let mut effort = tuning.steps * plan.events.len() as u64;
     // Searches that let indeterminate operations repeat are skipped if they start at or after this
     // event. Either one from here has already found an order, or there are no indeterminate
@@ -113,34 +114,39 @@ fn find(
     let mut passes_from = if plan.kinds.is_empty() { 0 } else { usize::MAX };
     loop {
         let progress = search.run(effort);
-        let (at, lower) = search.reached();
-        let exhausted = |resource| Exhausted { resource, reached: lower };
+        let (at, lower) = search.furthest_completion();
+        let exhausted = |resource| LimitReached { resource, reached: lower };
         match progress.map_err(exhausted)? {
-            Progress::Found => {
-                return Ok(HorizonResult::Order(full_order(plan, search.chosen_mutators())));
+            SearchStatus::Found => {
+                return Ok(PrefixResult::Order(full_order(plan, search.chosen_updates())));
             }
-            Progress::Refuted => return Ok(HorizonResult::None { lower, upper: search.end() }),
-            Progress::Paused => {}
+            SearchStatus::Refuted => {
+                return Ok(PrefixResult::None { lower, upper: search.violation_upper_bound() });
+            }
+            SearchStatus::Paused => {}
         }
-        let search_from = |from, crashed| {
-            search_suffix(plan, from, horizon, crashed, effort, budget).map_err(exhausted)
+        let search_from = |from, indeterminate| {
+            search_relaxed_from(plan, from, horizon, indeterminate, effort, budget)
+                .map_err(exhausted)
         };
         let reaches = successors(Some(tuning.reach), |reach| reach.checked_mul(4));
         let starts = reaches.map_while(|reach| at.checked_sub(reach));
         for from in starts.clone() {
             if from < passes_from {
-                match search_from(from, Crashed::Repeatedly)? {
-                    (Progress::Refuted, upper) => return Ok(HorizonResult::None { lower, upper }),
-                    (Progress::Found, _) => passes_from = from,
+                match search_from(from, IndeterminateUse::Repeatedly)? {
+                    (SearchStatus::Refuted, upper) => {
+                        return Ok(PrefixResult::None { lower, upper });
+                    }
+                    (SearchStatus::Found, _) => passes_from = from,
                     // This search ran out of steps, and one that starts earlier would need even
                     // more.
-                    (Progress::Paused, _) => break,
+                    (SearchStatus::Paused, _) => break,
                 }
             }
         }
         for from in starts {
-            if let (Progress::Refuted, upper) = search_from(from, Crashed::Once)? {
-                return Ok(HorizonResult::None { lower, upper });
+            if let (SearchStatus::Refuted, upper) = search_from(from, IndeterminateUse::Once)? {
+                return Ok(PrefixResult::None { lower, upper });
             }
         }
         effort *= 2;
@@ -150,53 +156,66 @@ fn find(
 /// Runs a relaxed search from the event `from` to the history position `horizon`, for about
 /// `effort` steps. Returns its status and a history position. If the status is
 /// [`SearchStatus::Refuted`], the whole history is not linearizable by that position.
-pub(super) fn search_suffix(
-    plan: &Plan,
+pub(super) fn search_relaxed_from(
+    plan: &PreparedHistory,
     from: usize,
     horizon: u32,
-    crashed: Crashed,
+    indeterminate: IndeterminateUse,
     effort: u64,
     budget: &Budget,
-) -> Result<(Progress, u32), Resource> {
-    let mut search = Search::new(plan, horizon, |plan| relaxed(plan, from, crashed), budget)?;
-    Ok((search.run(effort)?, search.end()))
+) -> Result<(SearchStatus, u32), Resource> {
+    let mut search = RegisterSearch::new(
+        plan,
+        horizon,
+        |plan| relaxed_start(plan, from, indeterminate),
+        budget,
+    )?;
+    Ok((search.run(effort)?, search.violation_upper_bound()))
 }
 
 /// Returns a starting point for a search that begins at the event `from`. It assumes nothing about
 /// earlier events, so it allows every continuation that a search of the whole history would.
-fn relaxed(plan: &Plan, from: usize, crashed: Crashed) -> Root {
-    let mut window = Window::new(plan);
+fn relaxed_start(
+    plan: &PreparedHistory,
+    from: usize,
+    indeterminate: IndeterminateUse,
+) -> SearchStart {
+    let mut window = PendingOperations::new(plan);
     let mut pending = FxHashSet::default();
     for event in &plan.events[..from] {
-        window.forward(plan);
+        window.advance_one_event(plan);
         match *event {
-            Event::Call(op) if plan.actions[op as usize] != Action::Nothing => {
+            Event::Call(op) if plan.actions[op as usize] != RegisterAction::Nothing => {
                 pending.insert(op);
             }
             Event::Return(op) => {
                 pending.remove(&op);
             }
-            Event::Call(_) | Event::Crash(_) | Event::Retire(_) => {}
+            Event::Call(_) | Event::InvokeIndeterminate(_) | Event::RetireGroup(_) => {}
         }
     }
-    let mut configuration = vec![0; plan.widths.total()];
+    let mut configuration = vec![0; plan.widths.total_words()];
     for &op in &pending {
-        let (word, bit) = bit(plan.places[op as usize]);
+        let (word, bit) = word_and_mask(plan.places[op as usize]);
         configuration[word] |= bit;
     }
-    let values = values_that_matter(plan, from, pending.into_iter());
-    Root { window, values, configuration, crashed }
+    let values = distinguishable_start_values(plan, from, pending.into_iter());
+    SearchStart { window, values, configuration, indeterminate }
 }
 
 /// Returns the register values that a search starting at the event `from` must try: those that
 /// pending or soon-invoked operations mention, plus one representative of all others. Later
 /// operations do not matter, because the starting value is gone once an update invoked after `from`
 /// has completed.
-fn values_that_matter(plan: &Plan, from: usize, pending: impl Iterator<Item = u32>) -> Vec<u32> {
+fn distinguishable_start_values(
+    plan: &PreparedHistory,
+    from: usize,
+    pending: impl Iterator<Item = u32>,
+) -> Vec<u32> {
     let mut mentioned = vec![false; plan.values.len()];
     let mut mention = |op: u32| {
         let action = plan.actions[op as usize];
-        for value in action.mentions().into_iter().flatten() {
+        for value in action.mentioned_values().into_iter().flatten() {
             mentioned[value as usize] = true;
         }
     };
@@ -209,12 +228,12 @@ fn values_that_matter(plan: &Plan, from: usize, pending: impl Iterator<Item = u3
         match *event {
             Event::Call(op) => {
                 mention(op);
-                if plan.actions[op as usize].produces().is_some() {
+                if plan.actions[op as usize].written_value().is_some() {
                     overwritten = overwritten.min(plan.returns[op as usize]);
                 }
             }
             Event::Return(op) if plan.returns[op as usize] == overwritten => break,
-            Event::Return(_) | Event::Crash(_) | Event::Retire(_) => {}
+            Event::Return(_) | Event::InvokeIndeterminate(_) | Event::RetireGroup(_) => {}
         }
     }
     let other = (0..plan.values.len()).find(|&value| !mentioned[value]);

@@ -5,9 +5,9 @@ use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashSet;
 
-use super::plan::Plan;
-use super::search::{Crashed, Progress};
-use super::solve::{Tuning, search_suffix, solve};
+use super::preprocess::PreparedHistory;
+use super::search::{IndeterminateUse, SearchStatus};
+use super::solve::{PauseSettings, search_relaxed_from, solve};
 use crate::history::{NEVER, OpId, ValueId};
 use crate::linearizability::{Budget, Limit, Outcome, brute};
 use crate::model::{Call, CasRegister, RegisterOperation};
@@ -20,10 +20,10 @@ type Calls = Vec<Call<RegisterOperation>>;
 /// Number of random histories.
 const CASES: u64 = cases(100_000);
 
-const START: ValueId = ValueId(0);
+const START_VALUE: ValueId = ValueId(0);
 
 /// Reference implementation of a register.
-fn step(state: ValueId, operation: RegisterOperation) -> Option<ValueId> {
+fn reference_step(state: ValueId, operation: RegisterOperation) -> Option<ValueId> {
     match operation {
         Read(value) => (state == value).then_some(value),
         ReadUnknown => Some(state),
@@ -35,10 +35,10 @@ fn step(state: ValueId, operation: RegisterOperation) -> Option<ValueId> {
 
 /// Reference implementation: returns `true` if `calls` is linearizable, by exploring every
 /// combination of linearized operations and register value.
-fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
+fn is_linearizable_by_reference(calls: &[Call<RegisterOperation>]) -> bool {
     let completed = (0..calls.len()).filter(|&index| calls[index].ret != NEVER);
     let goal: u32 = completed.map(|index| 1 << index).sum();
-    let (mut known, mut open) = (FxHashSet::default(), vec![(0u32, START)]);
+    let (mut known, mut open) = (FxHashSet::default(), vec![(0u32, START_VALUE)]);
     while let Some((done, state)) = open.pop() {
         if done & goal == goal {
             return true;
@@ -46,7 +46,7 @@ fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
         let rest = || (0..calls.len()).filter(move |index| done >> index & 1 == 0);
         let deadline = rest().map(|index| calls[index].ret).min().unwrap_or(NEVER);
         for index in rest().filter(|&index| calls[index].call < deadline) {
-            if let Some(next) = step(state, calls[index].operation)
+            if let Some(next) = reference_step(state, calls[index].operation)
                 && known.insert((done | 1 << index, next))
             {
                 open.push((done | 1 << index, next));
@@ -58,22 +58,22 @@ fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
 
 /// Returns the first operation whose completion makes the history non-linearizable, if there is
 /// one.
-fn first_bad(calls: &Calls) -> Option<u32> {
+fn first_violation(calls: &Calls) -> Option<u32> {
     let mut returns: Vec<u32> = (0..calls.len() as u32).collect();
     returns.retain(|&index| calls[index as usize].ret != NEVER);
     returns.sort_unstable_by_key(|&index| calls[index as usize].ret);
     returns.into_iter().find(|&index| {
-        let rank = calls[index as usize].ret;
-        let invoked = calls.iter().filter(|call| call.call < rank);
+        let position = calls[index as usize].ret;
+        let invoked = calls.iter().filter(|call| call.call < position);
         let cut = invoked
-            .map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..*call });
-        !linearizable(&cut.collect::<Calls>())
+            .map(|call| Call { ret: if call.ret > position { NEVER } else { call.ret }, ..*call });
+        !is_linearizable_by_reference(&cut.collect::<Calls>())
     })
 }
 
 /// Verifies that `order` is a linearization of `calls`.
-fn replay(calls: &Calls, order: &[u32]) -> Result<(), String> {
-    let (mut state, mut latest, mut seen) = (START, 0, vec![false; calls.len()]);
+fn verify_linearization(calls: &Calls, order: &[u32]) -> Result<(), String> {
+    let (mut state, mut latest, mut seen) = (START_VALUE, 0, vec![false; calls.len()]);
     for &index in order {
         let call = &calls[index as usize];
         if std::mem::replace(&mut seen[index as usize], true) {
@@ -83,7 +83,8 @@ fn replay(calls: &Calls, order: &[u32]) -> Result<(), String> {
             return Err(format!("{index} violates real-time order"));
         }
         latest = latest.max(call.call);
-        state = step(state, call.operation).ok_or(format!("{index} is illegal at {state:?}"))?;
+        state = reference_step(state, call.operation)
+            .ok_or(format!("{index} is illegal at {state:?}"))?;
     }
     let missing = (0..calls.len()).find(|&index| !seen[index] && calls[index].ret != NEVER);
     missing.map_or(Ok(()), |index| Err(format!("{index} is missing")))
@@ -91,7 +92,7 @@ fn replay(calls: &Calls, order: &[u32]) -> Result<(), String> {
 
 /// Parameters for generating a random history.
 #[derive(Clone, Copy, Debug)]
-struct Shape {
+struct HistoryParameters {
     operations: usize,
     values: u32,
     /// Number of reads, writes and failed compare-and-sets per ten operations. The rest are
@@ -100,37 +101,39 @@ struct Shape {
     writes: u32,
     mismatches: u32,
     /// Percentage of operations that never return.
-    crashed: u32,
+    indeterminate: u32,
     /// Size of the blocks in which events are shuffled, which bounds how long an operation is
     /// pending.
     reach: usize,
 }
 
-fn operation(shape: Shape, rng: &mut impl Rng) -> RegisterOperation {
-    let (kind, value) = (rng.random_range(0..10), ValueId(rng.random_range(0..shape.values)));
-    let (writes, mismatches) =
-        (shape.reads + shape.writes, shape.reads + shape.writes + shape.mismatches);
+fn random_operation(parameters: HistoryParameters, rng: &mut impl Rng) -> RegisterOperation {
+    let (kind, value) = (rng.random_range(0..10), ValueId(rng.random_range(0..parameters.values)));
+    let (writes, mismatches) = (
+        parameters.reads + parameters.writes,
+        parameters.reads + parameters.writes + parameters.mismatches,
+    );
     match kind {
         0 if rng.random_bool(0.1) => ReadUnknown,
-        kind if kind < shape.reads => Read(value),
+        kind if kind < parameters.reads => Read(value),
         kind if kind < writes => Write(value),
         kind if kind < mismatches => CasMismatch(value),
-        _ => Cas(value, ValueId(rng.random_range(0..shape.values))),
+        _ => Cas(value, ValueId(rng.random_range(0..parameters.values))),
     }
 }
 
 /// Generates operations with random intervals. In most histories, the results come from a simulated
 /// register.
-fn random_history(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
-    let mut ends: Vec<usize> = (0..2 * shape.operations).collect();
-    for window in ends.chunks_mut(shape.reach) {
+fn random_history(parameters: HistoryParameters, rng: &mut ChaCha8Rng) -> Calls {
+    let mut ends: Vec<usize> = (0..2 * parameters.operations).collect();
+    for window in ends.chunks_mut(parameters.reach) {
         window.shuffle(rng);
     }
     let mut calls: Calls = ends
         .chunks(2)
         .map(|pair| Call {
             id: OpId(0),
-            operation: operation(shape, rng),
+            operation: random_operation(parameters, rng),
             call: 1 + pair[0].min(pair[1]) as u32,
             ret: 1 + pair[0].max(pair[1]) as u32,
         })
@@ -138,16 +141,16 @@ fn random_history(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
     calls.sort_unstable_by_key(|call| call.call);
     let is_simulated = rng.random_bool(0.7);
     if is_simulated {
-        simulate(&mut calls, rng);
+        simulate_results(&mut calls, rng);
     }
     for call in &mut calls {
-        if rng.random_range(0..100) < shape.crashed {
+        if rng.random_range(0..100) < parameters.indeterminate {
             call.ret = NEVER;
         }
     }
     if is_simulated && rng.random_bool(0.6) {
         let index = rng.random_range(0..calls.len());
-        calls[index].operation = operation(shape, rng);
+        calls[index].operation = random_operation(parameters, rng);
     }
     for (index, call) in calls.iter_mut().enumerate() {
         call.id = OpId(index as u32);
@@ -156,12 +159,12 @@ fn random_history(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
 }
 
 /// Sets the results of reads and compare-and-sets by simulating a register.
-fn simulate(calls: &mut Calls, rng: &mut ChaCha8Rng) {
+fn simulate_results(calls: &mut Calls, rng: &mut ChaCha8Rng) {
     let mut points: Vec<(u32, usize)> = (0..calls.len())
         .map(|index| (rng.random_range(calls[index].call * 4..calls[index].ret * 4), index))
         .collect();
     points.sort_unstable();
-    let mut state = START;
+    let mut state = START_VALUE;
     for (_, index) in points {
         let operation = &mut calls[index].operation;
         *operation = match *operation {
@@ -173,7 +176,7 @@ fn simulate(calls: &mut Calls, rng: &mut ChaCha8Rng) {
             CasMismatch(expected) if expected == state => Read(state),
             other => other,
         };
-        state = step(state, *operation).expect("possible");
+        state = reference_step(state, *operation).expect("possible");
     }
 }
 
@@ -186,34 +189,34 @@ fn format_calls(calls: &Calls) -> String {
     calls.iter().map(line).collect()
 }
 
-fn check_against_oracle(calls: &Calls, tuning: Tuning, context: &str) -> bool {
+fn check_against_oracle(calls: &Calls, tuning: PauseSettings, context: &str) -> bool {
     let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-    match solve(&plan(calls), tuning, &budget).expect("in budget") {
+    match solve(&prepare_history(calls), tuning, &budget).expect("in budget") {
         Outcome::Linearizable(order) => {
-            replay(calls, &order).unwrap_or_else(|error| {
+            verify_linearization(calls, &order).unwrap_or_else(|error| {
                 panic!("{context}: {error}: {order:?} of {}", format_calls(calls))
             });
             true
         }
         Outcome::Violation { stuck, .. } => {
-            assert_eq!(Some(stuck), first_bad(calls), "{context}: {}", format_calls(calls));
+            assert_eq!(Some(stuck), first_violation(calls), "{context}: {}", format_calls(calls));
             false
         }
         Outcome::Exhausted { resource, .. } => panic!("{context}: {resource}"),
     }
 }
 
-fn shape(rng: &mut ChaCha8Rng) -> Shape {
+fn random_parameters(rng: &mut ChaCha8Rng) -> HistoryParameters {
     let reads = rng.random_range(1..6);
     let writes = rng.random_range(0..=(10 - reads));
     let mismatches = if rng.random_bool(0.5) { 0 } else { rng.random_range(0..3) };
-    Shape {
+    HistoryParameters {
         operations: rng.random_range(1..=12),
         values: rng.random_range(1..6),
         reads,
         writes,
         mismatches,
-        crashed: [0, 10, 40][rng.random_range(0..3)],
+        indeterminate: [0, 10, 40][rng.random_range(0..3)],
         reach: rng.random_range(4..=24),
     }
 }
@@ -223,20 +226,24 @@ fn the_search_agrees_with_the_reference_implementation() {
     let mut valid = 0;
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let shape = shape(&mut rng);
-        let calls = random_history(shape, &mut rng);
+        let parameters = random_parameters(&mut rng);
+        let calls = random_history(parameters, &mut rng);
         let tuning = match rng.random_bool(0.5) {
-            true => Tuning::default(),
-            false => Tuning { steps: seed % 2, reach: rng.random_range(1..4) },
+            true => PauseSettings::default(),
+            false => PauseSettings { steps: seed % 2, reach: rng.random_range(1..4) },
         };
-        let context = format!("seed {seed} of {shape:?} with {tuning:?}");
+        let context = format!("seed {seed} of {parameters:?} with {tuning:?}");
         valid += u64::from(check_against_oracle(&calls, tuning, &context));
     }
-    assert!(valid > CASES / 10 && valid < CASES - CASES / 10, "{valid} of {CASES} are valid: too unbalanced");
+    assert!(
+        valid > CASES / 10 && valid < CASES - CASES / 10,
+        "{valid} of {CASES} are valid: too unbalanced"
+    );
 }
 
-fn plan(calls: &Calls) -> Plan {
-    let plan = Plan::new(START, calls, |&it| Some(it), &mut Budget::unlimited().meter());
+fn prepare_history(calls: &Calls) -> PreparedHistory {
+    let plan =
+        PreparedHistory::new(START_VALUE, calls, |&it| Some(it), &mut Budget::unlimited().meter());
     plan.expect("in budget").expect("a register")
 }
 
@@ -245,28 +252,42 @@ fn a_relaxed_search_reports_only_real_violations() {
     let (mut refuted, mut only_by_counting) = (0, 0);
     for seed in 0..CASES / 2 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let shape = Shape { operations: rng.random_range(5..=11), crashed: 30, ..shape(&mut rng) };
-        let calls = random_history(Shape { reach: rng.random_range(2..=8), ..shape }, &mut rng);
-        let plan = plan(&calls);
+        let parameters = HistoryParameters {
+            operations: rng.random_range(5..=11),
+            indeterminate: 30,
+            ..random_parameters(&mut rng)
+        };
+        let calls = random_history(
+            HistoryParameters { reach: rng.random_range(2..=8), ..parameters },
+            &mut rng,
+        );
+        let plan = prepare_history(&calls);
         if plan.kinds.is_empty() {
             continue;
         }
-        let first_bad = first_bad(&calls).map_or(NEVER, |op| calls[op as usize].ret);
-        let oracle = brute::linearizable_from(&CasRegister::plain(), &START, &calls);
+        let first_violation = first_violation(&calls).map_or(NEVER, |op| calls[op as usize].ret);
+        let oracle = brute::linearizable_from(&CasRegister::plain(), &START_VALUE, &calls);
         for from in 0..plan.events.len() {
-            let refutes = |crashed| {
-                let found =
-                    search_suffix(&plan, from, NEVER, crashed, 1 << 40, &Budget::unlimited());
+            let refutes = |indeterminate| {
+                let found = search_relaxed_from(
+                    &plan,
+                    from,
+                    NEVER,
+                    indeterminate,
+                    1 << 40,
+                    &Budget::unlimited(),
+                );
                 let (progress, upper) = found.expect("in budget");
-                let refutes = progress == Progress::Refuted;
+                let refutes = progress == SearchStatus::Refuted;
                 assert!(
-                    !refutes || first_bad <= upper && oracle != Some(true),
-                    "seed {seed}, {crashed:?} from event {from}: {}",
+                    !refutes || first_violation <= upper && oracle != Some(true),
+                    "seed {seed}, {indeterminate:?} from event {from}: {}",
                     format_calls(&calls)
                 );
                 refutes
             };
-            let (repeatedly, once) = (refutes(Crashed::Repeatedly), refutes(Crashed::Once));
+            let (repeatedly, once) =
+                (refutes(IndeterminateUse::Repeatedly), refutes(IndeterminateUse::Once));
             assert!(once || !repeatedly, "seed {seed} from event {from}: {}", format_calls(&calls));
             refuted += u64::from(repeatedly);
             only_by_counting += u64::from(once && !repeatedly);

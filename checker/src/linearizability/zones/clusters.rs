@@ -4,19 +4,19 @@
 
 use rustc_hash::FxHashMap;
 
-use super::slots::START;
-use super::sweep::{Zone, ZoneTimeline};
-use super::{Contradiction, ZoneError};
+use super::sweep::{IntervalTimeline, Zone};
+use super::value_index::INITIAL_VALUE_INDEX;
+use super::{Contradiction, UniqueValuesError};
 use crate::history::NEVER;
-use crate::linearizability::budget::Meter;
+use crate::linearizability::budget::BudgetMeter;
 
 /// Sentinel that means "no successor value". It can equal the initial value's index, because no
 /// operation writes that value.
-const NONE: u32 = START;
+const NONE: u32 = INITIAL_VALUE_INDEX;
 
 /// Summary of the operations that wrote or read one value.
 #[derive(Clone, Copy, Debug)]
-struct Cluster {
+struct ValueSummary {
     /// Two numbers, whose meaning depends on the phase. At first they are the history positions of
     /// the first completion and the last invocation on this value. If later values directly replace
     /// this one, the range is then widened to cover them. Finally they are the indices in the
@@ -26,19 +26,19 @@ struct Cluster {
     members: u32,
 }
 
-impl Cluster {
-    const EMPTY: Cluster = Cluster { ends: [NEVER, 0], members: 0 };
+impl ValueSummary {
+    const EMPTY: ValueSummary = ValueSummary { ends: [NEVER, 0], members: 0 };
     /// Flag: some operation writes the value.
     const HAS_WRITER: u32 = 1 << 31;
     /// Flag: the value was written by a compare-and-set or append, so it must directly follow one
     /// specific other value.
-    const LINKED: u32 = 1 << 30;
+    const HAS_PREDECESSOR: u32 = 1 << 30;
     /// Flag: the value was reached by following compare-and-sets or appends from a plain write or
     /// the initial value.
-    const JOINED: u32 = 1 << 29;
-    const COUNT: u32 = Self::JOINED - 1;
+    const IN_CHAIN: u32 = 1 << 29;
+    const COUNT_MASK: u32 = Self::IN_CHAIN - 1;
 
-    fn has(self, flag: u32) -> bool {
+    fn has_flag(self, flag: u32) -> bool {
         self.members & flag != 0
     }
 
@@ -50,8 +50,8 @@ impl Cluster {
 /// A summary of the operations on each value, by value index. Operations must be added in
 /// invocation order. Indeterminate ones complete at [`NEVER`].
 #[derive(Debug)]
-pub(super) struct Clusters {
-    table: Vec<Cluster>,
+pub(super) struct ValueSummaries {
+    table: Vec<ValueSummary>,
     /// For each value, the value that directly replaced it by a compare-and-set or append. Empty if
     /// there are no such operations.
     next: Vec<u32>,
@@ -64,16 +64,16 @@ pub(super) struct Clusters {
     horizon: u32,
 }
 
-impl Clusters {
+impl ValueSummaries {
     /// Creates an empty table for `slots` values.
     pub(super) fn new(
         slots: usize,
         horizon: u32,
-        meter: &mut Meter<'_>,
-    ) -> Result<Self, ZoneError> {
-        meter.reserve(slots * size_of::<Cluster>())?;
-        Ok(Clusters {
-            table: vec![Cluster::EMPTY; slots],
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<Self, UniqueValuesError> {
+        meter.reserve(slots * size_of::<ValueSummary>())?;
+        Ok(ValueSummaries {
+            table: vec![ValueSummary::EMPTY; slots],
             next: Vec::new(),
             indeterminate: FxHashMap::default(),
             replaced_twice: None,
@@ -84,63 +84,67 @@ impl Clusters {
     /// Records an operation that wrote the value with index `slot`, or a completed operation that
     /// read it.
     #[inline]
-    pub(super) fn record(
+    pub(super) fn record_access(
         &mut self,
         slot: usize,
         is_write: bool,
         call: u32,
         ret: u32,
-    ) -> Result<(), ZoneError> {
+    ) -> Result<(), UniqueValuesError> {
         let cluster = &mut self.table[slot];
         let [first, _] = cluster.ends;
         // Reject a write if its value is not unique (it has another writer or is the initial
         // value), or if a read of the value completed before the write was invoked.
-        let is_invalid =
-            cluster.has(Cluster::HAS_WRITER) | (first < call) | (slot == START as usize);
+        let is_invalid = cluster.has_flag(ValueSummary::HAS_WRITER)
+            | (first < call)
+            | (slot == INITIAL_VALUE_INDEX as usize);
         if is_write & is_invalid {
-            return Err(self.invalid_write(slot));
+            return Err(self.invalid_write_error(slot));
         }
         cluster.ends = [first.min(ret), call];
         cluster.members = (cluster.members + 1) | (u32::from(is_write) << 31);
         Ok(())
     }
 
-    /// Returns the error for a write that [`Self::record`] rejected.
+    /// Returns the error for a write that [`Self::record_access`] rejected.
     #[cold]
-    fn invalid_write(&self, slot: usize) -> ZoneError {
+    fn invalid_write_error(&self, slot: usize) -> UniqueValuesError {
         let cluster = self.table[slot];
-        if slot == START as usize || cluster.has(Cluster::HAS_WRITER) {
-            return ZoneError::Unsupported;
+        if slot == INITIAL_VALUE_INDEX as usize || cluster.has_flag(ValueSummary::HAS_WRITER) {
+            return UniqueValuesError::Unsupported;
         }
-        ZoneError::Contradiction(Contradiction { clusters: [slot as u32; 2], by: cluster.ends[0] })
+        UniqueValuesError::Contradiction(Contradiction {
+            clusters: [slot as u32; 2],
+            by: cluster.ends[0],
+        })
     }
 
     /// Records a compare-and-set that replaced the value `observed` with the value `written`.
-    pub(super) fn replace(
+    pub(super) fn record_replacement(
         &mut self,
         [observed, written]: [usize; 2],
         call: u32,
         ret: u32,
-        meter: &mut Meter<'_>,
-    ) -> Result<(), ZoneError> {
-        self.record(written, true, call, ret)?;
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<(), UniqueValuesError> {
+        self.record_access(written, true, call, ret)?;
         if ret == NEVER {
             // Reserve memory for one hash table entry: two numbers and a control byte, scaled by
             // the average load factor.
             meter.reserve(2 * size_of::<[u32; 2]>())?;
-            self.table[written].members |= Cluster::LINKED;
+            self.table[written].members |= ValueSummary::HAS_PREDECESSOR;
             self.indeterminate.insert(written as u32, observed as u32);
             return Ok(());
         }
-        self.link([observed as u32, written as u32], meter)
+        self.record_successor([observed as u32, written as u32], meter)
     }
 
     /// Records that the write of `written` is known to directly follow the value `observed`.
-    pub(super) fn link(
+    pub(super) fn record_successor(
         &mut self,
         [observed, written]: [u32; 2],
-        meter: &mut Meter<'_>,
-    ) -> Result<(), ZoneError> {
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<(), UniqueValuesError> {
         if self.next.is_empty() {
             meter.reserve(self.table.len() * size_of::<u32>())?;
             self.next = vec![NONE; self.table.len()];
@@ -150,62 +154,63 @@ impl Clusters {
             self.replaced_twice = Some(observed);
         }
         *next = written;
-        self.table[written as usize].members |= Cluster::LINKED;
+        self.table[written as usize].members |= ValueSummary::HAS_PREDECESSOR;
         Ok(())
     }
 
     /// Returns `true` if some operation writes the value, and the value that it replaced has not
     /// been recorded yet.
-    pub(super) fn is_unlinked(&self, slot: u32) -> bool {
+    pub(super) fn lacks_predecessor(&self, slot: u32) -> bool {
         let cluster = self.table[slot as usize];
-        cluster.has(Cluster::HAS_WRITER) && !cluster.has(Cluster::LINKED)
+        cluster.has_flag(ValueSummary::HAS_WRITER)
+            && !cluster.has_flag(ValueSummary::HAS_PREDECESSOR)
     }
 
     #[inline]
-    fn next(&self, slot: u32) -> u32 {
+    fn successor(&self, slot: u32) -> u32 {
         self.next.get(slot as usize).copied().unwrap_or(NONE)
     }
 
     /// Returns `true` if the register must have held the value at some point: an operation on it
     /// completed, or another value directly replaced it.
     #[inline]
-    fn is_needed(&self, slot: u32) -> bool {
-        self.table[slot as usize].ends[0] != NEVER || self.next(slot) != NONE
+    fn must_have_been_held(&self, slot: u32) -> bool {
+        self.table[slot as usize].ends[0] != NEVER || self.successor(slot) != NONE
     }
 
-    fn contradiction(&self, one: u32, other: u32) -> ZoneError {
-        ZoneError::Contradiction(Contradiction { clusters: [one, other], by: self.horizon })
+    fn contradiction_error(&self, one: u32, other: u32) -> UniqueValuesError {
+        UniqueValuesError::Contradiction(Contradiction { clusters: [one, other], by: self.horizon })
     }
 
     /// Joins values that directly replace each other into sequences, and sorts the sequences by
-    /// time. `ranks` holds the history positions of the first and last invocation. Fails if a
-    /// sequence contradicts real time.
-    pub(super) fn join(
+    /// time. `position_range` holds the history positions of the first and last invocation. Fails
+    /// if a sequence contradicts real time.
+    pub(super) fn join_replacement_chains(
         &mut self,
-        ranks: [u32; 2],
-        meter: &mut Meter<'_>,
-    ) -> Result<ZoneTimeline, ZoneError> {
-        self.apply_indeterminate(meter)?;
-        let mut timeline = ZoneTimeline::new(ranks, self.table.len(), meter)?;
+        position_range: [u32; 2],
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<IntervalTimeline, UniqueValuesError> {
+        self.apply_observed_indeterminate_cas(meter)?;
+        let mut timeline = IntervalTimeline::new(position_range, self.table.len(), meter)?;
         let mut earliest = (NEVER, NONE);
-        for slot in START + 1..self.table.len() as u32 {
+        for slot in INITIAL_VALUE_INDEX + 1..self.table.len() as u32 {
             let cluster = self.table[slot as usize];
-            if !self.is_needed(slot) || cluster.has(Cluster::LINKED) {
+            if !self.must_have_been_held(slot) || cluster.has_flag(ValueSummary::HAS_PREDECESSOR) {
                 continue;
             }
-            if !cluster.has(Cluster::HAS_WRITER) {
-                return Err(self.contradiction(slot, slot));
+            if !cluster.has_flag(ValueSummary::HAS_WRITER) {
+                return Err(self.contradiction_error(slot, slot));
             }
-            self.join_chain(slot)?;
+            self.widen_zone_over_successors(slot)?;
             let zone = self.zone(slot);
             earliest = earliest.min((zone.first, slot));
-            timeline.put(slot, zone);
+            timeline.insert_zone(slot, zone);
         }
-        self.join_chain(START)?;
+        self.widen_zone_over_successors(INITIAL_VALUE_INDEX)?;
         // The initial value and the values that directly replace it must come first. So no
         // operation on another value may complete before an operation on these is invoked.
-        if earliest.0 < self.zone(START).last {
-            return Err(self.contradiction(START, earliest.1));
+        if earliest.0 < self.zone(INITIAL_VALUE_INDEX).last {
+            return Err(self.contradiction_error(INITIAL_VALUE_INDEX, earliest.1));
         }
         self.reject_cycles()?;
         Ok(timeline)
@@ -213,33 +218,38 @@ impl Clusters {
 
     /// Treats an indeterminate compare-and-set as applied if the register must have held the value
     /// that it writes.
-    fn apply_indeterminate(&mut self, meter: &mut Meter<'_>) -> Result<(), ZoneError> {
-        let needed = self.indeterminate.keys().copied().filter(|&written| self.is_needed(written));
+    fn apply_observed_indeterminate_cas(
+        &mut self,
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<(), UniqueValuesError> {
+        let needed =
+            self.indeterminate.keys().copied().filter(|&written| self.must_have_been_held(written));
         let mut needed: Vec<u32> = needed.collect();
         while let Some(written) = needed.pop() {
             if let Some(observed) = self.indeterminate.remove(&written) {
-                self.link([observed, written], meter)?;
+                self.record_successor([observed, written], meter)?;
                 needed.push(observed);
             }
         }
-        self.replaced_twice.map_or(Ok(()), |observed| Err(self.contradiction(observed, observed)))
+        self.replaced_twice
+            .map_or(Ok(()), |observed| Err(self.contradiction_error(observed, observed)))
     }
 
     /// Follows the values that directly replace `head`, one after another, and widens the time
     /// range of `head` to cover them all. Fails if their order contradicts real time.
     #[inline]
-    fn join_chain(&mut self, head: u32) -> Result<(), ZoneError> {
+    fn widen_zone_over_successors(&mut self, head: u32) -> Result<(), UniqueValuesError> {
         let mut zone = self.zone(head);
-        let mut slot = self.next(head);
+        let mut slot = self.successor(head);
         while slot != NONE {
             let cluster = &mut self.table[slot as usize];
-            cluster.members |= Cluster::JOINED;
+            cluster.members |= ValueSummary::IN_CHAIN;
             let Zone { first, last } = cluster.zone();
             if first < zone.last {
-                return Err(self.contradiction(head, slot));
+                return Err(self.contradiction_error(head, slot));
             }
             zone = Zone { first: zone.first.min(first), last: zone.last.max(last) };
-            slot = self.next(slot);
+            slot = self.successor(slot);
         }
         self.table[head as usize].ends = [zone.first, zone.last];
         Ok(())
@@ -247,16 +257,18 @@ impl Clusters {
 
     /// Fails if compare-and-sets replace values in a cycle. No plain write leads into such a cycle,
     /// so its values could never have been written.
-    fn reject_cycles(&self) -> Result<(), ZoneError> {
+    fn reject_cycles(&self) -> Result<(), UniqueValuesError> {
         if self.next.is_empty() {
             return Ok(());
         }
         let is_unjoined = |&slot: &u32| {
             let cluster = self.table[slot as usize];
-            cluster.has(Cluster::LINKED) && !cluster.has(Cluster::JOINED) && self.is_needed(slot)
+            cluster.has_flag(ValueSummary::HAS_PREDECESSOR)
+                && !cluster.has_flag(ValueSummary::IN_CHAIN)
+                && self.must_have_been_held(slot)
         };
-        let unjoined = (START + 1..self.table.len() as u32).find(is_unjoined);
-        unjoined.map_or(Ok(()), |slot| Err(self.contradiction(slot, slot)))
+        let unjoined = (INITIAL_VALUE_INDEX + 1..self.table.len() as u32).find(is_unjoined);
+        unjoined.map_or(Ok(()), |slot| Err(self.contradiction_error(slot, slot)))
     }
 
     #[inline]
@@ -266,16 +278,19 @@ impl Clusters {
 
     /// Reserves a range of the linearization for each value's operations. Fails if the history is
     /// not linearizable.
-    pub(super) fn arrange(mut self, timeline: ZoneTimeline) -> Result<Arrangement, ZoneError> {
+    pub(super) fn reserve_positions(
+        mut self,
+        timeline: IntervalTimeline,
+    ) -> Result<PartialLinearization, UniqueValuesError> {
         let mut place = 0;
-        self.assign_positions(START, &mut place);
+        self.assign_positions(INITIAL_VALUE_INDEX, &mut place);
         let swept = timeline.sweep(&mut self, Self::zone, |clusters, chain| {
             clusters.assign_positions(chain, &mut place);
         });
         // Reuse the timeline's allocation for the linearization.
-        let mut order = swept.map_err(|[one, other]| self.contradiction(one, other))?;
+        let mut order = swept.map_err(|[one, other]| self.contradiction_error(one, other))?;
         order.resize(place as usize, 0);
-        Ok(Arrangement { clusters: self, order })
+        Ok(PartialLinearization { clusters: self, order })
     }
 
     /// Reserves consecutive ranges of the linearization, starting at `place`, for the operations on
@@ -285,9 +300,9 @@ impl Clusters {
         let mut slot = head;
         loop {
             let cluster = &mut self.table[slot as usize];
-            cluster.ends = [*place, *place + u32::from(cluster.has(Cluster::HAS_WRITER))];
-            *place += cluster.members & Cluster::COUNT;
-            slot = self.next(slot);
+            cluster.ends = [*place, *place + u32::from(cluster.has_flag(ValueSummary::HAS_WRITER))];
+            *place += cluster.members & ValueSummary::COUNT_MASK;
+            slot = self.successor(slot);
             if slot == NONE {
                 return;
             }
@@ -296,28 +311,32 @@ impl Clusters {
 
     /// Returns the values that the register may hold at the end of a linearizable history,
     /// including those that indeterminate operations may still write.
-    pub(super) fn ends(&self) -> Vec<u32> {
-        let written = START + 1..self.table.len() as u32;
-        let heads =
-            || written.clone().filter(|&slot| !self.table[slot as usize].has(Cluster::LINKED));
+    pub(super) fn possible_final_values(&self) -> Vec<u32> {
+        let written = INITIAL_VALUE_INDEX + 1..self.table.len() as u32;
+        let heads = || {
+            written
+                .clone()
+                .filter(|&slot| !self.table[slot as usize].has_flag(ValueSummary::HAS_PREDECESSOR))
+        };
         // A sequence of values that directly replace each other can come last unless an operation
         // on some other value was invoked after the sequence's first completion.
-        let (mut latest, mut other, mut head_of_latest) = (0, 0, START);
-        for head in heads().filter(|&head| self.is_needed(head)) {
+        let (mut latest, mut other, mut head_of_latest) = (0, 0, INITIAL_VALUE_INDEX);
+        for head in heads().filter(|&head| self.must_have_been_held(head)) {
             let last = self.zone(head).last;
             other = other.max(last.min(latest));
-            if head_of_latest == START || last > latest {
+            if head_of_latest == INITIAL_VALUE_INDEX || last > latest {
                 (latest, head_of_latest) = (last, head);
             }
         }
-        let can_be_last = |&head: &u32| match self.is_needed(head) {
+        let can_be_last = |&head: &u32| match self.must_have_been_held(head) {
             true => self.zone(head).first > if head == head_of_latest { other } else { latest },
             // An unobserved indeterminate write may have taken effect last.
-            false => self.table[head as usize].has(Cluster::HAS_WRITER),
+            false => self.table[head as usize].has_flag(ValueSummary::HAS_WRITER),
         };
-        let mut ends: Vec<u32> = heads().filter(can_be_last).map(|head| self.end(head)).collect();
-        if head_of_latest == START {
-            ends.push(self.end(START));
+        let mut ends: Vec<u32> =
+            heads().filter(can_be_last).map(|head| self.last_successor(head)).collect();
+        if head_of_latest == INITIAL_VALUE_INDEX {
+            ends.push(self.last_successor(INITIAL_VALUE_INDEX));
         }
         let mut successors: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
         for (&written, &observed) in &self.indeterminate {
@@ -334,10 +353,10 @@ impl Clusters {
 
     /// Follows the values that directly replace `head`, one after another, and returns the last
     /// one.
-    fn end(&self, head: u32) -> u32 {
+    fn last_successor(&self, head: u32) -> u32 {
         let mut slot = head;
-        while self.next(slot) != NONE {
-            slot = self.next(slot);
+        while self.successor(slot) != NONE {
+            slot = self.successor(slot);
         }
         slot
     }
@@ -346,16 +365,16 @@ impl Clusters {
 /// A linearization under construction. A range is reserved for each value, and the operations are
 /// then filled in.
 #[derive(Debug)]
-pub(super) struct Arrangement {
-    clusters: Clusters,
+pub(super) struct PartialLinearization {
+    clusters: ValueSummaries,
     order: Vec<u32>,
 }
 
-impl Arrangement {
+impl PartialLinearization {
     /// Puts a write or a read of the value with index `slot` at its position in the linearization.
     /// Must be called in invocation order.
     #[inline]
-    pub(super) fn place(&mut self, operation: u32, slot: usize, is_write: bool) {
+    pub(super) fn insert_operation(&mut self, operation: u32, slot: usize, is_write: bool) {
         let place = &mut self.clusters.table[slot].ends[usize::from(!is_write)];
         // An indeterminate write that nothing observed is left out of the linearization.
         if let Some(entry) = self.order.get_mut(*place as usize) {

@@ -11,14 +11,14 @@ use std::borrow::Cow;
 
 use petgraph::unionfind::UnionFind;
 
-use super::clusters::{Arrangement, Clusters};
-use super::first_bad::{self, Prefixes};
-use super::slots::START;
-use super::sweep::ZoneTimeline;
-use super::tokens::{Tokens, length};
-use super::{Contradiction, ZoneError, register};
+use super::clusters::{PartialLinearization, ValueSummaries};
+use super::first_violation::{self, PrefixCheck};
+use super::sweep::IntervalTimeline;
+use super::value_index::INITIAL_VALUE_INDEX;
+use super::written_pieces::{WrittenPieces, content_length};
+use super::{Contradiction, UniqueValuesError, register};
 use crate::history::{NEVER, ValueId};
-use crate::linearizability::budget::Meter;
+use crate::linearizability::budget::BudgetMeter;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Call, Content, Kv, KvOperation, RegisterOperation};
 
@@ -31,16 +31,16 @@ type Op = Call<KvOperation>;
 pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outcome<Content>> {
     match *problem.start {
         Content::Unseen => None,
-        Content::Whole(start) => decide_whole(problem.calls, start, budget),
+        Content::Whole(start) => decide_as_register(problem.calls, start, budget),
         Content::Text(_) | Content::List(_) => {
             let calls = Cow::Borrowed(problem.calls);
-            first_bad::outcome(Chains::new(calls, problem.start, budget))
+            first_violation::check_history(AppendHistory::new(calls, problem.start, budget))
         }
     }
 }
 
 /// Checks a key that has only puts and gets, by treating it as a register.
-fn decide_whole(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome<Content>> {
+fn decide_as_register(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome<Content>> {
     let translate = |call: &Op| {
         let operation = match call.operation {
             Get(Content::Whole(value)) => RegisterOperation::Read(value),
@@ -62,12 +62,12 @@ fn decide_whole(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome
 
 /// The history of one key with puts and appends. Writes are numbered, and each number also stands
 /// for the key's value just after that write.
-struct Chains<'a> {
+struct AppendHistory<'a> {
     calls: Cow<'a, [Op]>,
     start: &'a Content,
     /// For each operation, its write number, or [`NONE`] if it is a get.
     slots: Vec<u32>,
-    tokens: Tokens,
+    tokens: WrittenPieces,
     budget: &'a Budget,
 }
 
@@ -75,7 +75,7 @@ struct Chains<'a> {
 const NONE: u32 = u32::MAX;
 
 /// The order of the writes, as revealed by the results of the gets in a prefix of the history.
-struct Observations {
+struct ObservedWriteOrder {
     /// For each get, the number of the last write that its result contains.
     slots: Vec<u32>,
     /// Pairs of write numbers where the second write directly follows the first, each with the get
@@ -83,17 +83,17 @@ struct Observations {
     links: Vec<([u32; 2], u32)>,
 }
 
-impl<'a> Chains<'a> {
+impl<'a> AppendHistory<'a> {
     fn new(
         calls: Cow<'a, [Op]>,
         start: &'a Content,
         budget: &'a Budget,
-    ) -> Result<Self, ZoneError> {
+    ) -> Result<Self, UniqueValuesError> {
         // Reserve memory for each operation: two copies of the written text with its write number,
         // and an entry in `slots`.
         budget.meter().reserve(calls.len() * 64)?;
-        let tokens = Tokens::new(start, &calls)?;
-        let mut writers = START;
+        let tokens = WrittenPieces::new(start, &calls)?;
+        let mut writers = INITIAL_VALUE_INDEX;
         let slot = |call: &Op| match call.operation {
             Get(_) => NONE,
             Put(_) | Append(_) => {
@@ -102,19 +102,19 @@ impl<'a> Chains<'a> {
             }
         };
         let slots = calls.iter().map(slot).collect();
-        Ok(Chains { calls, start, slots, tokens, budget })
+        Ok(AppendHistory { calls, start, slots, tokens, budget })
     }
 
     /// Returns the operations invoked by the history position `horizon`, in invocation order, each
     /// with the position of its completion. Completions after `horizon` become [`NEVER`].
-    fn invoked(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
+    fn invoked_by(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
         let invoked = self.calls.iter().enumerate().take_while(move |(_, op)| op.call <= horizon);
         invoked.map(move |(index, op)| (index, op, if op.ret > horizon { NEVER } else { op.ret }))
     }
 
     /// Returns the gets that completed by the history position `horizon`, with their results.
-    fn gets(&self, horizon: u32) -> impl Iterator<Item = (usize, &Content)> {
-        self.invoked(horizon).filter_map(|(index, op, ret)| match &op.operation {
+    fn completed_gets(&self, horizon: u32) -> impl Iterator<Item = (usize, &Content)> {
+        self.invoked_by(horizon).filter_map(|(index, op, ret)| match &op.operation {
             Get(content) if ret != NEVER => Some((index, content)),
             Get(_) | Put(_) | Append(_) => None,
         })
@@ -122,41 +122,41 @@ impl<'a> Chains<'a> {
 
     /// Returns the error for two gets whose results contradict each other. `get` and `other` are
     /// the same if one result is impossible by itself.
-    fn contradiction(&self, get: usize, other: usize, by: u32) -> ZoneError {
-        let clusters = [get, other].map(|get| (self.tokens.slots() + get) as u32);
-        ZoneError::Contradiction(Contradiction { clusters, by })
+    fn contradiction_error(&self, get: usize, other: usize, by: u32) -> UniqueValuesError {
+        let clusters = [get, other].map(|get| (self.tokens.write_count() + get) as u32);
+        UniqueValuesError::Contradiction(Contradiction { clusters, by })
     }
 
     /// Splits the results of gets into the writes that produced them.
-    fn observations(&self, horizon: u32) -> Result<Observations, ZoneError> {
-        let mut roots = vec![START; self.calls.len()];
+    fn observe_write_order(&self, horizon: u32) -> Result<ObservedWriteOrder, UniqueValuesError> {
+        let mut roots = vec![INITIAL_VALUE_INDEX; self.calls.len()];
         // For each put and for the initial value, the get with the longest result that starts with
         // that value.
-        let mut longest = vec![NONE; self.tokens.slots()];
-        for (index, content) in self.gets(horizon) {
-            let root = self.tokens.root(content)?;
-            let (root, _) = root.ok_or_else(|| self.contradiction(index, index, horizon))?;
+        let mut longest = vec![NONE; self.tokens.write_count()];
+        for (index, content) in self.completed_gets(horizon) {
+            let root = self.tokens.leading_put(content)?;
+            let (root, _) = root.ok_or_else(|| self.contradiction_error(index, index, horizon))?;
             roots[index] = root;
             let longest = &mut longest[root as usize];
-            let Some(known) = self.content(*longest) else {
+            let Some(known) = self.result_of_get(*longest) else {
                 *longest = index as u32;
                 continue;
             };
-            let (shorter, longer) = match length(known) < length(content) {
+            let (shorter, longer) = match content_length(known) < content_length(content) {
                 true => (known, content),
                 false => (content, known),
             };
             if !longer.starts_with(shorter) {
-                return Err(self.contradiction(index, *longest as usize, horizon));
+                return Err(self.contradiction_error(index, *longest as usize, horizon));
             }
-            if length(known) < length(content) {
+            if content_length(known) < content_length(content) {
                 *longest = index as u32;
             }
         }
-        self.parse_chains(&roots, &longest, horizon)
+        self.parse_append_order(&roots, &longest, horizon)
     }
 
-    fn content(&self, get: u32) -> Option<&Content> {
+    fn result_of_get(&self, get: u32) -> Option<&Content> {
         match &self.calls.get(get as usize)?.operation {
             Get(content) => Some(content),
             Put(_) | Append(_) => None,
@@ -165,25 +165,25 @@ impl<'a> Chains<'a> {
 
     /// Reads the order of the appends after each put from the longest result that starts with that
     /// put. Then finds the last write that each other get observed.
-    fn parse_chains(
+    fn parse_append_order(
         &self,
         roots: &[u32],
         longest: &[u32],
         horizon: u32,
-    ) -> Result<Observations, ZoneError> {
+    ) -> Result<ObservedWriteOrder, UniqueValuesError> {
         let mut links = Vec::new();
         // For each put, `ends` lists the put and the appends after it, as `(length of the value so
         // far, write number)`. `first` holds the offset of each put's list in `ends`.
         let mut first = vec![0; longest.len() + 1];
         let mut ends: Vec<(usize, u32)> = Vec::new();
-        for (root, &get) in (START..).zip(longest) {
-            if let Some(content) = self.content(get) {
-                let malformed = || self.contradiction(get as usize, get as usize, horizon);
-                let (_, mut end) = self.tokens.root(content)?.ok_or_else(malformed)?;
+        for (root, &get) in (INITIAL_VALUE_INDEX..).zip(longest) {
+            if let Some(content) = self.result_of_get(get) {
+                let malformed = || self.contradiction_error(get as usize, get as usize, horizon);
+                let (_, mut end) = self.tokens.leading_put(content)?.ok_or_else(malformed)?;
                 let mut observed = root;
                 ends.push((end, root));
-                while end < length(content) {
-                    let next = self.tokens.appended(content, end)?.ok_or_else(malformed)?;
+                while end < content_length(content) {
+                    let next = self.tokens.append_at(content, end)?.ok_or_else(malformed)?;
                     links.push(([observed, next.0], get));
                     (observed, end) = next;
                     ends.push((end, observed));
@@ -191,95 +191,107 @@ impl<'a> Chains<'a> {
             }
             first[root as usize + 1] = ends.len();
         }
-        let mut slots = vec![START; self.calls.len()];
-        for (index, content) in self.gets(horizon) {
+        let mut slots = vec![INITIAL_VALUE_INDEX; self.calls.len()];
+        for (index, content) in self.completed_gets(horizon) {
             let root = roots[index] as usize;
             let chain = &ends[first[root]..first[root + 1]];
-            let place = chain.binary_search_by_key(&length(content), |&(end, _)| end);
+            let place = chain.binary_search_by_key(&content_length(content), |&(end, _)| end);
             let other = longest[root] as usize;
-            let place = place.map_err(|_| self.contradiction(index, other, horizon))?;
+            let place = place.map_err(|_| self.contradiction_error(index, other, horizon))?;
             slots[index] = chain[place].1;
         }
-        Ok(Observations { slots, links })
+        Ok(ObservedWriteOrder { slots, links })
     }
 
     /// Groups the operations by the value that they wrote or read, and sorts the groups by time.
-    fn build_clusters(
+    fn group_by_value(
         &self,
         horizon: u32,
-        meter: &mut Meter<'_>,
-    ) -> Result<(Clusters, ZoneTimeline, Observations), ZoneError> {
-        meter.tick()?;
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<(ValueSummaries, IntervalTimeline, ObservedWriteOrder), UniqueValuesError> {
+        meter.poll_deadline()?;
         meter.reserve(self.calls.len() * size_of::<[u32; 10]>())?;
-        let observations = self.observations(horizon)?;
-        let mut clusters = Clusters::new(self.tokens.slots(), horizon, meter)?;
-        let mut ranks = [NEVER, 0];
-        for (index, op, ret) in self.invoked(horizon) {
-            ranks = [ranks[0].min(op.call), op.call];
+        let observations = self.observe_write_order(horizon)?;
+        let mut clusters = ValueSummaries::new(self.tokens.write_count(), horizon, meter)?;
+        let mut position_range = [NEVER, 0];
+        for (index, op, ret) in self.invoked_by(horizon) {
+            position_range = [position_range[0].min(op.call), op.call];
             match self.slots[index] {
                 NONE if ret == NEVER => {}
-                NONE => clusters.record(observations.slots[index] as usize, false, op.call, ret)?,
-                slot => clusters.record(slot as usize, true, op.call, ret)?,
+                NONE => clusters.record_access(
+                    observations.slots[index] as usize,
+                    false,
+                    op.call,
+                    ret,
+                )?,
+                slot => clusters.record_access(slot as usize, true, op.call, ret)?,
             }
         }
         for &([observed, written], get) in &observations.links {
             // The get is impossible: it contains an append that had not been invoked yet, or that
             // also appears in another place.
-            if !clusters.is_unlinked(written) {
-                return Err(self.contradiction(get as usize, get as usize, horizon));
+            if !clusters.lacks_predecessor(written) {
+                return Err(self.contradiction_error(get as usize, get as usize, horizon));
             }
-            clusters.link([observed, written], meter)?;
+            clusters.record_successor([observed, written], meter)?;
         }
-        let timeline = clusters.join(ranks, meter)?;
+        let timeline = clusters.join_replacement_chains(position_range, meter)?;
         Ok((clusters, timeline, observations))
     }
 
-    fn arrange(
+    fn reserve_positions(
         &self,
         horizon: u32,
-        meter: &mut Meter<'_>,
-    ) -> Result<(Arrangement, Observations), ZoneError> {
-        let (clusters, timeline, observations) = self.build_clusters(horizon, meter)?;
-        Ok((clusters.arrange(timeline)?, observations))
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<(PartialLinearization, ObservedWriteOrder), UniqueValuesError> {
+        let (clusters, timeline, observations) = self.group_by_value(horizon, meter)?;
+        Ok((clusters.reserve_positions(timeline)?, observations))
     }
 }
 
-impl Prefixes for Chains<'_> {
+impl PrefixCheck for AppendHistory<'_> {
     type State = Content;
 
-    fn order(&self) -> Result<Vec<u32>, ZoneError> {
+    fn order(&self) -> Result<Vec<u32>, UniqueValuesError> {
         let mut meter = self.budget.meter();
-        let (mut arrangement, observations) = self.arrange(NEVER, &mut meter)?;
-        for (index, _, ret) in self.invoked(NEVER) {
+        let (mut arrangement, observations) = self.reserve_positions(NEVER, &mut meter)?;
+        for (index, _, ret) in self.invoked_by(NEVER) {
             match self.slots[index] {
                 NONE if ret == NEVER => {}
-                NONE => arrangement.place(index as u32, observations.slots[index] as usize, false),
-                slot => arrangement.place(index as u32, slot as usize, true),
+                NONE => arrangement.insert_operation(
+                    index as u32,
+                    observations.slots[index] as usize,
+                    false,
+                ),
+                slot => arrangement.insert_operation(index as u32, slot as usize, true),
             }
         }
         Ok(arrangement.order())
     }
 
-    fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError> {
-        self.arrange(horizon, &mut self.budget.meter()).map(|_| ())
+    fn check_prefix(&self, horizon: u32) -> Result<(), UniqueValuesError> {
+        self.reserve_positions(horizon, &mut self.budget.meter()).map(|_| ())
     }
 
     /// Keeps every operation that is connected to the contradiction through the results of gets.
     /// Removing a write but keeping a get that observed it would create a false violation.
-    fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError> {
+    fn contradiction_subhistory(
+        &self,
+        contradiction: Contradiction,
+    ) -> Result<Self, UniqueValuesError> {
         let Contradiction { clusters, by } = contradiction;
-        let slots = self.tokens.slots();
+        let slots = self.tokens.write_count();
         let mut components = UnionFind::<u32>::new(slots + self.calls.len());
-        for (index, content) in self.gets(by) {
+        for (index, content) in self.completed_gets(by) {
             let get = (slots + index) as u32;
-            let mut next = self.tokens.root(content)?;
+            let mut next = self.tokens.leading_put(content)?;
             while let Some((slot, end)) = next {
                 components.union(get, slot);
-                next = self.tokens.appended(content, end)?;
+                next = self.tokens.append_at(content, end)?;
             }
         }
         let involved = clusters.map(|cluster| components.find(cluster));
-        let calls = self.invoked(by).filter(|&(index, _, ret)| {
+        let calls = self.invoked_by(by).filter(|&(index, _, ret)| {
             let element = match self.slots[index] {
                 NONE if ret == NEVER => return false,
                 NONE => (slots + index) as u32,
@@ -288,16 +300,16 @@ impl Prefixes for Chains<'_> {
             involved.contains(&components.find(element))
         });
         let calls: Vec<Op> = calls.map(|(_, op, _)| op.clone()).collect();
-        Chains::new(Cow::Owned(calls), self.start, self.budget)
+        AppendHistory::new(Cow::Owned(calls), self.start, self.budget)
     }
 
-    fn completing_at(&self, rank: u32) -> Option<u32> {
-        self.calls.iter().position(|call| call.ret == rank).map(|index| index as u32)
+    fn operation_completing_at(&self, position: u32) -> Option<u32> {
+        self.calls.iter().position(|call| call.ret == position).map(|index| index as u32)
     }
 
     /// Returns no states. They cannot be listed, because an append that no get observed could have
     /// followed any put.
-    fn states(&self, _horizon: u32) -> Result<Vec<Content>, ZoneError> {
+    fn states_after(&self, _horizon: u32) -> Result<Vec<Content>, UniqueValuesError> {
         Ok(Vec::new())
     }
 }

@@ -20,23 +20,23 @@
 //! The engine verifies that each value has one writer, and declines otherwise.
 
 mod clusters;
-mod first_bad;
+mod first_violation;
 mod kv;
+mod operation_source;
 mod register;
-mod rows;
-mod slots;
 mod sweep;
-mod tokens;
+mod value_index;
+mod written_pieces;
 
 use super::Resource;
 
 pub(crate) use kv::decide as decide_kv;
-pub(crate) use register::{decide as decide_register, order_columns};
-pub(crate) use rows::Columns;
+pub(crate) use operation_source::ColumnarOperations;
+pub(crate) use register::{decide as decide_register, linearize_from_columns};
 
 /// The reason why the check for unique values returned no linearization.
 #[derive(Debug)]
-enum ZoneError {
+enum UniqueValuesError {
     /// A value has two writers, or the engine does not support the operations.
     Unsupported,
     /// The operations on one or two values cannot be ordered, so the history is not linearizable.
@@ -45,9 +45,9 @@ enum ZoneError {
     Exhausted(Resource),
 }
 
-impl From<Resource> for ZoneError {
+impl From<Resource> for UniqueValuesError {
     fn from(resource: Resource) -> Self {
-        ZoneError::Exhausted(resource)
+        UniqueValuesError::Exhausted(resource)
     }
 }
 
@@ -98,7 +98,7 @@ mod tests {
                     }
                     Some(Outcome::Linearizable(order)) => {
                         assert!(is_linearizable, "{context}");
-                        check_order(part, &order, &context);
+                        assert_valid_linearization(part, &order, &context);
                         2
                     }
                     Some(Outcome::Exhausted { .. }) => panic!("{context}"),
@@ -119,15 +119,15 @@ mod tests {
             context: &str,
         ) {
             let specification = &part.specification;
-            let rank = part.calls[stuck as usize].ret;
-            let upto = |rank| prefix(part, rank);
-            assert_ne!(rank, NEVER, "{context}");
-            let bad = brute::linearizable(specification, &upto(rank));
+            let position = part.calls[stuck as usize].ret;
+            let upto = |position| history_prefix(part, position);
+            assert_ne!(position, NEVER, "{context}");
+            let bad = brute::linearizable(specification, &upto(position));
             assert_eq!(bad, Some(false), "{context} is still linearizable after operation {stuck}");
-            let good = brute::linearizable(specification, &upto(rank - 1));
+            let good = brute::linearizable(specification, &upto(position - 1));
             assert_eq!(good, Some(true), "{context} has a violation before operation {stuck}");
             let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-            let (calls, start) = (&upto(rank)[..], &specification.init());
+            let (calls, start) = (&upto(position)[..], &specification.init());
             let problem = Problem { specification, start, calls };
             let Outcome::Violation { states: all, .. } = decide_fully(&problem, &budget) else {
                 panic!("{context}");
@@ -136,24 +136,28 @@ mod tests {
                 states.iter().map(|state| specification.describe(self.history, state)).collect()
             };
             if !states.is_empty() {
-                assert_eq!(describe(states), describe(&all), "{context} has other states before {stuck}");
+                assert_eq!(
+                    describe(states),
+                    describe(&all),
+                    "{context} has other states before {stuck}"
+                );
             }
         }
     }
 
     /// Returns the operations of `part` as they were known just after the event at history position
-    /// `rank`.
-    fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
-        let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
+    /// `position`.
+    fn history_prefix<S: Specification>(part: &Part<S>, position: u32) -> Vec<Call<S::Operation>> {
+        let invoked = part.calls.iter().filter(|call| call.call < position).cloned();
         let cut = invoked
-            .map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..call });
+            .map(|call| Call { ret: if call.ret > position { NEVER } else { call.ret }, ..call });
         let is_read = |call: &Call<_>| part.specification.is_read(&call.operation);
         cut.filter(|call| call.ret != NEVER || !is_read(call)).collect()
     }
 
     /// Asserts that `order` is valid for the model, respects real time and contains every completed
     /// operation.
-    fn check_order<S: Specification>(part: &Part<S>, order: &[u32], context: &str) {
+    fn assert_valid_linearization<S: Specification>(part: &Part<S>, order: &[u32], context: &str) {
         let mut state = part.specification.init();
         let mut remaining: BTreeSet<u32> = (0..part.calls.len() as u32).collect();
         for index in order {

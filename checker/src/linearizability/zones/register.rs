@@ -4,20 +4,20 @@ use std::borrow::Cow;
 
 use petgraph::unionfind::UnionFind;
 
-use super::clusters::{Arrangement, Clusters};
-use super::first_bad::{self, Prefixes};
-use super::rows::{Columns, Rows};
-use super::slots::Slots;
-use super::sweep::ZoneTimeline;
-use super::{Contradiction, ZoneError};
+use super::clusters::{PartialLinearization, ValueSummaries};
+use super::first_violation::{self, PrefixCheck};
+use super::operation_source::{ColumnarOperations, OperationSource};
+use super::sweep::IntervalTimeline;
+use super::value_index::ValueIndexMap;
+use super::{Contradiction, UniqueValuesError};
 use crate::history::{NEVER, ValueId};
-use crate::linearizability::budget::Meter;
+use crate::linearizability::budget::BudgetMeter;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Call, CasRegister, RegisterOperation};
 
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
-type Decoded<'a> = Cow<'a, [Call<RegisterOperation>]>;
+type DecodedOperations<'a> = Cow<'a, [Call<RegisterOperation>]>;
 
 /// Checks a register's history for linearizability. Returns `None` (unsupported) if a value has
 /// several writers, or if a compare-and-set reports a mismatch.
@@ -34,29 +34,29 @@ pub(super) fn decide_calls(
     start: ValueId,
     budget: &Budget,
 ) -> Option<Outcome<ValueId>> {
-    first_bad::outcome(Register::new(Cow::Borrowed(calls), start, budget))
+    first_violation::check_history(RegisterHistory::new(Cow::Borrowed(calls), start, budget))
 }
 
 /// Returns a linearization of a register's operations as indices, reading the operations directly
 /// from a history's columnar storage.
-pub(crate) fn order_columns(
-    columns: Columns<'_>,
+pub(crate) fn linearize_from_columns(
+    columns: ColumnarOperations<'_>,
     start: ValueId,
     budget: &Budget,
 ) -> Option<Vec<u32>> {
-    Register::new(columns, start, budget).and_then(|register| register.order()).ok()
+    RegisterHistory::new(columns, start, budget).and_then(|register| register.order()).ok()
 }
 
 /// A register's operations, with a table index assigned to each value.
-pub(super) struct Register<'a, R> {
+pub(super) struct RegisterHistory<'a, R> {
     rows: R,
     start: ValueId,
-    slots: Slots,
+    slots: ValueIndexMap,
     budget: &'a Budget,
 }
 
 /// An operation's effect on the register, with values given as table indices.
-enum Effect {
+enum RegisterEffect {
     /// A write (if the flag is set) or a read of the value with this index.
     Access(usize, bool),
     Replace([usize; 2]),
@@ -67,98 +67,118 @@ enum Effect {
 
 /// An operation's index, effect, invocation and completion, as known at the end of the prefix being
 /// checked.
-struct SlotOp {
+struct IndexedOperation {
     index: u32,
-    effect: Effect,
+    effect: RegisterEffect,
     call: u32,
     ret: u32,
 }
 
-impl<'a, R: Rows> Register<'a, R> {
-    pub(super) fn new(rows: R, start: ValueId, budget: &'a Budget) -> Result<Self, ZoneError> {
-        let slots = Slots::new(start, &rows)?;
-        Ok(Register { rows, start, slots, budget })
+impl<'a, R: OperationSource> RegisterHistory<'a, R> {
+    pub(super) fn new(
+        rows: R,
+        start: ValueId,
+        budget: &'a Budget,
+    ) -> Result<Self, UniqueValuesError> {
+        let slots = ValueIndexMap::new(start, &rows)?;
+        Ok(RegisterHistory { rows, start, slots, budget })
     }
 
     #[inline(always)]
-    fn effect(&self, operation: RegisterOperation) -> Effect {
+    fn effect_of(&self, operation: RegisterOperation) -> RegisterEffect {
         match operation {
             Read(value) | Write(value) => {
-                Effect::Access(self.slots.of(value), matches!(operation, Write(_)))
+                RegisterEffect::Access(self.slots.of(value), matches!(operation, Write(_)))
             }
-            Cas(expected, new) if expected == new => Effect::Access(self.slots.of(new), false),
+            Cas(expected, new) if expected == new => {
+                RegisterEffect::Access(self.slots.of(new), false)
+            }
             Cas(expected, new) => {
-                Effect::Replace([expected, new].map(|value| self.slots.of(value)))
+                RegisterEffect::Replace([expected, new].map(|value| self.slots.of(value)))
             }
-            ReadUnknown => Effect::Nothing,
-            CasMismatch(_) => Effect::Unsupported,
+            ReadUnknown => RegisterEffect::Nothing,
+            CasMismatch(_) => RegisterEffect::Unsupported,
         }
     }
 
     /// Visits the operations invoked by the history position `horizon`, in invocation order.
     /// Operations that have not completed by then are visited only if they write.
     #[inline(always)]
-    fn each(
+    fn for_each_operation(
         &self,
         horizon: u32,
-        mut visit: impl FnMut(SlotOp) -> Result<(), ZoneError>,
-    ) -> Result<(), ZoneError> {
+        mut visit: impl FnMut(IndexedOperation) -> Result<(), UniqueValuesError>,
+    ) -> Result<(), UniqueValuesError> {
         let mut latest = 0;
-        self.rows.each(|index, Call { operation, call, ret, .. }| {
+        self.rows.for_each_operation(|index, Call { operation, call, ret, .. }| {
             if call > horizon {
                 return Ok(());
             }
             if call < latest {
-                return Err(ZoneError::Unsupported);
+                return Err(UniqueValuesError::Unsupported);
             }
             latest = call;
             let ret = if ret > horizon { NEVER } else { ret };
-            let effect = self.effect(operation);
-            if ret == NEVER && !matches!(effect, Effect::Access(_, true) | Effect::Replace(_)) {
+            let effect = self.effect_of(operation);
+            if ret == NEVER
+                && !matches!(effect, RegisterEffect::Access(_, true) | RegisterEffect::Replace(_))
+            {
                 return Ok(());
             }
-            visit(SlotOp { index, effect, call, ret })
+            visit(IndexedOperation { index, effect, call, ret })
         })
     }
 
     /// Groups the operations by the value that they wrote or read, and sorts the groups by time.
-    fn build_clusters(
+    fn group_by_value(
         &self,
         horizon: u32,
-        meter: &mut Meter<'_>,
-    ) -> Result<(Clusters, ZoneTimeline), ZoneError> {
-        meter.tick()?;
-        let mut clusters = Clusters::new(self.slots.len(), horizon, meter)?;
-        let mut ranks = [NEVER, 0];
-        self.each(horizon, |SlotOp { effect, call, ret, .. }| {
-            ranks = [ranks[0].min(call), call];
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<(ValueSummaries, IntervalTimeline), UniqueValuesError> {
+        meter.poll_deadline()?;
+        let mut clusters = ValueSummaries::new(self.slots.len(), horizon, meter)?;
+        let mut position_range = [NEVER, 0];
+        self.for_each_operation(horizon, |IndexedOperation { effect, call, ret, .. }| {
+            position_range = [position_range[0].min(call), call];
             match effect {
-                Effect::Access(slot, written) => clusters.record(slot, written, call, ret)?,
-                Effect::Replace(slots) => clusters.replace(slots, call, ret, meter)?,
-                Effect::Nothing => {}
-                Effect::Unsupported => return Err(ZoneError::Unsupported),
+                RegisterEffect::Access(slot, written) => {
+                    clusters.record_access(slot, written, call, ret)?
+                }
+                RegisterEffect::Replace(slots) => {
+                    clusters.record_replacement(slots, call, ret, meter)?
+                }
+                RegisterEffect::Nothing => {}
+                RegisterEffect::Unsupported => return Err(UniqueValuesError::Unsupported),
             }
             Ok(())
         })?;
-        let timeline = clusters.join(ranks, meter)?;
+        let timeline = clusters.join_replacement_chains(position_range, meter)?;
         Ok((clusters, timeline))
     }
 
-    fn arrange(&self, horizon: u32, meter: &mut Meter<'_>) -> Result<Arrangement, ZoneError> {
-        let (clusters, timeline) = self.build_clusters(horizon, meter)?;
-        clusters.arrange(timeline)
+    fn reserve_positions(
+        &self,
+        horizon: u32,
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<PartialLinearization, UniqueValuesError> {
+        let (clusters, timeline) = self.group_by_value(horizon, meter)?;
+        clusters.reserve_positions(timeline)
     }
 
     /// Returns a valid order, as operation indices.
-    pub(super) fn order(&self) -> Result<Vec<u32>, ZoneError> {
+    pub(super) fn order(&self) -> Result<Vec<u32>, UniqueValuesError> {
         let mut meter = self.budget.meter();
-        let mut arrangement = self.arrange(NEVER, &mut meter)?;
+        let mut arrangement = self.reserve_positions(NEVER, &mut meter)?;
         let mut no_ops = Vec::new();
-        self.each(NEVER, |op| {
+        self.for_each_operation(NEVER, |op| {
             match op.effect {
-                Effect::Access(slot, written) => arrangement.place(op.index, slot, written),
-                Effect::Replace([_, slot]) => arrangement.place(op.index, slot, true),
-                Effect::Nothing | Effect::Unsupported => no_ops.push(op.index),
+                RegisterEffect::Access(slot, written) => {
+                    arrangement.insert_operation(op.index, slot, written)
+                }
+                RegisterEffect::Replace([_, slot]) => {
+                    arrangement.insert_operation(op.index, slot, true)
+                }
+                RegisterEffect::Nothing | RegisterEffect::Unsupported => no_ops.push(op.index),
             }
             Ok(())
         })?;
@@ -183,48 +203,55 @@ impl<'a, R: Rows> Register<'a, R> {
     }
 }
 
-impl Prefixes for Register<'_, Decoded<'_>> {
+impl PrefixCheck for RegisterHistory<'_, DecodedOperations<'_>> {
     type State = ValueId;
 
-    fn order(&self) -> Result<Vec<u32>, ZoneError> {
-        Register::order(self)
+    fn order(&self) -> Result<Vec<u32>, UniqueValuesError> {
+        RegisterHistory::order(self)
     }
 
-    fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError> {
-        self.arrange(horizon, &mut self.budget.meter()).map(|_| ())
+    fn check_prefix(&self, horizon: u32) -> Result<(), UniqueValuesError> {
+        self.reserve_positions(horizon, &mut self.budget.meter()).map(|_| ())
     }
 
     /// Keeps the operations on every value that is connected to the contradiction through
     /// compare-and-sets. Removing only some of those values could create a false violation.
-    fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError> {
+    fn contradiction_subhistory(
+        &self,
+        contradiction: Contradiction,
+    ) -> Result<Self, UniqueValuesError> {
         let Contradiction { clusters, by } = contradiction;
         let mut chains = UnionFind::<u32>::new(self.slots.len());
-        self.each(by, |op| {
-            if let Effect::Replace([observed, written]) = op.effect {
+        self.for_each_operation(by, |op| {
+            if let RegisterEffect::Replace([observed, written]) = op.effect {
                 chains.union(observed as u32, written as u32);
             }
             Ok(())
         })?;
         let involved = clusters.map(|cluster| chains.find(cluster));
         let mut calls = Vec::new();
-        self.each(by, |op| {
-            if let Effect::Access(slot, _) | Effect::Replace([_, slot]) = op.effect
+        self.for_each_operation(by, |op| {
+            if let RegisterEffect::Access(slot, _) | RegisterEffect::Replace([_, slot]) = op.effect
                 && involved.contains(&chains.find(slot as u32))
             {
                 calls.push(self.rows[op.index as usize]);
             }
             Ok(())
         })?;
-        Register::new(Cow::Owned(calls), self.start, self.budget)
+        RegisterHistory::new(Cow::Owned(calls), self.start, self.budget)
     }
 
-    fn completing_at(&self, rank: u32) -> Option<u32> {
-        self.rows.iter().position(|call| call.ret == rank).map(|index| index as u32)
+    fn operation_completing_at(&self, position: u32) -> Option<u32> {
+        self.rows.iter().position(|call| call.ret == position).map(|index| index as u32)
     }
 
-    fn states(&self, horizon: u32) -> Result<Vec<ValueId>, ZoneError> {
+    fn states_after(&self, horizon: u32) -> Result<Vec<ValueId>, UniqueValuesError> {
         let mut meter = self.budget.meter();
-        let (clusters, _) = self.build_clusters(horizon, &mut meter)?;
-        Ok(clusters.ends().into_iter().map(|slot| self.slots.value(slot as usize)).collect())
+        let (clusters, _) = self.group_by_value(horizon, &mut meter)?;
+        Ok(clusters
+            .possible_final_values()
+            .into_iter()
+            .map(|slot| self.slots.value(slot as usize))
+            .collect())
     }
 }

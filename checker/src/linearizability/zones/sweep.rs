@@ -5,17 +5,17 @@
 
 use std::hint::select_unpredictable;
 
-use super::ZoneError;
-use super::slots::START;
-use crate::linearizability::budget::Meter;
+use super::UniqueValuesError;
+use super::value_index::INITIAL_VALUE_INDEX;
+use crate::linearizability::budget::BudgetMeter;
 
 /// Intervals are ordered by bucket sort if the history has at most this many positions per
 /// interval. Sparser intervals are ordered by a comparison sort.
-const MAX_RANKS_PER_CHAIN: usize = 8;
+const MAX_BUCKETS_PER_INTERVAL: usize = 8;
 
 /// Sentinel for an empty bucket. It can equal the initial value's index, because the initial value
 /// always comes first and is never sorted.
-const NONE: u32 = START;
+const NONE: u32 = INITIAL_VALUE_INDEX;
 
 /// The interval between the first completion and the last invocation of the operations on a value
 /// (a *zone* in Gibbons & Korach).
@@ -29,7 +29,7 @@ pub(super) struct Zone {
 
 impl Zone {
     /// Returns the history position at which the interval starts.
-    fn left(self) -> u32 {
+    fn start_position(self) -> u32 {
         self.first.min(self.last)
     }
 
@@ -42,7 +42,7 @@ impl Zone {
 
 /// Register values, ordered by the start of the interval in which their operations take effect.
 #[derive(Debug)]
-pub(super) struct ZoneTimeline {
+pub(super) struct IntervalTimeline {
     /// Buckets by history position: the value whose interval starts there, or [`NONE`]. If
     /// `is_sparse` is set, this stays empty until the sweep.
     chains: Vec<u32>,
@@ -53,34 +53,34 @@ pub(super) struct ZoneTimeline {
     is_sparse: bool,
 }
 
-impl ZoneTimeline {
+impl IntervalTimeline {
     /// Creates an empty timeline for about `chains` values, whose intervals start within the
-    /// inclusive range of history positions `ranks`.
+    /// inclusive range of history positions `position_range`.
     pub(super) fn new(
-        ranks: [u32; 2],
+        position_range: [u32; 2],
         chains: usize,
-        meter: &mut Meter<'_>,
-    ) -> Result<Self, ZoneError> {
-        let [from, to] = ranks;
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<Self, UniqueValuesError> {
+        let [from, to] = position_range;
         let span = to.saturating_sub(from) as usize + 1;
-        let is_sparse = span / MAX_RANKS_PER_CHAIN > chains;
+        let is_sparse = span / MAX_BUCKETS_PER_INTERVAL > chains;
         meter.reserve(if is_sparse {
             chains * size_of::<[u32; 3]>()
         } else {
             span * size_of::<u32>()
         })?;
         let chains = if is_sparse { Vec::new() } else { vec![NONE; span] };
-        Ok(ZoneTimeline { chains, from, sparse: Vec::new(), is_sparse })
+        Ok(IntervalTimeline { chains, from, sparse: Vec::new(), is_sparse })
     }
 
     /// Adds the value with index `chain` and its interval. No two intervals start at the same
     /// history position.
     #[inline]
-    pub(super) fn put(&mut self, chain: u32, zone: Zone) {
+    pub(super) fn insert_zone(&mut self, chain: u32, zone: Zone) {
         if self.is_sparse {
-            self.sparse.push((zone.left(), chain));
+            self.sparse.push((zone.start_position(), chain));
         } else {
-            self.chains[(zone.left() - self.from) as usize] = chain;
+            self.chains[(zone.start_position() - self.from) as usize] = chain;
         }
     }
 
@@ -95,7 +95,7 @@ impl ZoneTimeline {
         self.sparse.sort_unstable();
         self.chains.extend(self.sparse.iter().map(|&(_, chain)| chain));
         let (mut current, mut end) = (NONE, 0);
-        compact(&mut self.chains);
+        remove_empty_buckets(&mut self.chains);
         for &chain in &self.chains {
             let zone = zone(table, chain);
             // The register must hold the value `current` until `end`. An operation on a later value
@@ -113,7 +113,7 @@ impl ZoneTimeline {
 }
 
 /// Removes the [`NONE`] entries, without unpredictable branches.
-fn compact(chains: &mut Vec<u32>) {
+fn remove_empty_buckets(chains: &mut Vec<u32>) {
     let mut count = 0;
     for index in 0..chains.len() {
         let chain = chains[index];

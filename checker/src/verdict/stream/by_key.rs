@@ -16,23 +16,23 @@ use crate::model::Model;
 use indexmap::IndexMap;
 
 use super::StreamResult;
-use super::key_file::{Block, KeyFile};
+use super::key_file::{BlockLocation, EventsByKeyFile};
 use crate::verdict::guarantees::{self, Guarantees, Row};
 use crate::verdict::subject::Subject;
 use crate::verdict::{EvaluationError, Finding, Report, Spec};
 
 /// Rate limit for rechecking keys, in events: each new event and each call of `add` allow this many
 /// events to be rechecked. This leaves CPU time for the clients when keys have long histories.
-const CREDIT_PER_EVENT: i64 = 8;
-const CREDIT_PER_POLL: i64 = 4_000;
+const RECHECK_ALLOWANCE_PER_EVENT: i64 = 8;
+const RECHECK_ALLOWANCE_PER_POLL: i64 = 4_000;
 
 /// An incremental checker that checks a growing history key by key.
 #[derive(Debug)]
 pub struct ByKey {
     subject: Subject,
     spec: Spec,
-    keys: IndexMap<Option<Value>, Key>,
-    file: KeyFile,
+    keys: IndexMap<Option<Value>, KeyState>,
+    file: EventsByKeyFile,
     /// For each process with a pending operation, the index of that operation's key in `keys`.
     pending_key: BTreeMap<u64, usize>,
     /// Indices of the keys that have changed since they were last checked.
@@ -49,8 +49,8 @@ pub struct ByKey {
 }
 
 #[derive(Debug, Default)]
-struct Key {
-    last: Option<Block>,
+struct KeyState {
+    last: Option<BlockLocation>,
     has_changed: bool,
 }
 
@@ -81,7 +81,7 @@ impl ByKey {
             subject: Subject::Object(model),
             spec: Spec::new().guarantees(guarantees).limits(limits).certify(true),
             keys: IndexMap::new(),
-            file: KeyFile::new(directory)?,
+            file: EventsByKeyFile::new(directory)?,
             pending_key: BTreeMap::new(),
             changed: VecDeque::new(),
             credit: 0,
@@ -118,7 +118,9 @@ impl ByKey {
                 self.changed.push_back(index);
             }
         }
-        self.credit = self.credit.min(0) + CREDIT_PER_POLL + CREDIT_PER_EVENT * events.len() as i64;
+        self.credit = self.credit.min(0)
+            + RECHECK_ALLOWANCE_PER_POLL
+            + RECHECK_ALLOWANCE_PER_EVENT * events.len() as i64;
         while self.credit > 0
             && !self.has_violation()
             && let Some(index) = self.changed.pop_front()

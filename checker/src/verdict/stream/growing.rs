@@ -5,13 +5,13 @@
 use std::path::Path;
 use std::{env, io};
 
-use super::order::{OrderMonitor, ReorderBuffer};
+use super::reorder::{ReorderBuffer, TimestampOrderMonitor};
 use super::{ByKey, Tail};
 use crate::history::{Event, Process, ReadError};
 use crate::linearizability::Options;
 use crate::model::Model;
 use crate::online::{Online, OnlineError, Violation};
-use crate::verdict::check::is_named_client;
+use crate::verdict::check::is_operation_of_named_process;
 use crate::verdict::guarantees::{Guarantees, LINEARIZABLE, Row, Status};
 use crate::verdict::{EvaluationError, Finding, FindingKind};
 
@@ -41,7 +41,8 @@ pub enum GrowingError {
     /// An operation's `process` field is a string, but clients must be identified by numbers. Holds
     /// the file name and the line number.
     #[error(
-        "{0}:{1}: only numbered processes are clients; use --map process=process to number them all"
+        "{0}:{1}: the process is a string, but client processes must be numbers; \
+         use --map process=process to assign a number to each name"
     )]
     NamedClient(String, u32),
     /// A key in the named file cannot be checked.
@@ -78,7 +79,7 @@ fn reread_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingE
 #[derive(Debug)]
 pub struct Growing {
     tail: Tail,
-    checker: Checker,
+    checker: IncrementalChecker,
     reorder_buffer: ReorderBuffer,
     /// The arguments for creating a [`ByKey`] checker, which takes over if the file's lines turn
     /// out not to be in timestamp order.
@@ -86,16 +87,16 @@ pub struct Growing {
 }
 
 #[derive(Debug)]
-enum Checker {
+enum IncrementalChecker {
     /// The online register checker, with the first violation that it found. Nothing is checked
     /// after a violation. This checker takes the order of lines as real-time order, so it is used
     /// only while the timestamps agree with that order.
-    Registers(Box<Online>, Option<Violation>, OrderMonitor),
+    Registers(Box<Online>, Option<Violation>, TimestampOrderMonitor),
     Keys(Box<ByKey>),
 }
 
 /// Creates a [`ByKey`] checker whose temporary file is in the same directory as the history.
-fn by_key(
+fn new_by_key_checker(
     tail: &Tail,
     (model, guarantees, options): (Model, Guarantees, Options),
 ) -> Result<Box<ByKey>, GrowingError> {
@@ -117,10 +118,15 @@ impl Growing {
         options: Options,
     ) -> Result<Self, GrowingError> {
         let checker = match Online::new(model.clone(), options) {
-            Ok(online) if guarantees.others.is_empty() => {
-                Checker::Registers(Box::new(online), None, OrderMonitor::default())
-            }
-            _ => Checker::Keys(by_key(&tail, (model.clone(), guarantees.clone(), options))?),
+            Ok(online) if guarantees.others.is_empty() => IncrementalChecker::Registers(
+                Box::new(online),
+                None,
+                TimestampOrderMonitor::default(),
+            ),
+            _ => IncrementalChecker::Keys(new_by_key_checker(
+                &tail,
+                (model.clone(), guarantees.clone(), options),
+            )?),
         };
         Ok(Growing {
             tail,
@@ -133,39 +139,42 @@ impl Growing {
     /// Returns the numbers of operations and keys so far.
     pub fn size(&self) -> (u64, usize) {
         match &self.checker {
-            Checker::Registers(online, ..) => (online.operations(), online.keys()),
-            Checker::Keys(keys) => keys.size(),
+            IncrementalChecker::Registers(online, ..) => (online.operations(), online.keys()),
+            IncrementalChecker::Keys(keys) => keys.size(),
         }
     }
 
     /// Returns `true` if a violation was found that no later events can undo.
     pub fn has_violation(&self) -> bool {
         match &self.checker {
-            Checker::Registers(_, violation, _) => violation.is_some(),
-            Checker::Keys(keys) => keys.has_violation(),
+            IncrementalChecker::Registers(_, violation, _) => violation.is_some(),
+            IncrementalChecker::Keys(keys) => keys.has_violation(),
         }
     }
 
     /// Returns a violation that no later events can undo, if one was found.
     pub fn violation(&self) -> Option<Finding> {
         match &self.checker {
-            Checker::Registers(online, violation, _) => violation.as_ref().map(|violation| {
-                Finding::new(FindingKind::Guarantee, online.describe(violation)).named(LINEARIZABLE)
-            }),
-            Checker::Keys(keys) => keys.violation().cloned(),
+            IncrementalChecker::Registers(online, violation, _) => {
+                violation.as_ref().map(|violation| {
+                    Finding::new(FindingKind::Guarantee, online.describe(violation))
+                        .named(LINEARIZABLE)
+                })
+            }
+            IncrementalChecker::Keys(keys) => keys.violation().cloned(),
         }
     }
 
     /// Returns `true` if incremental parsing has so far given the same events as parsing the whole
     /// file would.
-    pub(super) fn is_plain(&self) -> bool {
-        self.tail.is_plain
+    pub(super) fn matches_whole_file_parse(&self) -> bool {
+        self.tail.matches_whole_file_parse
     }
 
     /// Returns `true` if old events are discarded and cannot be read again, as with a pipe. The
     /// report of a violation then lacks the early events of its key.
     pub fn discards_events(&self) -> bool {
-        matches!(self.checker, Checker::Registers(..)) && self.tail.path.is_none()
+        matches!(self.checker, IncrementalChecker::Registers(..)) && self.tail.path.is_none()
     }
 
     /// Reads, checks and returns the next events. Returns `None` if nothing new has been written.
@@ -174,7 +183,7 @@ impl Growing {
     /// If the file cannot be read, or contains anything other than valid events for the model.
     pub fn poll(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let read = self.tail.poll()?;
-        let ready = self.reorder_buffer.pass(read.as_deref().unwrap_or_default());
+        let ready = self.reorder_buffer.push_and_release(read.as_deref().unwrap_or_default());
         self.add(&ready)?;
         Ok(read)
     }
@@ -184,11 +193,11 @@ impl Growing {
     /// # Errors
     /// As [`Self::poll`].
     pub fn last(&mut self) -> Result<(), GrowingError> {
-        self.last_events().map(drop)
+        self.check_last_line().map(drop)
     }
 
     /// Like [`Self::last`], but also returns the events of that line.
-    pub(super) fn last_events(&mut self) -> Result<Vec<Event>, GrowingError> {
+    pub(super) fn check_last_line(&mut self) -> Result<Vec<Event>, GrowingError> {
         let last = self.tail.last();
         let rest = [self.reorder_buffer.flush(), last.clone()].concat();
         self.add(&rest).map(|()| last)
@@ -196,29 +205,29 @@ impl Growing {
 
     fn add(&mut self, events: &[Event]) -> Result<(), GrowingError> {
         let file = self.tail.name.clone();
-        if let Some(event) = events.iter().find(|it| is_named_client(it)) {
+        if let Some(event) = events.iter().find(|it| is_operation_of_named_process(it)) {
             return Err(GrowingError::NamedClient(file, event.line));
         }
-        if let (Checker::Registers(_, None, order_monitor), Some(path)) =
+        if let (IncrementalChecker::Registers(_, None, order_monitor), Some(path)) =
             (&mut self.checker, &self.tail.path)
-            && !events.iter().all(|event| order_monitor.holds(event))
+            && !events.iter().all(|event| order_monitor.observe_event(event))
         {
-            let mut keys = by_key(&self.tail, self.settings.clone())?;
+            let mut keys = new_by_key_checker(&self.tail, self.settings.clone())?;
             let mut reread = Tail::open(path)?;
             while let Some(mut earlier) = reread.poll()? {
                 earlier.retain(|event| event.line < events[0].line);
                 keys.add(&earlier).map_err(|why| GrowingError::Key(file.clone(), why.into()))?;
             }
-            self.checker = Checker::Keys(keys);
+            self.checker = IncrementalChecker::Keys(keys);
         }
         match &mut self.checker {
-            Checker::Registers(_, Some(_), _) => {}
-            Checker::Registers(online, violation, _) => {
+            IncrementalChecker::Registers(_, Some(_), _) => {}
+            IncrementalChecker::Registers(online, violation, _) => {
                 let found = events.iter().find_map(|event| online.add(event).transpose());
                 let found = found.or_else(|| online.check().transpose()).transpose();
                 *violation = found.map_err(|source| GrowingError::Online { file, source })?;
             }
-            Checker::Keys(keys) => {
+            IncrementalChecker::Keys(keys) => {
                 keys.add(events).map_err(|why| GrowingError::Key(file, why.into()))?;
             }
         }
@@ -234,8 +243,8 @@ impl Growing {
         self.add(&held)?;
         let Tail { name: file, path, .. } = self.tail;
         let (mut online, violation) = match self.checker {
-            Checker::Registers(online, violation, _) => (online, violation),
-            Checker::Keys(mut keys) => {
+            IncrementalChecker::Registers(online, violation, _) => (online, violation),
+            IncrementalChecker::Keys(mut keys) => {
                 return keys.finish().map_err(|why| GrowingError::Key(file, why.into()));
             }
         };

@@ -15,30 +15,34 @@ use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 
 /// The offset and length of a compressed block of events in the file, in bytes.
-pub(super) type Block = (u64, u64);
+pub(super) type BlockLocation = (u64, u64);
 
 /// The first line of a block of events: the location of the same key's previous block, and each
 /// event's index and line number in the whole history.
-type BlockHeader = (Option<Block>, Vec<(u64, u32)>);
+type BlockHeader = (Option<BlockLocation>, Vec<(u64, u32)>);
 
 #[derive(Debug)]
-pub(super) struct KeyFile {
+pub(super) struct EventsByKeyFile {
     file: File,
     /// The compressor, which is reused because creating one costs more than compressing a block.
     encoder: DeflateEncoder<Vec<u8>>,
 }
 
-impl KeyFile {
+impl EventsByKeyFile {
     /// Creates an empty file in `directory`, or else in the system's temporary directory, which is
     /// often backed by memory.
     pub(super) fn new(directory: &Path) -> io::Result<Self> {
         let file = tempfile::tempfile_in(directory).or_else(|_| tempfile::tempfile())?;
-        Ok(KeyFile { file, encoder: DeflateEncoder::new(Vec::new(), Compression::fast()) })
+        Ok(EventsByKeyFile { file, encoder: DeflateEncoder::new(Vec::new(), Compression::fast()) })
     }
 
     /// Writes `events` as a new block that points to `before`, the same key's previous block.
     /// Returns the new block's location.
-    pub(super) fn append(&mut self, before: Option<Block>, events: &[Event]) -> io::Result<Block> {
+    pub(super) fn append(
+        &mut self,
+        before: Option<BlockLocation>,
+        events: &[Event],
+    ) -> io::Result<BlockLocation> {
         let header: BlockHeader = (before, events.iter().map(|it| (it.index, it.line)).collect());
         let mut lines = serde_json::to_vec(&header)?;
         lines.push(b'\n');
@@ -51,7 +55,7 @@ impl KeyFile {
     }
 
     /// Returns all events of one key in order, given the location of its `last` block.
-    pub(super) fn read(&mut self, mut last: Option<Block>) -> io::Result<Vec<Event>> {
+    pub(super) fn read(&mut self, mut last: Option<BlockLocation>) -> io::Result<Vec<Event>> {
         let mut blocks = Vec::new();
         while let Some((start, length)) = last {
             self.file.seek(SeekFrom::Start(start))?;

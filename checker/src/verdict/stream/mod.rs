@@ -18,7 +18,7 @@ mod by_key;
 mod deprecated;
 mod growing;
 mod key_file;
-mod order;
+mod reorder;
 mod repeated;
 mod spool;
 mod tail;
@@ -35,7 +35,7 @@ pub use growing::{Growing, GrowingError, StreamResult};
 pub use repeated::Repeated;
 pub use tail::Tail;
 
-use order::MAX_HOLD;
+use reorder::MAX_BUFFERING_TIME;
 use spool::Spool;
 
 use super::subject::Subject;
@@ -51,14 +51,14 @@ pub const INTERVAL: Duration = Duration::from_millis(200);
 /// A history that is being checked while it grows.
 #[derive(Debug)]
 pub struct Stream {
-    source: Source,
-    mode: Mode,
+    source: HistorySource,
+    mode: CheckMode,
     violation: Option<Finding>,
     has_ended: bool,
 }
 
 #[derive(Debug)]
-struct Source {
+struct HistorySource {
     spec: Spec,
     name: String,
     path: PathBuf,
@@ -67,15 +67,15 @@ struct Source {
 }
 
 #[derive(Debug)]
-enum Mode {
-    Keys(Box<Keys>),
-    WholeFile(WholeFile),
+enum CheckMode {
+    PerKey(Box<PerKeyCheck>),
+    WholeFile(WholeFileCheck),
 }
 
 /// State for checking each key separately, in bounded memory. Supports only JSON lines with the
 /// standard fields; any other input falls back to [`WholeFileCheck`].
 #[derive(Debug)]
-struct Keys {
+struct PerKeyCheck {
     model: Model,
     growing: Growing,
     counter: OutcomeCounter,
@@ -84,7 +84,7 @@ struct Keys {
 
 /// Checks the whole file again whenever it has grown.
 #[derive(Debug)]
-struct WholeFile {
+struct WholeFileCheck {
     repeated: Repeated,
     next: Instant,
     size: (u64, usize),
@@ -100,7 +100,7 @@ impl Spec {
     /// When the file cannot be opened.
     pub fn follow_file(&self, path: impl AsRef<Path>) -> Result<Stream, CheckError> {
         let path = path.as_ref().to_owned();
-        Stream::new(Source {
+        Stream::new(HistorySource {
             spec: self.clone(),
             name: path.display().to_string(),
             path,
@@ -118,15 +118,15 @@ impl Spec {
         reader: impl Read + Send + 'static,
         name: &str,
     ) -> Result<Stream, CheckError> {
-        let spool = Spool::start(reader).map_err(|error| unreadable(name, error))?;
+        let spool = Spool::start(reader).map_err(|error| read_error(name, error))?;
         let (name, path) = (name.to_owned(), spool.path().to_owned());
-        Stream::new(Source { spec: self.clone(), name, path, spool: Some(spool) })
+        Stream::new(HistorySource { spec: self.clone(), name, path, spool: Some(spool) })
     }
 
     /// Returns the model, if the history may be read line by line and checked key by key.
     fn per_key_model(&self) -> Option<Model> {
         let registers = Model::CasRegister { initial: Value::Nil, nil: NilRead::Absent };
-        let subject = self.named_subject(&History::default(), Format::Jsonl);
+        let subject = self.configured_subject(&History::default(), Format::Jsonl);
         let Subject::Object(model) = subject.unwrap_or(Subject::Object(registers)) else {
             return None;
         };
@@ -138,14 +138,14 @@ impl Spec {
         let is_suitable = is_standard_jsonl
             && is_known
             && !self.has_model_program()
-            && !self.has_levels()
+            && !self.has_requested_levels()
             && self.visibility().is_none()
             && ByKey::supports(&model, &required);
         is_suitable.then_some(model)
     }
 }
 
-fn unreadable(name: &str, error: io::Error) -> CheckError {
+fn read_error(name: &str, error: io::Error) -> CheckError {
     LoadError::from(ReadError {
         file: name.to_owned(),
         position: None,
@@ -154,12 +154,12 @@ fn unreadable(name: &str, error: io::Error) -> CheckError {
     .into()
 }
 
-impl Source {
+impl HistorySource {
     fn check(&self) -> Result<Report, CheckError> {
         if self.spool.is_none() {
             return self.spec.check_file(&self.path);
         }
-        let copy = File::open(&self.path).map_err(|error| unreadable(&self.name, error))?;
+        let copy = File::open(&self.path).map_err(|error| read_error(&self.name, error))?;
         self.spec.check_reader(copy, &self.name)
     }
 
@@ -178,22 +178,23 @@ impl Source {
     }
 }
 
-impl Keys {
+impl PerKeyCheck {
     /// Checks the next events. Returns `Err` if the history cannot be checked key by key.
-    fn poll(&mut self, source: &Source) -> Result<Option<Vec<Event>>, ()> {
+    fn poll(&mut self, source: &HistorySource) -> Result<Option<Vec<Event>>, ()> {
         let events = self.growing.poll().map_err(drop)?;
-        self.count(events.as_deref().unwrap_or_default(), source).map(|()| events)
+        self.record_events(events.as_deref().unwrap_or_default(), source).map(|()| events)
     }
 
-    fn count(&mut self, events: &[Event], source: &Source) -> Result<(), ()> {
+    fn record_events(&mut self, events: &[Event], source: &HistorySource) -> Result<(), ()> {
         for event in events {
             self.counter.add(event);
             self.recorded.extend(Finding::of_event(event));
         }
         // `system` is set only for a history that the test harness wrote, which is always in the
         // standard format.
-        let is_plain = source.spec.system.is_some() || self.growing.is_plain();
-        (is_plain && !events.iter().any(|event| source.needs_whole_file(event)))
+        let matches_whole_file_parse =
+            source.spec.system.is_some() || self.growing.matches_whole_file_parse();
+        (matches_whole_file_parse && !events.iter().any(|event| source.needs_whole_file(event)))
             .then_some(())
             .ok_or(())
     }
@@ -204,11 +205,11 @@ impl Keys {
     }
 
     /// Returns the report, or `None` if the file must be checked as a whole.
-    fn finish(mut self, source: &Source) -> Option<Report> {
+    fn finish(mut self, source: &HistorySource) -> Option<Report> {
         let (name, began) = (source.name.clone(), Instant::now());
-        let last = self.growing.last_events().ok()?;
-        self.count(&last, source).ok()?;
-        let Keys { model, growing, counter, recorded } = self;
+        let last = self.growing.check_last_line().ok()?;
+        self.record_events(&last, source).ok()?;
+        let PerKeyCheck { model, growing, counter, recorded } = self;
         let ((operations, keys), outcomes) = (growing.size(), counter.outcomes().clone());
         // If there are no operations, let the whole-file reader report what is wrong.
         match growing.finish().ok().filter(|_| operations > 0)? {
@@ -223,7 +224,7 @@ impl Keys {
                 let history = History::from_events(&events).ok()?;
                 let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
                 let mut report = source.spec.check_loaded(name, loaded, began).ok()?;
-                report.add_history(outcomes, recorded);
+                report.add_outcomes_and_findings(outcomes, recorded);
                 // Later lines may have explained the suspected violation. The other keys are then
                 // still unchecked, so return `None` to check the whole file.
                 (report.verdict() == VerdictKind::Violation).then_some(report)
@@ -232,9 +233,9 @@ impl Keys {
     }
 }
 
-impl WholeFile {
+impl WholeFileCheck {
     fn new(path: &Path) -> Self {
-        WholeFile {
+        WholeFileCheck {
             repeated: Repeated::new(path.to_owned()),
             next: Instant::now(),
             size: (0, 0),
@@ -243,7 +244,7 @@ impl WholeFile {
     }
 
     /// Checks the file if it has grown and the next check is due. Returns `true` if it did.
-    fn poll(&mut self, source: &Source) -> Result<bool, CheckError> {
+    fn poll(&mut self, source: &HistorySource) -> Result<bool, CheckError> {
         if Instant::now() < self.next {
             return Ok(false);
         }
@@ -267,7 +268,7 @@ impl WholeFile {
         let hold = if first.is_some_and(|it| it.call_time().is_none()) {
             Duration::ZERO
         } else {
-            MAX_HOLD
+            MAX_BUFFERING_TIME
         };
         let due = self.suspect.take().map_or(Instant::now() + hold, |(_, due)| due);
         self.suspect = report.certain_violation().map(|finding| (finding.clone(), due));
@@ -280,45 +281,49 @@ impl WholeFile {
 }
 
 impl Stream {
-    fn new(source: Source) -> Result<Self, CheckError> {
+    fn new(source: HistorySource) -> Result<Self, CheckError> {
         let mode = match source.spec.per_key_model() {
             Some(model) => {
-                let Source { spec, path, .. } = &source;
+                let HistorySource { spec, path, .. } = &source;
                 let growing =
                     Growing::new(Tail::open(path)?, model.clone(), spec.required(), spec.limits)?;
                 let (counter, recorded) = Default::default();
-                Mode::Keys(Box::new(Keys { model, growing, counter, recorded }))
+                CheckMode::PerKey(Box::new(PerKeyCheck { model, growing, counter, recorded }))
             }
-            None => Mode::WholeFile(WholeFile::new(&source.path)),
+            None => CheckMode::WholeFile(WholeFileCheck::new(&source.path)),
         };
         Ok(Stream { source, mode, violation: None, has_ended: false })
     }
 
-    /// Checks what was written since the last call. Returns `None` if there is nothing to do yet: call again after
-    /// [`INTERVAL`]. Otherwise returns the new events, if the history is read event by event.
+    /// Checks what was written since the last call. Returns `None` if there is nothing to do yet:
+    /// call again after [`INTERVAL`]. Otherwise returns the new events, if the history is read
+    /// event by event.
     ///
     /// # Errors
     /// When the input is not a history, or does not fit the specification.
     pub fn poll(&mut self) -> Result<Option<Vec<Event>>, CheckError> {
         let is_complete = self.source.spool.as_mut().map_or(Ok(false), Spool::is_complete);
-        let is_complete = is_complete.map_err(|error| unreadable(&self.source.name, error))?;
+        let is_complete = is_complete.map_err(|error| read_error(&self.source.name, error))?;
         let (events, violation) = match &mut self.mode {
-            Mode::Keys(keys) => match keys.poll(&self.source) {
+            CheckMode::PerKey(keys) => match keys.poll(&self.source) {
                 Ok(events) => (events, keys.violation()),
                 Err(()) => {
-                    self.mode = Mode::WholeFile(WholeFile::new(&self.source.path));
+                    self.mode = CheckMode::WholeFile(WholeFileCheck::new(&self.source.path));
                     (Some(Vec::new()), None)
                 }
             },
-            Mode::WholeFile(_) if is_complete => (None, None),
-            Mode::WholeFile(whole) => (whole.poll(&self.source)?.then(Vec::new), whole.violation()),
+            CheckMode::WholeFile(_) if is_complete => (None, None),
+            CheckMode::WholeFile(whole) => {
+                (whole.poll(&self.source)?.then(Vec::new), whole.violation())
+            }
         };
         self.violation = self.violation.take().or(violation);
         self.has_ended = is_complete && events.is_none();
         Ok(events)
     }
 
-    /// Whether the pipe has been closed, so that only [`Self::finish`] remains. A file never ends by itself.
+    /// Whether the pipe has been closed, so that only [`Self::finish`] remains. A file never ends
+    /// by itself.
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }
@@ -331,28 +336,28 @@ impl Stream {
     /// Returns the numbers of operations and keys checked so far.
     pub fn size(&self) -> (u64, usize) {
         match &self.mode {
-            Mode::Keys(keys) => keys.growing.size(),
-            Mode::WholeFile(whole) => whole.size,
+            CheckMode::PerKey(keys) => keys.growing.size(),
+            CheckMode::WholeFile(whole) => whole.size,
         }
     }
 
     /// Returns the underlying key-by-key checker, or `None` if the file is rechecked as a whole.
     pub fn into_growing(self) -> Option<Growing> {
         match self.mode {
-            Mode::Keys(keys) => Some(keys.growing),
-            Mode::WholeFile(_) => None,
+            CheckMode::PerKey(keys) => Some(keys.growing),
+            CheckMode::WholeFile(_) => None,
         }
     }
 
-    /// Treats the history as complete, and returns its report. For a violation that was found key by key, the
-    /// report covers the operations on that key.
+    /// Treats the history as complete, and returns its report. For a violation that was found key
+    /// by key, the report covers the operations on that key.
     ///
     /// # Errors
     /// As [`Self::poll`].
     pub fn finish(self) -> Result<Report, CheckError> {
         let report = match self.mode {
-            Mode::Keys(keys) => keys.finish(&self.source),
-            Mode::WholeFile(_) => None,
+            CheckMode::PerKey(keys) => keys.finish(&self.source),
+            CheckMode::WholeFile(_) => None,
         };
         report.map_or_else(|| self.source.check(), Ok)
     }

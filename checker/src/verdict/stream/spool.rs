@@ -1,5 +1,5 @@
-//! Copies a pipe into a temporary file, so that it can be checked like a file: without waiting for a full buffer,
-//! and again from its start.
+//! Copies a pipe into a temporary file, so that it can be checked like a file: without waiting for
+//! a full buffer, and again from its start.
 
 use std::io::{self, Read};
 use std::path::Path;

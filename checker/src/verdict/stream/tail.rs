@@ -1,4 +1,5 @@
-//! Reads a file of JSON lines while it is being written, as `tail -f` does. The file may be compressed with gzip.
+//! Reads a file of JSON lines while it is being written, as `tail -f` does. The file may be
+//! compressed with gzip.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -11,22 +12,22 @@ use super::GrowingError;
 use crate::history::{Event, Format, MAX_LINE, ReadError, ReadOptions, Rotated, read_bytes_with};
 
 /// Number of bytes read at a time.
-const CHUNK: usize = 1 << 20;
+const READ_CHUNK_BYTES: usize = 1 << 20;
 
 /// Lines of this many bytes or more are left to the whole-file reader, which enforces the length
 /// limit.
-const LONG_LINE: usize = 64 << 20;
+const LONG_LINE_BYTES: usize = 64 << 20;
 
 /// Returns whether the first 16 of `lines` have only the standard event fields, with integer times.
 /// Other fields and time formats can only be interpreted by reading the whole file.
 fn has_standard_fields(lines: &[u8]) -> bool {
-    const FIELDS: [&str; 9] =
+    const STANDARD_FIELDS: [&str; 9] =
         ["index", "time", "process", "type", "f", "key", "value", "node", "error"];
     let mut lines =
         lines.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).take(16);
     lines.all(|line| {
         serde_json::from_slice::<serde_json::Map<_, _>>(line).is_ok_and(|event| {
-            event.keys().all(|field| FIELDS.contains(&field.as_str()))
+            event.keys().all(|field| STANDARD_FIELDS.contains(&field.as_str()))
                 && event.get("time").is_none_or(|time| time.is_u64() || time.is_null())
         })
     })
@@ -34,7 +35,7 @@ fn has_standard_fields(lines: &[u8]) -> bool {
 
 /// Parses complete JSON lines, the first of which is line `before + 1` of the file. Returns their
 /// events, and `true` if parsing produced no warning.
-fn events(lines: &[u8], name: &str, before: u32) -> Result<(Vec<Event>, bool), ReadError> {
+fn parse_events(lines: &[u8], name: &str, before: u32) -> Result<(Vec<Event>, bool), ReadError> {
     let options =
         ReadOptions { format: Some(Format::Jsonl), keyed: Some(false), ..ReadOptions::default() };
     let recording = read_bytes_with(lines, name, options).map_err(|mut error| {
@@ -72,7 +73,7 @@ impl<R: Read> GzipMembers<R> {
 
     /// Decompresses the next gzip member. Returns `false` if it has not been written completely
     /// yet.
-    fn next(&mut self) -> io::Result<bool> {
+    fn decompress_next_member(&mut self) -> io::Result<bool> {
         let mut member = GzDecoder::new(&*self.compressed);
         let mut decompressed = Vec::new();
         match member.by_ref().take(MAX_LINE as u64 + 1).read_to_end(&mut decompressed) {
@@ -97,9 +98,12 @@ impl<R: Read> Read for GzipMembers<R> {
         while self.decompressed.is_empty() {
             // Read from the file only if no complete gzip member is buffered. One read fetches many
             // members, so reading every time would make the buffer grow without bound.
-            let is_whole = !self.compressed.is_empty() && self.next()?;
+            let is_whole = !self.compressed.is_empty() && self.decompress_next_member()?;
             if !is_whole
-                && (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.compressed)? == 0
+                && (&mut self.source)
+                    .take(READ_CHUNK_BYTES as u64)
+                    .read_to_end(&mut self.compressed)?
+                    == 0
             {
                 return Ok(0);
             }
@@ -119,7 +123,7 @@ pub struct Tail {
     lines: u32,
     /// Whether parsing the lines incrementally has so far given the same result as parsing the
     /// whole file would.
-    pub(super) is_plain: bool,
+    pub(super) matches_whole_file_parse: bool,
 }
 
 impl fmt::Debug for Tail {
@@ -145,7 +149,14 @@ impl Tail {
 
     /// Starts reading `source`. Messages refer to it as `name`.
     pub fn new(source: Box<dyn Read + Send>, name: String) -> Self {
-        Tail { source, name, path: None, rest: Vec::new(), lines: 0, is_plain: true }
+        Tail {
+            source,
+            name,
+            path: None,
+            rest: Vec::new(),
+            lines: 0,
+            matches_whole_file_parse: true,
+        }
     }
 
     /// Returns the next events, or `None` if nothing new has been written.
@@ -154,15 +165,16 @@ impl Tail {
     /// If the input cannot be read, or contains a line that is not an event.
     pub fn poll(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let before = self.rest.len();
-        let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.rest);
+        let read = (&mut self.source).take(READ_CHUNK_BYTES as u64).read_to_end(&mut self.rest);
         let read = read.map_err(|source| GrowingError::File { file: self.name.clone(), source })?;
         let Some(end) = self.rest[before..].iter().rposition(|byte| *byte == b'\n') else {
-            self.is_plain &= self.rest.len() < LONG_LINE;
+            self.matches_whole_file_parse &= self.rest.len() < LONG_LINE_BYTES;
             return Ok((read > 0).then(Vec::new));
         };
         let lines = &self.rest[..=before + end];
-        let (events, is_clean) = events(lines, &self.name, self.lines)?;
-        self.is_plain = self.is_plain && is_clean && has_standard_fields(lines);
+        let (events, is_clean) = parse_events(lines, &self.name, self.lines)?;
+        self.matches_whole_file_parse =
+            self.matches_whole_file_parse && is_clean && has_standard_fields(lines);
         self.lines = self.lines.wrapping_add(count_lines(lines));
         self.rest.drain(..=before + end);
         Ok(Some(events))
@@ -170,7 +182,7 @@ impl Tail {
 
     /// Parses a final line that lacks a newline. Returns nothing if the line is incomplete.
     pub(super) fn last(&mut self) -> Vec<Event> {
-        events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default().0
+        parse_events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default().0
     }
 }
 
@@ -188,9 +200,9 @@ mod tests {
     use super::*;
 
     /// A simulated file that grows by one part each time the reader reaches its end.
-    struct Parts(VecDeque<Vec<u8>>);
+    struct GrowingFile(VecDeque<Vec<u8>>);
 
-    impl Read for Parts {
+    impl Read for GrowingFile {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             let Some(part) = self.0.front_mut() else { return Ok(0) };
             let read = part.len().min(buffer.len());
@@ -217,9 +229,13 @@ mod tests {
         ChaCha8Rng::seed_from_u64(1).fill_bytes(&mut noise);
         let member = gzip(&noise);
         let file = member.repeat(64);
-        let (mut members, mut buffer) = (GzipMembers::new(&file[..]), vec![0; CHUNK]);
+        let (mut members, mut buffer) = (GzipMembers::new(&file[..]), vec![0; READ_CHUNK_BYTES]);
         while members.read(&mut buffer).expect("the gzip data is valid") > 0 {
-            assert!(members.compressed.len() < 2 * CHUNK, "{} bytes", members.compressed.len());
+            assert!(
+                members.compressed.len() < 2 * READ_CHUNK_BYTES,
+                "{} bytes",
+                members.compressed.len()
+            );
         }
     }
 
@@ -237,7 +253,7 @@ mod tests {
             }
             parts.push_back(compressed);
             let (polls, mut read) = (parts.len() + 1, Vec::new());
-            let mut growing = GzipMembers::new(Parts(parts));
+            let mut growing = GzipMembers::new(GrowingFile(parts));
             for _ in 0..polls {
                 growing.read_to_end(&mut read).expect("the gzip data is valid");
             }

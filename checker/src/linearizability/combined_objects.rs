@@ -18,18 +18,18 @@ use crate::model::{Call, Part, Specification};
 
 /// The combined specification of several objects.
 #[derive(Debug)]
-pub(super) struct Joined<'a> {
+pub(super) struct CombinedObjects<'a> {
     objects: Vec<KeyedObject<'a>>,
 }
 
 /// An object with its key.
-type KeyedObject<'a> = (Option<&'a Value>, Arc<dyn Object<'a> + 'a>);
+type KeyedObject<'a> = (Option<&'a Value>, Arc<dyn InternedObject<'a> + 'a>);
 
 /// An operation, as the index of its object and its ID within that object.
 type ObjectOp = (u32, u32);
 
 /// One object with interned states and operations: equal ones have equal IDs.
-trait Object<'a>: Debug + Send + Sync {
+trait InternedObject<'a>: Debug + Send + Sync {
     fn init(&self) -> u32;
     fn step(&self, state: u32, operation: u32) -> Option<u32>;
     fn is_read(&self, operation: u32) -> bool;
@@ -38,12 +38,12 @@ trait Object<'a>: Debug + Send + Sync {
     fn describe(&self, history: &History, state: u32) -> String;
     fn unneeded(&self, calls: &[Call<u32>]) -> Vec<bool>;
     /// Returns a version of the object specialised to `calls`, if that needs fewer states.
-    fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn Object<'a> + 'a>>;
+    fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn InternedObject<'a> + 'a>>;
 }
 
 /// An [`InternedObject`] that wraps the specification of one object.
 #[derive(Debug)]
-struct Interned<'a, S: Specification> {
+struct InternedSpecification<'a, S: Specification> {
     plain: &'a S,
     focused: Option<S>,
     operations: Arc<IndexSet<S::Operation>>,
@@ -51,9 +51,9 @@ struct Interned<'a, S: Specification> {
     states: Mutex<IndexSet<S::State>>,
 }
 
-impl<'a, S: Specification> Interned<'a, S> {
+impl<'a, S: Specification> InternedSpecification<'a, S> {
     fn new(plain: &'a S, focused: Option<S>, operations: Arc<IndexSet<S::Operation>>) -> Self {
-        Interned { plain, focused, operations, states: Mutex::default() }
+        InternedSpecification { plain, focused, operations, states: Mutex::default() }
     }
 
     fn specification(&self) -> &S {
@@ -68,12 +68,12 @@ impl<'a, S: Specification> Interned<'a, S> {
         self.states()[number as usize].clone()
     }
 
-    fn number(&self, state: S::State) -> u32 {
+    fn intern_state(&self, state: S::State) -> u32 {
         self.states().insert_full(state).0 as u32
     }
 
     /// Returns `calls` with their operation IDs replaced by the operations.
-    fn plain_calls(&self, calls: &[Call<u32>]) -> Vec<Call<S::Operation>> {
+    fn resolve_calls(&self, calls: &[Call<u32>]) -> Vec<Call<S::Operation>> {
         let plain = |call: &Call<u32>| {
             let operation = self.operations[call.operation as usize].clone();
             Call { id: call.id, operation, call: call.call, ret: call.ret }
@@ -82,15 +82,15 @@ impl<'a, S: Specification> Interned<'a, S> {
     }
 }
 
-impl<'a, S: Specification> Object<'a> for Interned<'a, S> {
+impl<'a, S: Specification> InternedObject<'a> for InternedSpecification<'a, S> {
     fn init(&self) -> u32 {
-        self.number(self.specification().init())
+        self.intern_state(self.specification().init())
     }
 
     fn step(&self, state: u32, operation: u32) -> Option<u32> {
         let operation = &self.operations[operation as usize];
         let next = self.specification().step(&self.state(state), operation)?;
-        Some(self.number(next))
+        Some(self.intern_state(next))
     }
 
     fn is_read(&self, operation: u32) -> bool {
@@ -110,17 +110,21 @@ impl<'a, S: Specification> Object<'a> for Interned<'a, S> {
     }
 
     fn unneeded(&self, calls: &[Call<u32>]) -> Vec<bool> {
-        self.plain.unneeded(&self.plain_calls(calls))
+        self.plain.unneeded(&self.resolve_calls(calls))
     }
 
-    fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn Object<'a> + 'a>> {
-        let focused = self.plain.focus(&self.plain_calls(calls))?;
-        Some(Arc::new(Interned::new(self.plain, Some(focused), self.operations.clone())))
+    fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn InternedObject<'a> + 'a>> {
+        let focused = self.plain.focus(&self.resolve_calls(calls))?;
+        Some(Arc::new(InternedSpecification::new(
+            self.plain,
+            Some(focused),
+            self.operations.clone(),
+        )))
     }
 }
 
 /// Combines the per-object histories in `parts` into the history of a single composite object.
-pub(super) fn join<S: Specification>(parts: &[Part<S>]) -> Part<Joined<'_>> {
+pub(super) fn combine_objects<S: Specification>(parts: &[Part<S>]) -> Part<CombinedObjects<'_>> {
     let mut calls: Vec<Call<ObjectOp>> = Vec::new();
     let mut objects: Vec<KeyedObject<'_>> = Vec::new();
     for (number, Part { key, specification, calls: own, .. }) in parts.iter().enumerate() {
@@ -130,28 +134,28 @@ pub(super) fn join<S: Specification>(parts: &[Part<S>]) -> Part<Joined<'_>> {
             let operation = (number as u32, operation);
             Call { id: call.id, operation, call: call.call, ret: call.ret }
         }));
-        let object = Interned::new(specification, None, Arc::new(operations));
+        let object = InternedSpecification::new(specification, None, Arc::new(operations));
         objects.push((key.as_ref(), Arc::new(object)));
     }
-    sort(&mut calls);
-    Part { key: None, specification: Joined { objects }, calls, failed: Vec::new() }
+    sort_by_invocation(&mut calls);
+    Part { key: None, specification: CombinedObjects { objects }, calls, failed: Vec::new() }
 }
 
-fn sort(calls: &mut [Call<ObjectOp>]) {
+fn sort_by_invocation(calls: &mut [Call<ObjectOp>]) {
     calls.sort_unstable_by_key(|call| call.call);
 }
 
 /// Given the index `stuck` of the non-linearizable operation in the combined history, returns the
 /// index of its object in `parts`, and its index within that object's history. All objects are
 /// linearizable before this operation completes, so the violation belongs to this object.
-pub(super) fn locate<S: Specification>(
+pub(super) fn locate_in_original_object<S: Specification>(
     parts: &[Part<S>],
-    joined: &Part<Joined<'_>>,
+    joined: &Part<CombinedObjects<'_>>,
     stuck: u32,
 ) -> (usize, u32) {
-    let &Call { call: rank, operation: (number, _), .. } = &joined.calls[stuck as usize];
+    let &Call { call: position, operation: (number, _), .. } = &joined.calls[stuck as usize];
     let calls = &parts[number as usize].calls;
-    (number as usize, calls.partition_point(|call| call.call < rank) as u32)
+    (number as usize, calls.partition_point(|call| call.call < position) as u32)
 }
 
 /// Returns the calls on object `number`, and their indices in `calls`.
@@ -164,7 +168,7 @@ fn calls_of_object(calls: &[Call<ObjectOp>], number: usize) -> (Vec<Call<u32>>, 
     calls.iter().enumerate().filter(own).map(plain).unzip()
 }
 
-impl<'a> Specification for Joined<'a> {
+impl<'a> Specification for CombinedObjects<'a> {
     type Operation = ObjectOp;
     type State = Vec<u32>;
 
@@ -197,7 +201,7 @@ impl<'a> Specification for Joined<'a> {
             let both = self.objects.iter().zip(focused);
             let objects = both
                 .map(|((key, plain), focused)| (*key, focused.unwrap_or_else(|| plain.clone())));
-            Joined { objects: objects.collect() }
+            CombinedObjects { objects: objects.collect() }
         })
     }
 

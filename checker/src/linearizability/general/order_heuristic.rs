@@ -16,8 +16,8 @@ use std::collections::hash_map::Entry;
 
 use rustc_hash::FxHashMap;
 
-use super::metadata::Metadata;
-use super::steps::InternedModel;
+use super::metadata::OperationMetadata;
+use super::transition_cache::InternedModel;
 use crate::history::NEVER;
 use crate::linearizability::Resource;
 
@@ -28,10 +28,10 @@ const NONE: u32 = u32::MAX;
 /// A guess at the linearization order of one object's operations, which tells the search what to
 /// try first.
 #[derive(Debug)]
-pub(super) struct Guide {
+pub(super) struct OrderHeuristic {
     /// Whether each operation writes a unique value.
     is_write: Vec<bool>,
-    ranks: Vec<u32>,
+    likely_positions: Vec<u32>,
     /// The operation that probably precedes each operation. For a write, this is the write whose
     /// value comes just before its own in the first result that contains it. For any other
     /// operation, it is the write of the last value in its result.
@@ -44,26 +44,27 @@ pub(super) struct Guide {
 
 /// The model's transition function on integer IDs: takes a state and an operation, and returns the
 /// next state, or `None` if the operation is impossible in that state.
-type Step<'a> = dyn FnMut(u32, u32) -> Result<Option<u32>, Resource> + 'a;
+type StepFn<'a> = dyn FnMut(u32, u32) -> Result<Option<u32>, Resource> + 'a;
 
-impl Guide {
+impl OrderHeuristic {
     /// Builds the heuristic. Returns `None` if it would not help: no result contains a uniquely
     /// written value, or the writes' own results already reveal their order.
-    pub(super) fn new(metadata: &Metadata, model: &dyn InternedModel) -> Option<Self> {
-        let values = Values::of(metadata, model);
+    pub(super) fn new(metadata: &OperationMetadata, model: &dyn InternedModel) -> Option<Self> {
+        let values = ValueIndex::of(metadata, model);
         let mut is_write = vec![false; metadata.len()];
         for &op in values.writers.values().filter(|&&op| values.is_unique(op, metadata)) {
             is_write[op as usize] = true;
         }
         let ops = 0..metadata.len() as u32;
-        let writes = ops.clone().filter(|&op| is_write[op as usize] && !metadata.is_crashed(op));
+        let writes =
+            ops.clone().filter(|&op| is_write[op as usize] && !metadata.is_indeterminate(op));
         let writes: Vec<u32> = writes.collect();
         // Ignore a write's own value in its result, because an echo reveals nothing about the
         // order.
         let other_results = |op: u32| {
             let values = &values;
             values
-                .results(op, metadata)
+                .result_hashes(op, metadata)
                 .iter()
                 .filter(move |it| values.writers.get(it) != Some(&op))
         };
@@ -72,59 +73,69 @@ impl Guide {
         if 2 * different >= writes.len() {
             return None;
         }
-        let (mut ranks, mut predecessors) =
+        let (mut likely_positions, mut predecessors) =
             (vec![NONE; metadata.len()], vec![NONE; metadata.len()]);
         // Writes that were read together form a sequence, and `heads` maps each write to the first
         // of its sequence. The first write's entry in `last_calls` accumulates the value for the
         // whole sequence.
         let mut heads: Vec<u32> = ops.clone().collect();
         let mut last_calls: Vec<u32> = ops.clone().map(|op| metadata.call(op)).collect();
-        let (mut rank, mut shows_a_write) = (0, false);
-        for op in ops.clone().filter(|&op| !is_write[op as usize] && !metadata.is_crashed(op)) {
-            let shown = values.results(op, metadata).iter().filter_map(|it| values.writers.get(it));
+        let (mut likely_position, mut shows_a_write) = (0, false);
+        for op in ops.clone().filter(|&op| !is_write[op as usize] && !metadata.is_indeterminate(op))
+        {
+            let shown =
+                values.result_hashes(op, metadata).iter().filter_map(|it| values.writers.get(it));
             let could_see = |&write: &u32| {
                 write != NONE && is_write[write as usize] && metadata.call(write) < metadata.ret(op)
             };
             let mut predecessor = NONE;
             for write in shown.copied().filter(could_see) {
                 let index = write as usize;
-                if ranks[index] == NONE {
-                    (ranks[index], predecessors[index]) = (rank, predecessor);
+                if likely_positions[index] == NONE {
+                    (likely_positions[index], predecessors[index]) = (likely_position, predecessor);
                     heads[index] = heads.get(predecessor as usize).copied().unwrap_or(write);
-                    (rank, shows_a_write) = (rank + 1, true);
+                    (likely_position, shows_a_write) = (likely_position + 1, true);
                 }
                 let last_call = &mut last_calls[heads[index] as usize];
                 *last_call = metadata.call(op).max(metadata.call(write)).max(*last_call);
                 predecessor = write;
             }
-            (ranks[op as usize], predecessors[op as usize]) = (rank, predecessor);
-            rank += 1;
+            (likely_positions[op as usize], predecessors[op as usize]) =
+                (likely_position, predecessor);
+            likely_position += 1;
         }
-        let last_call = |op: u32| match metadata.is_crashed(op) && ranks[op as usize] == NONE {
+        let last_call = |op: u32| match metadata.is_indeterminate(op)
+            && likely_positions[op as usize] == NONE
+        {
             true => NEVER,
             false => last_calls[heads[op as usize] as usize],
         };
         let last_calls = ops.map(last_call).collect();
-        shows_a_write.then_some(Guide { is_write, ranks, predecessors, last_calls })
+        shows_a_write.then_some(OrderHeuristic {
+            is_write,
+            likely_positions,
+            predecessors,
+            last_calls,
+        })
     }
 
     /// Returns the likely position of `op` in the linearization. A write of a unique value comes
     /// just before the first operation that returned the value, or last if none did. Other
     /// operations are in invocation order.
-    pub(super) fn rank(&self, op: u32) -> u32 {
-        self.ranks[op as usize]
+    pub(super) fn likely_position(&self, op: u32) -> u32 {
+        self.likely_positions[op as usize]
     }
 
     /// Returns the operation that should be linearized next in `state`, when the operation
     /// `returning` is about to complete. `open` lists the pending operations that have not taken
     /// effect, except reads.
-    pub(super) fn choose(
+    pub(super) fn choose_next_operation(
         &self,
-        metadata: &Metadata,
+        metadata: &OperationMetadata,
         returning: u32,
         open: &[u32],
         state: u32,
-        step: &mut Step<'_>,
+        step: &mut StepFn<'_>,
     ) -> Result<u32, Resource> {
         let now = metadata.ret(returning);
         let is_write = |op: u32| self.is_write[op as usize];
@@ -146,9 +157,11 @@ impl Guide {
         // would overwrite it before all reads of its value have been invoked.
         let mut next = needed;
         for op in open.iter().copied().filter(is_ready) {
-            if self.rank(op) < self.rank(next)
+            if self.likely_position(op) < self.likely_position(next)
                 && step(state, op)?.is_some()
-                && (!is_write(op) || can_finish_chain(op) || !erases(needed, op, state, step)?)
+                && (!is_write(op)
+                    || can_finish_chain(op)
+                    || !hides_effect_of(needed, op, state, step)?)
             {
                 next = op;
             }
@@ -164,7 +177,7 @@ impl Guide {
             {
                 if continues_chain(op) == is_current
                     && can_finish_chain(op)
-                    && erases(next, op, state, step)?
+                    && hides_effect_of(next, op, state, step)?
                 {
                     return Ok(op);
                 }
@@ -176,7 +189,12 @@ impl Guide {
 
 /// Returns `true` if `op` hides the effect of `earlier`: starting from `state`, the state after
 /// `op` is the same whether or not `earlier` runs first.
-fn erases(op: u32, earlier: u32, state: u32, step: &mut Step<'_>) -> Result<bool, Resource> {
+fn hides_effect_of(
+    op: u32,
+    earlier: u32,
+    state: u32,
+    step: &mut StepFn<'_>,
+) -> Result<bool, Resource> {
     let (Some(after), Some(between)) = (step(state, op)?, step(state, earlier)?) else {
         return Ok(false);
     };
@@ -186,7 +204,7 @@ fn erases(op: u32, earlier: u32, state: u32, step: &mut Step<'_>) -> Result<bool
 /// Hashes of the values that appear in the operations' arguments and results, for matching reads
 /// with writes.
 #[derive(Default)]
-struct Values {
+struct ValueIndex {
     /// Maps a value's hash to the first operation that has the value in its argument, or to
     /// [`NONE`] if unequal operations have it.
     writers: FxHashMap<u64, u32>,
@@ -198,9 +216,9 @@ struct Values {
     is_repeated: Vec<bool>,
 }
 
-impl Values {
-    fn of(metadata: &Metadata, model: &dyn InternedModel) -> Self {
-        let (mut values, mut arguments) = (Values::default(), Vec::new());
+impl ValueIndex {
+    fn of(metadata: &OperationMetadata, model: &dyn InternedModel) -> Self {
+        let (mut values, mut arguments) = (ValueIndex::default(), Vec::new());
         for op in 0..metadata.len() as u32 {
             // Classes of equal operations are numbered in order of first appearance, so a class
             // that is already in the table is a repeat.
@@ -225,11 +243,11 @@ impl Values {
 
     /// Returns `true` if `writer`, an entry of `writers`, is the only operation that writes its
     /// value.
-    fn is_unique(&self, writer: u32, metadata: &Metadata) -> bool {
+    fn is_unique(&self, writer: u32, metadata: &OperationMetadata) -> bool {
         writer != NONE && !self.is_repeated[metadata.class(writer) as usize]
     }
 
-    fn results(&self, op: u32, metadata: &Metadata) -> &[u64] {
+    fn result_hashes(&self, op: u32, metadata: &OperationMetadata) -> &[u64] {
         let class = metadata.class(op) as usize;
         let start = class.checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.results[start..self.ends[class]]

@@ -3,21 +3,21 @@
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
-use super::ZoneError;
-use super::rows::Rows;
+use super::UniqueValuesError;
+use super::operation_source::OperationSource;
 use crate::history::ValueId;
 use crate::model::RegisterOperation;
 
 /// Value IDs are used directly as table indices if their range has at most this many IDs per
 /// operation. Sparser IDs are hashed.
-const MAX_SPREAD: usize = 4;
+const MAX_DENSE_IDS_PER_OP: usize = 4;
 
 /// The table index of the register's initial value.
-pub(super) const START: u32 = 0;
+pub(super) const INITIAL_VALUE_INDEX: u32 = 0;
 
 /// A mapping between register values and table indices.
 #[derive(Debug)]
-pub(super) enum Slots {
+pub(super) enum ValueIndexMap {
     /// The value IDs are dense. The initial value has index 0, and the other values follow in ID
     /// order from `min_id`.
     Dense {
@@ -32,31 +32,34 @@ pub(super) enum Slots {
     Sparse(IndexSet<ValueId, FxBuildHasher>),
 }
 
-impl Slots {
+impl ValueIndexMap {
     /// Assigns table indices to the initial value and to the values in `rows`.
-    pub(super) fn new(start: ValueId, rows: &impl Rows) -> Result<Self, ZoneError> {
+    pub(super) fn new(
+        start: ValueId,
+        rows: &impl OperationSource,
+    ) -> Result<Self, UniqueValuesError> {
         let (mut min_id, mut max_id) = (u32::MAX, 0);
-        each_value(rows, |value| {
+        for_each_value(rows, |value| {
             if value != start {
                 (min_id, max_id) = (min_id.min(value.0), max_id.max(value.0));
             }
         })?;
         let count = (max_id + 1).saturating_sub(min_id) as usize + 1;
-        if count / MAX_SPREAD <= rows.len() {
-            return Ok(Slots::Dense { start, min_id, count });
+        if count / MAX_DENSE_IDS_PER_OP <= rows.len() {
+            return Ok(ValueIndexMap::Dense { start, min_id, count });
         }
         let mut values = IndexSet::from_iter([start]);
-        each_value(rows, |value| {
+        for_each_value(rows, |value| {
             values.insert(value);
         })?;
-        Ok(Slots::Sparse(values))
+        Ok(ValueIndexMap::Sparse(values))
     }
 
     /// Returns the number of table indices.
     pub(super) fn len(&self) -> usize {
         match self {
-            Slots::Dense { count, .. } => *count,
-            Slots::Sparse(values) => values.len(),
+            ValueIndexMap::Dense { count, .. } => *count,
+            ValueIndexMap::Sparse(values) => values.len(),
         }
     }
 
@@ -64,26 +67,29 @@ impl Slots {
     #[inline]
     pub(super) fn of(&self, value: ValueId) -> usize {
         match self {
-            Slots::Dense { start, .. } if value == *start => START as usize,
-            Slots::Dense { min_id, .. } => (value.0 - min_id + 1) as usize,
-            Slots::Sparse(values) => values.get_index_of(&value).unwrap_or_default(),
+            ValueIndexMap::Dense { start, .. } if value == *start => INITIAL_VALUE_INDEX as usize,
+            ValueIndexMap::Dense { min_id, .. } => (value.0 - min_id + 1) as usize,
+            ValueIndexMap::Sparse(values) => values.get_index_of(&value).unwrap_or_default(),
         }
     }
 
     /// Returns the value with the table index `slot`.
     pub(super) fn value(&self, slot: usize) -> ValueId {
         match self {
-            Slots::Dense { start, .. } if slot == START as usize => *start,
-            Slots::Dense { min_id, .. } => ValueId(min_id + slot as u32 - 1),
-            Slots::Sparse(values) => values[slot],
+            ValueIndexMap::Dense { start, .. } if slot == INITIAL_VALUE_INDEX as usize => *start,
+            ValueIndexMap::Dense { min_id, .. } => ValueId(min_id + slot as u32 - 1),
+            ValueIndexMap::Sparse(values) => values[slot],
         }
     }
 }
 
 /// Visits every value that an operation reads or writes, including repeats.
 #[inline]
-fn each_value(rows: &impl Rows, mut visit: impl FnMut(ValueId)) -> Result<(), ZoneError> {
-    rows.each(|_, call| {
+fn for_each_value(
+    rows: &impl OperationSource,
+    mut visit: impl FnMut(ValueId),
+) -> Result<(), UniqueValuesError> {
+    rows.for_each_operation(|_, call| {
         match call.operation {
             RegisterOperation::Read(value) | RegisterOperation::Write(value) => visit(value),
             RegisterOperation::Cas(expected, new) => {

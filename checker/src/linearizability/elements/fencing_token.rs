@@ -32,7 +32,7 @@ pub(crate) fn decide(
         let mut greatest = *problem.start;
         let mut greatest_before = vec![None; calls.len()];
         for event in timeline(calls) {
-            meter.tick()?;
+            meter.poll_deadline()?;
             let index = event.call();
             if !event.is_return() {
                 greatest_before[index as usize] = greatest;

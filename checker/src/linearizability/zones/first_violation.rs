@@ -4,71 +4,82 @@
 //! It usually takes two steps. The two values that contradict each other have few operations, so
 //! their own first violation is found quickly, and an earlier one elsewhere is rare.
 
-use super::{Contradiction, ZoneError};
+use super::{Contradiction, UniqueValuesError};
 use crate::linearizability::Outcome;
 
 /// A history with unique values that can be checked for linearizability, as a whole or up to a
 /// given position.
-pub(super) trait Prefixes: Sized {
+pub(super) trait PrefixCheck: Sized {
     /// A state of the object.
     type State;
 
     /// Returns a valid order of all operations.
-    fn order(&self) -> Result<Vec<u32>, ZoneError>;
+    fn order(&self) -> Result<Vec<u32>, UniqueValuesError>;
 
     /// Checks the operations invoked up to the history position `horizon`, treating those that
     /// complete later as indeterminate.
-    fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError>;
+    fn check_prefix(&self, horizon: u32) -> Result<(), UniqueValuesError>;
 
     /// Returns a smaller history with only the operations involved in `contradiction`, up to the
     /// position at which the contradiction is certain.
-    fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError>;
+    fn contradiction_subhistory(
+        &self,
+        contradiction: Contradiction,
+    ) -> Result<Self, UniqueValuesError>;
 
-    /// Returns the operation that completes at the history position `rank`.
-    fn completing_at(&self, rank: u32) -> Option<u32>;
+    /// Returns the operation that completes at the history position `position`.
+    fn operation_completing_at(&self, position: u32) -> Option<u32>;
 
     /// Returns the possible states just after the history position `horizon`. The history must be
     /// linearizable up to there.
-    fn states(&self, horizon: u32) -> Result<Vec<Self::State>, ZoneError>;
+    fn states_after(&self, horizon: u32) -> Result<Vec<Self::State>, UniqueValuesError>;
 }
 
 /// Checks the history `subject` for linearizability. Returns `None` if this engine does not support
 /// its operations.
-pub(super) fn outcome<T: Prefixes>(subject: Result<T, ZoneError>) -> Option<Outcome<T::State>> {
+pub(super) fn check_history<T: PrefixCheck>(
+    subject: Result<T, UniqueValuesError>,
+) -> Option<Outcome<T::State>> {
     let outcome = subject.and_then(|subject| match subject.order() {
         Ok(order) => Ok(Outcome::Linearizable(order)),
-        Err(ZoneError::Contradiction(contradiction)) => violation(&subject, contradiction),
+        Err(UniqueValuesError::Contradiction(contradiction)) => {
+            locate_violation(&subject, contradiction)
+        }
         Err(error) => Err(error),
     });
     match outcome {
         Ok(outcome) => Some(outcome),
-        Err(ZoneError::Exhausted(resource)) => Some(Outcome::Exhausted { resource, reached: None }),
-        Err(ZoneError::Unsupported | ZoneError::Contradiction(_)) => None,
+        Err(UniqueValuesError::Exhausted(resource)) => {
+            Some(Outcome::Exhausted { resource, reached: None })
+        }
+        Err(UniqueValuesError::Unsupported | UniqueValuesError::Contradiction(_)) => None,
     }
 }
 
 /// Given a known `contradiction`, finds the first completion at which the history stops being
 /// linearizable, and the possible states before that completion.
-fn violation<T: Prefixes>(
+fn locate_violation<T: PrefixCheck>(
     subject: &T,
     contradiction: Contradiction,
-) -> Result<Outcome<T::State>, ZoneError> {
-    let bad = first_bad(subject, contradiction, &|contradiction| {
-        let core = subject.core(contradiction)?;
-        first_bad(&core, contradiction, &|contradiction| Ok(contradiction.by))
+) -> Result<Outcome<T::State>, UniqueValuesError> {
+    let bad = first_violating_position(subject, contradiction, &|contradiction| {
+        let contradiction_subhistory = subject.contradiction_subhistory(contradiction)?;
+        first_violating_position(&contradiction_subhistory, contradiction, &|contradiction| {
+            Ok(contradiction.by)
+        })
     })?;
-    let stuck = subject.completing_at(bad).ok_or(ZoneError::Unsupported)?;
-    Ok(Outcome::Violation { stuck, states: subject.states(bad - 1)? })
+    let stuck = subject.operation_completing_at(bad).ok_or(UniqueValuesError::Unsupported)?;
+    Ok(Outcome::Violation { stuck, states: subject.states_after(bad - 1)? })
 }
 
 /// Returns the first history position at which `subject` stops being linearizable, given one known
 /// contradiction. `upper_bound` returns a position by which a given contradiction is certain.
 /// Tighter bounds make the binary search faster.
-fn first_bad<T: Prefixes>(
+fn first_violating_position<T: PrefixCheck>(
     subject: &T,
     contradiction: Contradiction,
-    upper_bound: &dyn Fn(Contradiction) -> Result<u32, ZoneError>,
-) -> Result<u32, ZoneError> {
+    upper_bound: &dyn Fn(Contradiction) -> Result<u32, UniqueValuesError>,
+) -> Result<u32, UniqueValuesError> {
     let mut bad = contradiction.by.min(upper_bound(contradiction)?);
     // Position 0 is an invocation, so the history is trivially linearizable up to there.
     let mut good = 0;
@@ -78,7 +89,9 @@ fn first_bad<T: Prefixes>(
         try_adjacent = !try_adjacent;
         match subject.check_prefix(horizon) {
             Ok(()) => good = horizon,
-            Err(ZoneError::Contradiction(earlier)) => bad = horizon.min(upper_bound(earlier)?),
+            Err(UniqueValuesError::Contradiction(earlier)) => {
+                bad = horizon.min(upper_bound(earlier)?)
+            }
             Err(error) => return Err(error),
         }
     }

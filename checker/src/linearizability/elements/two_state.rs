@@ -17,7 +17,7 @@ use crate::model::{Call, Mutex, MutexOperation, Set, SetOperation};
 
 /// An operation's effect on an object with two states, such as a mutex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Effect {
+enum StateEffect {
     /// Reads the state, and finds this value.
     Observe(bool),
     /// Sets the state to this value. The state must have had the opposite value.
@@ -27,10 +27,10 @@ enum Effect {
 /// Checks a mutex's history for linearizability. Supports every history.
 pub(crate) fn decide_mutex(problem: &Problem<'_, Mutex>, budget: &Budget) -> Option<Outcome<bool>> {
     let effect = |call: &Call<MutexOperation>| match call.operation {
-        MutexOperation::Acquire => Effect::Flip(true),
-        MutexOperation::Release => Effect::Flip(false),
+        MutexOperation::Acquire => StateEffect::Flip(true),
+        MutexOperation::Release => StateEffect::Flip(false),
     };
-    decide(problem.calls, *problem.start, effect, budget)
+    decide_two_state(problem.calls, *problem.start, effect, budget)
 }
 
 /// Checks the history of one set element for linearizability. Returns `None` (unsupported) if a
@@ -44,39 +44,39 @@ pub(crate) fn decide_set(problem: &Problem<'_, Set>, budget: &Budget) -> Option<
         return None;
     }
     let effect = |call: &Call<SetOperation>| match call.operation {
-        SetOperation::Found(present) => Effect::Observe(present),
-        SetOperation::Changed(present) | SetOperation::Made(present) => Effect::Flip(present),
+        SetOperation::Found(present) => StateEffect::Observe(present),
+        SetOperation::Changed(present) | SetOperation::Made(present) => StateEffect::Flip(present),
     };
-    decide(problem.calls, *problem.start, effect, budget)
+    decide_two_state(problem.calls, *problem.start, effect, budget)
 }
 
-fn decide<O>(
+fn decide_two_state<O>(
     calls: &[Call<O>],
     start: bool,
-    effect: impl Fn(&Call<O>) -> Effect,
+    effect: impl Fn(&Call<O>) -> StateEffect,
     budget: &Budget,
 ) -> Option<Outcome<bool>> {
     // Memory needed per operation: two events, an entry in the linearization, and at most one heap
     // entry.
     let bytes = calls.len() * (2 * size_of::<u32>() + size_of::<u32>() + size_of::<(u32, u32)>());
     run_engine(budget, bytes, |meter| {
-        let mut toggle = Toggle::new(start, calls.len());
+        let mut scan = TwoStateScan::new(start, calls.len());
         for event in timeline(calls) {
-            meter.tick()?;
+            meter.poll_deadline()?;
             let index = event.call();
             let call = &calls[index as usize];
             if !event.is_return() {
-                toggle.begin(index, effect(call), call.ret);
-            } else if !toggle.end(index) {
+                scan.on_invocation(index, effect(call), call.ret);
+            } else if !scan.on_completion(index) {
                 return Ok(Some(Err(index)));
             }
         }
-        Ok(Some(Ok(toggle.order)))
+        Ok(Some(Ok(scan.order)))
     })
 }
 
 /// State of the single pass over the history of a two-state object.
-struct Toggle {
+struct TwoStateScan {
     state: bool,
     /// Pending operations that flip the state, indexed by the state that they set, earliest
     /// completion first.
@@ -87,9 +87,9 @@ struct Toggle {
     order: Vec<u32>,
 }
 
-impl Toggle {
+impl TwoStateScan {
     fn new(state: bool, calls: usize) -> Self {
-        Toggle {
+        TwoStateScan {
             state,
             flips: [BinaryHeap::new(), BinaryHeap::new()],
             waiting: [Vec::new(), Vec::new()],
@@ -98,41 +98,41 @@ impl Toggle {
         }
     }
 
-    fn place(&mut self, index: u32) {
+    fn linearize(&mut self, index: u32) {
         self.done[index as usize] = true;
         self.order.push(index);
     }
 
-    fn begin(&mut self, index: u32, effect: Effect, ret: u32) {
+    fn on_invocation(&mut self, index: u32, effect: StateEffect, ret: u32) {
         match effect {
-            Effect::Observe(_) if ret == NEVER => {}
-            Effect::Observe(state) if state == self.state => self.place(index),
-            Effect::Observe(state) => self.waiting[usize::from(state)].push(index),
-            Effect::Flip(to) => self.flips[usize::from(to)].push(Reverse((ret, index))),
+            StateEffect::Observe(_) if ret == NEVER => {}
+            StateEffect::Observe(state) if state == self.state => self.linearize(index),
+            StateEffect::Observe(state) => self.waiting[usize::from(state)].push(index),
+            StateEffect::Flip(to) => self.flips[usize::from(to)].push(Reverse((ret, index))),
         }
     }
 
     /// Handles the completion of the operation `index`: applies pending flips of the state until
     /// that operation is linearized. Returns `false` if that is impossible.
-    fn end(&mut self, index: u32) -> bool {
+    fn on_completion(&mut self, index: u32) -> bool {
         // This loop is short. A read is linearized after one flip of the state. An update is
         // linearized after at most two, because it completes first of all pending updates and so is
         // chosen first.
         while !self.done[index as usize] {
-            if !self.flip() {
+            if !self.apply_next_flip() {
                 return false;
             }
         }
         true
     }
 
-    fn flip(&mut self) -> bool {
+    fn apply_next_flip(&mut self) -> bool {
         let to = usize::from(!self.state);
         let Some(Reverse((_, index))) = self.flips[to].pop() else { return false };
         self.state = !self.state;
-        self.place(index);
+        self.linearize(index);
         for waiter in std::mem::take(&mut self.waiting[to]) {
-            self.place(waiter);
+            self.linearize(waiter);
         }
         true
     }

@@ -18,51 +18,51 @@
 //! schemes for constraint processing", Artificial Intelligence 1990). The configuration is then
 //! stored without the other constraints, so that it dominates more configurations.
 
-use super::spent::is_within;
-use crate::linearizability::budget::{Meter, Resource};
+use super::packed_counters::all_counters_at_most;
+use crate::linearizability::budget::{BudgetMeter, Resource};
 
 const NONE: u32 = u32::MAX;
 
 /// The sizes of the parts of a search configuration, in 64-bit words.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Widths {
+pub(super) struct ConfigurationSize {
     /// Number of words in each bit set of pending operations.
     pub(super) slots: usize,
     /// Number of words for the counters of indeterminate operations that have taken effect.
     pub(super) spent: usize,
 }
 
-impl Widths {
+impl ConfigurationSize {
     /// Returns the number of words in a search configuration: the bit set of operations that may
     /// return, the bit set of operations that have taken effect, and the counters of indeterminate
     /// operations.
-    pub(super) fn total(self) -> usize {
+    pub(super) fn total_words(self) -> usize {
         2 * self.slots + self.spent
     }
 }
 
 /// Index of a search configuration in the memo table.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Entry(u32);
+pub(super) struct MemoEntryId(u32);
 
 /// The result of inserting a search configuration into the memo table.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Inserted {
+pub(super) enum InsertOutcome {
     /// The configuration was stored in this entry.
-    New(Entry),
+    New(MemoEntryId),
     /// The configuration need not be explored, because this existing entry allows every
     /// continuation that it does.
-    Covered(Entry),
+    Covered(MemoEntryId),
 }
 
 /// The search configurations visited so far, in one linked list per event.
 #[derive(Debug)]
-pub(super) struct Antichains {
+pub(super) struct DominanceMemo {
     /// Number of entries examined by all lookups so far. The search counts these as steps when
     /// deciding to pause.
     pub(super) compared: u64,
-    widths: Widths,
-    spare: Vec<u64>,
+    widths: ConfigurationSize,
+    guard_bits: Vec<u64>,
     /// For each event, the index of the first entry in its linked list.
     first: Vec<u32>,
     /// The entries, concatenated. An entry's first word packs the register's value and the index of
@@ -70,12 +70,12 @@ pub(super) struct Antichains {
     entries: Vec<u64>,
 }
 
-impl Antichains {
-    pub(super) fn new(events: usize, widths: Widths, spare: &[u64]) -> Self {
-        Antichains {
+impl DominanceMemo {
+    pub(super) fn new(events: usize, widths: ConfigurationSize, guard_bits: &[u64]) -> Self {
+        DominanceMemo {
             compared: 0,
             widths,
-            spare: spare.to_vec(),
+            guard_bits: guard_bits.to_vec(),
             first: vec![NONE; events],
             entries: Vec::new(),
         }
@@ -88,9 +88,9 @@ impl Antichains {
         at: usize,
         value: u32,
         configuration: &[u64],
-        meter: &mut Meter<'_>,
-    ) -> Result<Inserted, Resource> {
-        let stride = 1 + self.widths.total();
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<InsertOutcome, Resource> {
+        let stride = 1 + self.widths.total_words();
         let mut next = self.first[at];
         while next != NONE {
             meter.step()?;
@@ -100,11 +100,11 @@ impl Antichains {
             if head as u32 == value {
                 let known = &self.entries[base + 1..base + stride];
                 if self.dominates(known, configuration) {
-                    return Ok(Inserted::Covered(Entry(next)));
+                    return Ok(InsertOutcome::Covered(MemoEntryId(next)));
                 }
                 if self.dominates(configuration, known) {
                     self.entries[base + 1..base + stride].copy_from_slice(configuration);
-                    return Ok(Inserted::New(Entry(next)));
+                    return Ok(InsertOutcome::New(MemoEntryId(next)));
                 }
             }
             next = (head >> 32) as u32;
@@ -118,12 +118,12 @@ impl Antichains {
         self.entries.push(u64::from(self.first[at]) << 32 | u64::from(value));
         self.entries.extend_from_slice(configuration);
         self.first[at] = entry;
-        Ok(Inserted::New(Entry(entry)))
+        Ok(InsertOutcome::New(MemoEntryId(entry)))
     }
 
     /// Returns the configuration stored in `entry`.
-    pub(super) fn get(&self, entry: Entry) -> &[u64] {
-        let stride = 1 + self.widths.total();
+    pub(super) fn get(&self, entry: MemoEntryId) -> &[u64] {
+        let stride = 1 + self.widths.total_words();
         let base = entry.0 as usize * stride;
         &self.entries[base + 1..base + stride]
     }
@@ -131,14 +131,19 @@ impl Antichains {
     /// Generalises the memo entry of a failed search configuration by dropping all constraints
     /// except those in the conflict set `blame`. Any configuration with those constraints fails
     /// too, so the entry then prunes more.
-    pub(super) fn learn(&mut self, entry: Entry, configuration: &[u64], blame: &[u64]) {
+    pub(super) fn generalise_failed_entry(
+        &mut self,
+        entry: MemoEntryId,
+        configuration: &[u64],
+        blame: &[u64],
+    ) {
         // The entry may have been replaced by a more permissive configuration, to which this
         // conflict set does not apply.
         if self.get(entry) != configuration {
             return;
         }
         let slots = self.widths.slots;
-        let stride = 1 + self.widths.total();
+        let stride = 1 + self.widths.total_words();
         let base = entry.0 as usize * stride;
         let known = &mut self.entries[base + 1..base + stride];
         for (word, (known, blame)) in known.iter_mut().zip(blame).enumerate() {
@@ -153,7 +158,7 @@ impl Antichains {
         };
         includes(&better[..slots], &worse[..slots])
             && includes(&worse[slots..2 * slots], &better[slots..2 * slots])
-            && is_within(&better[2 * slots..], &worse[2 * slots..], &self.spare)
+            && all_counters_at_most(&better[2 * slots..], &worse[2 * slots..], &self.guard_bits)
     }
 }
 
@@ -166,13 +171,13 @@ mod tests {
     fn dominated_configurations_are_rejected() {
         let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 20);
         let mut meter = budget.meter();
-        let widths = Widths { slots: 1, spent: 1 };
+        let widths = ConfigurationSize { slots: 1, spent: 1 };
         // The mask describes two counters of two bits, each with a guard bit above it.
-        let mut known = Antichains::new(2, widths, &[0b100_100]);
+        let mut known = DominanceMemo::new(2, widths, &[0b100_100]);
         let mut insert = |at, value, free: u64, used: u64, spent: u64| {
             let configuration = [free, used, spent];
             let inserted = known.insert(at, value, &configuration, &mut meter);
-            matches!(inserted.expect("in budget"), Inserted::New(_))
+            matches!(inserted.expect("in budget"), InsertOutcome::New(_))
         };
         assert!(insert(0, 0, 0b011, 0b001, 0b001_000));
         assert!(!insert(0, 0, 0b011, 0b001, 0b001_000), "a duplicate must be rejected");

@@ -10,7 +10,7 @@
 //! Processing items one at a time by priority is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
-use super::items::{Items, NONE};
+use super::container_history::{Items, NONE};
 use crate::history::NEVER;
 use crate::model::Priority;
 
@@ -20,22 +20,22 @@ pub(crate) fn order(priority: Priority, items: &Items<i64>, mut emit: impl FnMut
     let mut by_priority: Vec<u32> = (0..items.list.len() as u32).collect();
     let value = |index: u32| items.list[index as usize].value;
     by_priority.sort_unstable_by(|&one, &other| priority.compare(value(one), value(other)));
-    let Some(plan) = Plan::new(items, &by_priority) else { return false };
-    let mut empties = items.empties.iter().zip(&plan.empty_at).peekable();
+    let Some(points) = LinearizationPoints::new(items, &by_priority) else { return false };
+    let mut empties = items.empties.iter().zip(&points.empty_at).peekable();
     for instant in 0..items.places {
-        let mut next = plan.taken_at[instant as usize];
+        let mut next = points.taken_at[instant as usize];
         while next != NONE {
             let item = &items.list[next as usize];
             if item.put_ret > instant {
                 emit(item.put);
             }
             emit(item.take);
-            next = plan.next_taken[next as usize];
+            next = points.next_taken[next as usize];
         }
         while let Some((empty, _)) = empties.next_if(|&(_, &at)| at == instant) {
             emit(empty.index);
         }
-        if let Some(&item) = plan.put_at.get(instant as usize + 1)
+        if let Some(&item) = points.put_at.get(instant as usize + 1)
             && item != NONE
         {
             emit(items.list[item as usize].put);
@@ -46,7 +46,7 @@ pub(crate) fn order(priority: Priority, items: &Items<i64>, mut emit: impl FnMut
 
 /// The instant at which each priority queue operation takes effect. Instant `i` lies just after the
 /// event with index `i`.
-struct Plan {
+struct LinearizationPoints {
     /// The items dequeued at each instant, as linked lists with the highest priority first.
     /// `taken_at` holds the head of each list, and `next_taken` each item's successor.
     taken_at: Vec<u32>,
@@ -58,29 +58,29 @@ struct Plan {
     empty_at: Vec<u32>,
 }
 
-impl Plan {
+impl LinearizationPoints {
     /// Assigns each dequeue its earliest possible linearization point, highest priority first.
     /// Returns `None` if a dequeue has no possible point.
     fn new(items: &Items<i64>, by_priority: &[u32]) -> Option<Self> {
         let places = items.places as usize;
-        let mut free = Instants::new(items.places);
+        let mut free = FreeInstants::new(items.places);
         let mut taken = vec![NEVER; items.list.len()];
         let mut put_at = vec![NONE; places];
         for &index in by_priority {
             let item = &items.list[index as usize];
-            let instant = free.next(item.take_call);
+            let instant = free.next_free(item.take_call);
             if instant >= item.take_ret && item.take_ret != NEVER {
                 return None;
             }
             taken[index as usize] = instant;
             if item.put_ret <= instant {
-                free.occupy(item.put_ret, instant);
+                free.mark_occupied(item.put_ret, instant);
                 put_at[item.put_ret as usize] = index;
             }
         }
         let mut empty_at = Vec::with_capacity(items.empties.len());
         for empty in &items.empties {
-            let instant = free.next(empty.call);
+            let instant = free.next_free(empty.call);
             if instant >= empty.ret {
                 return None;
             }
@@ -92,36 +92,36 @@ impl Plan {
                 next_taken[index as usize] = std::mem::replace(first, index);
             }
         }
-        Some(Plan { taken_at, next_taken, put_at, empty_at })
+        Some(LinearizationPoints { taken_at, next_taken, put_at, empty_at })
     }
 }
 
 /// Union-find structure that finds the next instant at which no higher-priority item is in the
 /// queue (Tarjan, "Efficiency of a good but not linear set union algorithm", J. ACM 1975).
-struct Instants {
+struct FreeInstants {
     /// Union-find parent pointers. A free instant points to itself, and an occupied one to a later
     /// instant. The last entry is a sentinel.
     next: Vec<u32>,
 }
 
-impl Instants {
+impl FreeInstants {
     fn new(places: u32) -> Self {
-        Instants { next: (0..=places).collect() }
+        FreeInstants { next: (0..=places).collect() }
     }
 
     /// Returns the first free instant at or after `instant`, or [`NEVER`] if there is none.
-    fn next(&mut self, instant: u32) -> u32 {
+    fn next_free(&mut self, instant: u32) -> u32 {
         let end = self.next.len() as u32 - 1;
         if instant >= end {
             return NEVER;
         }
-        match self.find(instant) {
+        match self.find_root(instant) {
             free if free == end => NEVER,
             free => free,
         }
     }
 
-    fn find(&mut self, mut instant: u32) -> u32 {
+    fn find_root(&mut self, mut instant: u32) -> u32 {
         while self.next[instant as usize] != instant {
             let next = self.next[instant as usize];
             self.next[instant as usize] = self.next[next as usize];
@@ -132,12 +132,12 @@ impl Instants {
 
     /// Marks the instants in `from..until` as occupied by an item, so that no lower-priority item
     /// can be dequeued then.
-    fn occupy(&mut self, from: u32, until: u32) {
+    fn mark_occupied(&mut self, from: u32, until: u32) {
         let end = self.next.len() as u32 - 1;
-        let mut instant = self.find(from);
+        let mut instant = self.find_root(from);
         while instant < until.min(end) {
             self.next[instant as usize] = instant + 1;
-            instant = self.find(instant);
+            instant = self.find_root(instant);
         }
     }
 }

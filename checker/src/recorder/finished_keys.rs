@@ -5,12 +5,12 @@
 
 use rustc_hash::FxHashSet;
 
-use super::{Failure, Log, Recorded, Recorder, Tested, TypedHistory, lock};
+use super::{Failure, OperationLog, RecordedOperation, Recorder, Tested, TypedHistory, lock};
 use crate::model::SequentialModel;
 
 /// Summary of the keys that were already checked and discarded.
 #[derive(Default)]
-pub(super) struct Finished {
+pub(super) struct FinishedKeys {
     keys: FxHashSet<String>,
     tested: Tested,
     /// Whether any result on these keys would have been illegal in another state, so that the check
@@ -41,32 +41,33 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
         // Hold the lock during the check. Otherwise the test could end before a violation is
         // recorded or reported.
         let mut log = lock(&self.log);
-        let history = TypedHistory::of(&log.take(M::key, is_finished));
+        let history = TypedHistory::of(&log.take_finished_keys(M::key, is_finished));
         let finished = &mut log.finished;
-        finished.assert_sound::<M>(&history);
+        finished.assert_no_failure_or_key_reuse::<M>(&history);
         finished.keys.extend(history.operations.iter().filter_map(|(op, _)| M::key(op)));
         // Set a failure message in advance, so that it remains if the model panics during the
         // check.
         finished.failure = Some("the check of finished keys panicked".to_owned());
-        (finished.tested, finished.is_tested) =
-            match finished.combine(history.check_and_verify(start, &Default::default())) {
-                Ok(tested) => (tested, true),
-                Err(Failure::Untested(tested)) => (tested, false),
-                Err(failure) => {
-                    finished.fail(format!("{failure}{}", self.reproduction_hints(&history)))
-                }
-            };
+        (finished.tested, finished.is_tested) = match finished
+            .combine_with_remaining_keys(history.check_and_verify(start, &Default::default()))
+        {
+            Ok(tested) => (tested, true),
+            Err(Failure::Untested(tested)) => (tested, false),
+            Err(failure) => {
+                finished.fail(format!("{failure}{}", self.reproduction_hints(&history)))
+            }
+        };
         finished.failure = None;
     }
 }
 
-impl<Op, Ret> Log<Op, Ret> {
+impl<Op, Ret> OperationLog<Op, Ret> {
     /// Removes and returns the operations of finished keys that have no pending operation.
-    fn take(
+    fn take_finished_keys(
         &mut self,
         key: fn(&Op) -> Option<String>,
         is_finished: impl Fn(&str) -> bool,
-    ) -> Vec<Recorded<Op, Ret>> {
+    ) -> Vec<RecordedOperation<Op, Ret>> {
         let pending = self.operations.iter().filter(|it| it.end.is_none());
         let busy: FxHashSet<String> = pending.filter_map(|it| key(&it.op)).collect();
         // Call `is_finished` only once per key. It may answer differently each time, and either all
@@ -74,7 +75,7 @@ impl<Op, Ret> Log<Op, Ret> {
         let mut finished_keys: FxHashSet<String> =
             self.operations.iter().filter_map(|it| key(&it.op)).collect();
         finished_keys.retain(|key| !busy.contains(key) && is_finished(key));
-        let is_removed = |it: &mut Recorded<Op, Ret>| {
+        let is_removed = |it: &mut RecordedOperation<Op, Ret>| {
             key(&it.op).is_some_and(|key| finished_keys.contains(&key))
         };
         let taken = self.operations.extract_if(.., is_removed).collect();
@@ -84,11 +85,11 @@ impl<Op, Ret> Log<Op, Ret> {
     }
 }
 
-impl Finished {
+impl FinishedKeys {
     /// Panics if the check of a finished key failed, or if `history` uses a finished key again. The
     /// state of a finished key has been discarded, so any verdict on it could be wrong.
     #[track_caller]
-    pub(super) fn assert_sound<M: SequentialModel>(
+    pub(super) fn assert_no_failure_or_key_reuse<M: SequentialModel>(
         &mut self,
         history: &TypedHistory<M::Op, M::Ret>,
     ) {
@@ -109,7 +110,10 @@ impl Finished {
     }
 
     /// Combines the result for the finished keys with `result`, the result for other keys.
-    pub(super) fn combine(&self, result: Result<Tested, Failure>) -> Result<Tested, Failure> {
+    pub(super) fn combine_with_remaining_keys(
+        &self,
+        result: Result<Tested, Failure>,
+    ) -> Result<Tested, Failure> {
         let sum = |more: Tested| Tested {
             answered: self.tested.answered + more.answered,
             unknown: self.tested.unknown + more.unknown,
@@ -152,20 +156,20 @@ mod tests {
     }
 
     /// Runs `f` and returns its result, or its panic message up to the first colon.
-    fn caught<T>(f: impl FnOnce() -> T) -> Result<T, String> {
+    fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, String> {
         catch_unwind(AssertUnwindSafe(f)).map_err(|panic| {
             let text = panic.downcast::<String>().expect("the panic has a message");
             text.split(':').next().unwrap_or_default().to_owned()
         })
     }
 
-    fn below(limit: usize) -> impl Fn(&str) -> bool {
+    fn keys_below(limit: usize) -> impl Fn(&str) -> bool {
         move |key| key.parse().is_ok_and(|key: usize| key < limit)
     }
 
     /// Runs a scripted test. In each step a client invokes an operation, or completes it with a
     /// correct, wrong, failed or indeterminate result.
-    fn verdict(steps: &[(usize, Option<u8>, u8)], finishes: bool) -> Result<Tested, String> {
+    fn run_script(steps: &[(usize, Option<u8>, u8)], finishes: bool) -> Result<Tested, String> {
         let recorder = Recorder::new();
         let (mut values, mut calls) = (vec![0; steps.len()], [None, None, None]);
         for (step, &(client, written, outcome)) in steps.iter().enumerate() {
@@ -183,10 +187,10 @@ mod tests {
             }
             if finishes {
                 // Ignore any panic, as happens when `finish_keys` runs in a spawned task.
-                let _ = caught(|| recorder.finish_keys(&Register(0), below(key)));
+                let _ = catch_panic(|| recorder.finish_keys(&Register(0), keys_below(key)));
             }
         }
-        caught(|| recorder.assert_linearizable(&Register(0)))
+        catch_panic(|| recorder.assert_linearizable(&Register(0)))
     }
 
     proptest! {
@@ -194,7 +198,7 @@ mod tests {
         fn finishing_keys_does_not_change_the_verdict(
             steps in vec((0..3_usize, proptest::option::of(1..4_u8), 0..40_u8), 0..60),
         ) {
-            prop_assert_eq!(verdict(&steps, true), verdict(&steps, false));
+            prop_assert_eq!(run_script(&steps, true), run_script(&steps, false));
         }
     }
 
@@ -204,7 +208,7 @@ mod tests {
         for key in 0..100 {
             recorder.client(0).invoke((key, Some(1))).unknown();
             recorder.client(0).invoke((key, None)).ok(1);
-            recorder.finish_keys(&Register(0), below(key));
+            recorder.finish_keys(&Register(0), keys_below(key));
             let log = lock(&recorder.log);
             assert_eq!((log.operations.len(), log.processes.len()), (2, 2));
         }
@@ -217,7 +221,7 @@ mod tests {
         recorder.client(0).invoke((7, Some(1))).ok(1);
         recorder.finish_keys(&Register(0), |_| true);
         recorder.client(0).invoke((7, None)).ok(1);
-        let verdict = caught(|| recorder.assert_linearizable(&Register(0)));
+        let verdict = catch_panic(|| recorder.assert_linearizable(&Register(0)));
         assert_eq!(verdict, Err("key 7 was used after `finish_keys`".to_owned()));
     }
 }

@@ -16,29 +16,29 @@
 
 use rustc_hash::FxHashMap;
 
-use super::timeline::{Window, has, ones, set};
+use super::timeline::{PendingOperations, is_bit_set, set_bit, set_bit_indices};
 use crate::model::{Call, Specification};
 
 /// A bit set of operation groups, where operations in different groups touch disjoint parts of the
 /// state. If there are more groups than bits, several groups share a bit.
-pub(super) type Groups = u32;
+pub(super) type GroupSet = u32;
 
 /// The bit set that contains every group of operations.
-pub(super) const ALL: Groups = Groups::MAX;
+pub(super) const ALL_GROUPS: GroupSet = GroupSet::MAX;
 
 /// The parts of the state, such as keys, that each operation touches.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct OperationFootprints {
     /// IDs of the parts of the state that the operations touch, concatenated. `first` holds the
     /// offset at which each operation's IDs start.
     touched: Vec<u32>,
     first: Vec<u32>,
     /// The group of each operation, as a bit set with one bit. Operations in different groups are
     /// independent.
-    groups: Vec<Groups>,
+    groups: Vec<GroupSet>,
 }
 
-impl Places {
+impl OperationFootprints {
     /// Collects the parts of the state that each of `calls` touches. Returns `None` if an operation
     /// touches the whole state, or if there are fewer than two parts, because no operations are
     /// independent then.
@@ -55,14 +55,14 @@ impl Places {
             }
             first.push(touched.len() as u32);
         }
-        let mut places = Places { touched, first, groups: Vec::new() };
+        let mut places = OperationFootprints { touched, first, groups: Vec::new() };
         places.groups = places.find_groups(calls.len(), numbers.len());
         (numbers.len() > 1).then_some(places)
     }
 
     /// Partitions the operations into mutually independent groups, and returns each operation's
     /// group. Union-find merges the parts of the state that one operation touches together.
-    fn find_groups(&self, operations: usize, places: usize) -> Vec<Groups> {
+    fn find_groups(&self, operations: usize, places: usize) -> Vec<GroupSet> {
         let mut parent: Vec<u32> = (0..places as u32).collect();
         let root = |parent: &mut [u32], mut place: u32| {
             while parent[place as usize] != place {
@@ -72,7 +72,7 @@ impl Places {
             place
         };
         for op in 0..operations as u32 {
-            if let [one, others @ ..] = self.of(op) {
+            if let [one, others @ ..] = self.locations_of(op) {
                 for other in others {
                     let (one, other) = (root(&mut parent, *one), root(&mut parent, *other));
                     parent[other as usize] = one;
@@ -80,34 +80,45 @@ impl Places {
             }
         }
         let group = |op: u32| {
-            self.of(op).first().map_or(0, |&place| 1 << (root(&mut parent, place) % Groups::BITS))
+            self.locations_of(op)
+                .first()
+                .map_or(0, |&place| 1 << (root(&mut parent, place) % GroupSet::BITS))
         };
         (0..operations as u32).map(group).collect()
     }
 
     /// Returns the IDs of the parts of the state that `op` touches.
-    fn of(&self, op: u32) -> &[u32] {
+    fn locations_of(&self, op: u32) -> &[u32] {
         &self.touched[self.first[op as usize] as usize..self.first[op as usize + 1] as usize]
     }
 
     /// Returns the group of `op`, as a bit set with one bit. Operations in other groups are
     /// independent of `op`.
-    pub(super) fn group(&self, op: u32) -> Groups {
+    pub(super) fn dependency_group(&self, op: u32) -> GroupSet {
         self.groups[op as usize]
     }
 
     /// Returns the bit set of the pending, unlinearized operations that touch a part of the state
     /// in common with `op`, directly or through other such operations.
-    pub(super) fn related(&self, op: u32, window: &Window, mask: &[u64]) -> Vec<u64> {
+    pub(super) fn dependent_pending_ops(
+        &self,
+        op: u32,
+        window: &PendingOperations,
+        mask: &[u64],
+    ) -> Vec<u64> {
         let mut related = vec![0; mask.len()];
-        let mut places = self.of(op).to_vec();
+        let mut places = self.locations_of(op).to_vec();
         let mut is_growing = true;
         while std::mem::take(&mut is_growing) {
             for word in 0..mask.len() {
-                for slot in ones(window.pending[word] & !mask[word] & !related[word], word) {
-                    let touched = self.of(window.owner(slot));
-                    if !has(&related, slot) && touched.iter().any(|place| places.contains(place)) {
-                        set(&mut related, slot, true);
+                for slot in
+                    set_bit_indices(window.pending[word] & !mask[word] & !related[word], word)
+                {
+                    let touched = self.locations_of(window.operation_in_slot(slot));
+                    if !is_bit_set(&related, slot)
+                        && touched.iter().any(|place| places.contains(place))
+                    {
+                        set_bit(&mut related, slot, true);
                         is_growing |= touched.len() > 1;
                         let new = touched.iter().filter(|place| !places.contains(place));
                         let new: Vec<u32> = new.copied().collect();

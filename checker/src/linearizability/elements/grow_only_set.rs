@@ -26,7 +26,7 @@ pub(crate) fn decide(
     // Memory needed per operation: an entry in the linearization, its sort key, and an element.
     let bytes = problem.calls.len() * 16 * size_of::<u32>();
     run_engine(budget, bytes, |meter| {
-        if let Some(order) = order(problem, NEVER) {
+        if let Some(order) = linearize_prefix(problem, NEVER) {
             return Ok(Some(Ok(order)));
         }
         let mut returns: Vec<(u32, u32)> =
@@ -37,9 +37,9 @@ pub(crate) fn decide(
         // in `returns` is always in `first..=last`.
         let (mut first, mut last) = (0, returns.len() - 1);
         while first < last {
-            meter.tick()?;
+            meter.poll_deadline()?;
             let middle = first.midpoint(last);
-            match order(problem, returns[middle].0 + 1) {
+            match linearize_prefix(problem, returns[middle].0 + 1) {
                 Some(_) => first = middle + 1,
                 None => last = middle,
             }
@@ -49,7 +49,7 @@ pub(crate) fn decide(
 }
 
 /// Summary of the additions of one element.
-struct Element {
+struct ElementAdditions {
     /// Index of the addition that was invoked first.
     first: u32,
     /// Whether any addition completed.
@@ -58,15 +58,16 @@ struct Element {
 
 /// Returns a linearization of the operations invoked before the history position `end`, if there is
 /// one. Operations that complete later are treated as indeterminate.
-fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
+fn linearize_prefix(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
     let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < end)];
     let ret = |index: u32| match calls[index as usize].ret {
         ret if ret < end => ret,
         _ => NEVER,
     };
-    let (mut steps, mut levels) = chain(problem, calls.len(), |index| ret(index) != NEVER)?;
-    let unread_level = steps.last().map_or(0, |&(level, ..)| level) + 1;
-    let mut elements: FxHashMap<ValueId, Element> = FxHashMap::default();
+    let (mut steps, mut first_versions) =
+        order_reads_by_inclusion(problem, calls.len(), |index| ret(index) != NEVER)?;
+    let unread_version = steps.last().map_or(0, |&(version, ..)| version) + 1;
+    let mut elements: FxHashMap<ValueId, ElementAdditions> = FxHashMap::default();
     let mut repeated_adds: Vec<(u32, ValueId)> = Vec::new();
     for (call, index) in calls.iter().zip(0..) {
         let Add(value) = call.operation else { continue };
@@ -74,7 +75,7 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
         let mut is_first = false;
         let element = elements.entry(value).or_insert_with(|| {
             is_first = problem.start.binary_search(&value).is_err();
-            Element { first: index, is_certain }
+            ElementAdditions { first: index, is_certain }
         });
         element.is_certain |= is_certain;
         if !is_first && is_certain {
@@ -82,12 +83,13 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
         }
     }
     for (value, element) in &elements {
-        let level = levels.remove(value);
-        if (level.is_some() || element.is_certain) && problem.start.binary_search(value).is_err() {
-            steps.push((level.unwrap_or(unread_level), false, element.first));
+        let version = first_versions.remove(value);
+        if (version.is_some() || element.is_certain) && problem.start.binary_search(value).is_err()
+        {
+            steps.push((version.unwrap_or(unread_version), false, element.first));
         }
     }
-    if !levels.is_empty() {
+    if !first_versions.is_empty() {
         return None;
     }
     steps.sort_unstable();
@@ -112,16 +114,16 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
 
 /// Sort key of an operation: the version of the set that it reads or helps to create, whether it is
 /// a read (reads follow the additions of their version), and its index.
-type Step = (u32, bool, u32);
+type OrderKey = (u32, bool, u32);
 
 /// Orders the completed reads by set inclusion, and numbers the distinct results as versions of the
 /// set. Also returns the version in which each element first appears. Returns `None` if two results
 /// are not subsets of one another.
-fn chain(
+fn order_reads_by_inclusion(
     problem: &Problem<'_, GrowOnlySet>,
     calls: usize,
     is_certain: impl Fn(u32) -> bool,
-) -> Option<(Vec<Step>, FxHashMap<ValueId, u32>)> {
+) -> Option<(Vec<OrderKey>, FxHashMap<ValueId, u32>)> {
     let mut reads: Vec<(&Arc<[ValueId]>, u32)> = Vec::new();
     for (call, index) in problem.calls[..calls].iter().zip(0..) {
         if let Read(elements) = &call.operation
@@ -131,23 +133,23 @@ fn chain(
         }
     }
     reads.sort_by_key(|(elements, _)| elements.len());
-    let mut levels = FxHashMap::default();
-    let (mut level, mut all) = (0, problem.start);
+    let mut first_versions = FxHashMap::default();
+    let (mut version, mut all) = (0, problem.start);
     let mut steps = Vec::with_capacity(calls);
     for (elements, index) in reads {
         if elements != all {
-            level += 1;
-            let mut record_level = |element| {
-                levels.insert(element, level);
+            version += 1;
+            let mut record_version = |element| {
+                first_versions.insert(element, version);
             };
-            if !is_superset(all, elements, &mut record_level) {
+            if !is_superset(all, elements, &mut record_version) {
                 return None;
             }
             all = elements;
         }
-        steps.push((level, true, index));
+        steps.push((version, true, index));
     }
-    Some((steps, levels))
+    Some((steps, first_versions))
 }
 
 /// Calls `on_new` for each element that `later` has and `earlier` lacks. Returns `false` if `later`

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 /// A segment tree that counts the intervals that cover each point.
 #[derive(Debug)]
-pub(super) struct Coverage {
+pub(super) struct IntervalCoverage {
     /// Number of leaves, a power of two. Node 1 is the root, and nodes from `width` on are the
     /// points.
     width: usize,
@@ -21,7 +21,7 @@ pub(super) struct Coverage {
     removed: Vec<u32>,
 }
 
-impl Coverage {
+impl IntervalCoverage {
     /// Creates a tree in which point `i` is covered `counts[i]` times.
     pub(super) fn new(counts: &[u32]) -> Self {
         let width = counts.len().next_power_of_two();
@@ -30,38 +30,38 @@ impl Coverage {
         for node in (1..width).rev() {
             min_coverage[node] = min_coverage[2 * node].min(min_coverage[2 * node + 1]);
         }
-        Coverage { width, min_coverage, removed: vec![0; width] }
+        IntervalCoverage { width, min_coverage, removed: vec![0; width] }
     }
 
     /// Removes one interval that covers `points`.
-    pub(super) fn uncover(&mut self, points: Range<usize>) {
+    pub(super) fn remove_interval(&mut self, points: Range<usize>) {
         if points.is_empty() {
             return;
         }
         let (mut left, mut right) = (points.start + self.width, points.end + self.width);
         while left < right {
             if left % 2 == 1 {
-                self.lower(left);
+                self.decrement_subtree(left);
                 left += 1;
             }
             if right % 2 == 1 {
                 right -= 1;
-                self.lower(right);
+                self.decrement_subtree(right);
             }
             (left, right) = (left / 2, right / 2);
         }
-        self.update_above(points.start + self.width);
-        self.update_above(points.end - 1 + self.width);
+        self.update_ancestors(points.start + self.width);
+        self.update_ancestors(points.end - 1 + self.width);
     }
 
-    fn lower(&mut self, node: usize) {
+    fn decrement_subtree(&mut self, node: usize) {
         self.min_coverage[node] -= 1;
         if let Some(removed) = self.removed.get_mut(node) {
             *removed += 1;
         }
     }
 
-    fn update_above(&mut self, mut node: usize) {
+    fn update_ancestors(&mut self, mut node: usize) {
         while node > 1 {
             node /= 2;
             let min_coverage = self.min_coverage[2 * node].min(self.min_coverage[2 * node + 1]);
@@ -70,7 +70,7 @@ impl Coverage {
     }
 
     /// Returns the first uncovered point at or after `from`.
-    pub(super) fn next_free(&self, from: usize) -> Option<usize> {
+    pub(super) fn next_uncovered(&self, from: usize) -> Option<usize> {
         if from >= self.width {
             return None;
         }
@@ -117,15 +117,15 @@ mod tests {
             let covers = |point: usize| move |span: &&Range<usize>| span.contains(&point);
             let count = |spans: &[Range<usize>], point| spans.iter().filter(covers(point)).count();
             let counts: Vec<u32> = (0..points).map(|point| count(&spans, point) as u32).collect();
-            let mut coverage = Coverage::new(&counts);
+            let mut coverage = IntervalCoverage::new(&counts);
             for removed in 0..=spans.len() {
                 let left = &spans[removed..];
                 for from in 0..=points {
                     let free = (from..points).find(|&point| count(left, point) == 0);
-                    assert_eq!(coverage.next_free(from), free, "{left:?} from {from}");
+                    assert_eq!(coverage.next_uncovered(from), free, "{left:?} from {from}");
                 }
                 if let Some(span) = left.first() {
-                    coverage.uncover(span.clone());
+                    coverage.remove_interval(span.clone());
                 }
             }
         }

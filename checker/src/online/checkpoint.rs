@@ -38,7 +38,7 @@ struct RegisterOp<'a> {
 
 /// Summary of a register's history that determines which later operations are legal.
 #[derive(Debug)]
-pub(super) struct Cut {
+pub(super) struct Checkpoint {
     /// Possible values of the register.
     pub(super) values: Vec<Value>,
     /// Events of the indeterminate operations that may still take effect.
@@ -47,12 +47,12 @@ pub(super) struct Cut {
 
 /// Summarises `events` as a checkpoint, or returns `None` if the summary would lose information.
 /// `can_read` returns whether a read after the given events could return the given value.
-pub(super) fn cut(
+pub(super) fn summarise_events(
     events: &[Event],
     model: &Model,
     can_read: impl Fn(&[Event], &Value) -> Result<bool, OnlineError>,
-) -> Result<Option<Cut>, OnlineError> {
-    let (initial, nil) = initial(model);
+) -> Result<Option<Checkpoint>, OnlineError> {
+    let (initial, nil) = initial_value(model);
     let operations = pair_events(events);
     let (indeterminate, succeeded): (Vec<&RegisterOp<'_>>, Vec<&RegisterOp<'_>>) =
         operations.iter().partition(|operation| operation.ret.is_none());
@@ -116,10 +116,10 @@ pub(super) fn cut(
         }
     }
     let pending = pending.into_iter().map(|index| events[index].clone()).collect();
-    Ok((!values.is_empty()).then_some(Cut { values, pending }))
+    Ok((!values.is_empty()).then_some(Checkpoint { values, pending }))
 }
 
-fn initial(model: &Model) -> (&Value, NilRead) {
+fn initial_value(model: &Model) -> (&Value, NilRead) {
     match model {
         Model::Register { initial, nil } | Model::CasRegister { initial, nil } => (initial, *nil),
         _ => (&Value::Nil, NilRead::Absent),
@@ -169,26 +169,33 @@ fn pair_events(events: &[Event]) -> Vec<RegisterOp<'_>> {
 
 /// Returns concurrent synthetic writes after which the register can hold any of `values`.
 pub(super) fn initial_writes(key: Option<&Value>, values: &[Value], model: &Model) -> Vec<Event> {
-    if values.iter().all(|value| value == initial(model).0) {
+    if values.iter().all(|value| value == initial_value(model).0) {
         return Vec::new();
     }
     let write = |kind| {
         let numbered = values.iter().zip(0..);
-        numbered.map(move |(value, number)| event(number, key, kind, ("write", value.clone())))
+        numbered.map(move |(value, number)| {
+            synthetic_event(number, key, kind, ("write", value.clone()))
+        })
     };
     write(EventType::Invoke).chain(write(EventType::Ok)).collect()
 }
 
 /// Returns the invocation and completion of a synthetic read of `value`, with a process number that
 /// no client uses.
-pub(super) fn read(key: Option<&Value>, value: &Value) -> [Event; 2] {
+pub(super) fn synthetic_read(key: Option<&Value>, value: &Value) -> [Event; 2] {
     let reader = u64::from(u32::MAX);
     [(EventType::Invoke, Value::Nil), (EventType::Ok, value.clone())]
-        .map(|(kind, value)| event(reader, key, kind, ("read", value)))
+        .map(|(kind, value)| synthetic_event(reader, key, kind, ("read", value)))
 }
 
 /// Creates a synthetic event. Process numbers count down from `u64::MAX` to avoid those of clients.
-fn event(number: u64, key: Option<&Value>, kind: EventType, (f, value): (&str, Value)) -> Event {
+fn synthetic_event(
+    number: u64,
+    key: Option<&Value>,
+    kind: EventType,
+    (f, value): (&str, Value),
+) -> Event {
     Event {
         index: 0,
         time: None,

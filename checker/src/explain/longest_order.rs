@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 use crate::history::{NEVER, OpId};
 use crate::model::{Call, Specification};
 
-/// Maximum number of operations to order. A longer order would be too hard to follow.
+/// Maximum number of operations for which an explanation shows the longest valid order. A longer
+/// order would be too hard to follow.
 const MAX_OPERATIONS: usize = 16;
-/// Maximum number of configurations that the search visits.
-const MAX_VISITED: usize = 10_000;
+/// Maximum number of pairs of state and remaining operations that the search for the longest order
+/// visits.
+const MAX_MEMO_ENTRIES: usize = 10_000;
 
 /// One step of the longest valid order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,14 +32,15 @@ pub struct Step {
 pub struct Alternative {
     /// ID of the operation.
     pub operation: OpId,
-    /// Maximum number of completed operations that can be linearized if this operation comes next,
-    /// or `None` if its result is impossible in this state.
+    /// If this operation came next, the maximum number of completed operations that the whole order
+    /// could contain. `None` if the operation's result is impossible in this state.
     pub reaches: Option<usize>,
 }
 
-/// Returns the longest valid order from `start`, preferring orders without `stuck`. Returns nothing
-/// if there are too many operations or orders. `describe` formats a state.
-pub(super) fn longest<S: Specification>(
+/// Returns the longest valid order of `calls` from the state `start`. Of equally long orders,
+/// prefers one without the non-linearizable operation `stuck`. Returns an empty list if there are
+/// too many operations or orders. `describe` formats a state.
+pub(super) fn longest_valid_order<S: Specification>(
     specification: &S,
     start: S::State,
     calls: &[Call<S::Operation>],
@@ -47,12 +50,12 @@ pub(super) fn longest<S: Specification>(
     if calls.len() > MAX_OPERATIONS {
         return Vec::new();
     }
-    let mut search = Search { specification, calls, stuck, memo: FxHashMap::default() };
-    search.steps(start, describe).unwrap_or_default()
+    let mut search = LongestOrderSearch { specification, calls, stuck, memo: FxHashMap::default() };
+    search.longest_order_steps(start, describe).unwrap_or_default()
 }
 
-/// The length of an order: its number of completed operations, and the same without the stuck
-/// operation.
+/// The length of a valid order, for choosing the best one. `returned` counts its completed
+/// operations. `others` breaks ties by counting them without the non-linearizable operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct OrderLength {
     returned: usize,
@@ -60,24 +63,25 @@ struct OrderLength {
 }
 
 /// An operation that real-time order allows next.
-struct Next<State> {
+struct NextOperation<State> {
     index: usize,
-    /// The resulting state and the longest order through it, or `None` if the operation is
-    /// impossible.
+    /// The state after this operation, and the length of the longest order that starts with it.
+    /// `None` if the operation is impossible in the current state.
     then: Option<(State, OrderLength)>,
 }
 
-struct Search<'a, S: Specification> {
+struct LongestOrderSearch<'a, S: Specification> {
     specification: &'a S,
     calls: &'a [Call<S::Operation>],
     stuck: OpId,
-    /// Memoised longest order for each set of remaining operations (a bit mask) and state.
+    /// The length of the longest order, memoised by the set of remaining operations (a bit mask)
+    /// and the state.
     memo: FxHashMap<(u32, S::State), OrderLength>,
 }
 
-impl<S: Specification> Search<'_, S> {
+impl<S: Specification> LongestOrderSearch<'_, S> {
     /// Returns the steps of the longest order, or `None` if there are too many orders.
-    fn steps(
+    fn longest_order_steps(
         &mut self,
         mut state: S::State,
         describe: impl Fn(&S::State) -> String,
@@ -85,9 +89,9 @@ impl<S: Specification> Search<'_, S> {
         let mut remaining = (1_u32 << self.calls.len()) - 1;
         let (mut steps, mut operation, mut placed) = (Vec::new(), None, 0);
         loop {
-            let next = self.next(remaining, &state)?;
-            let best = best(&next);
-            let other = |next: &Next<S::State>| Alternative {
+            let next = self.next_operations(remaining, &state)?;
+            let best = best_candidate(&next);
+            let other = |next: &NextOperation<S::State>| Alternative {
                 operation: self.calls[next.index].id,
                 reaches: next.then.as_ref().map(|(_, reach)| placed + reach.returned),
             };
@@ -103,7 +107,11 @@ impl<S: Specification> Search<'_, S> {
 
     /// Returns the operations that could come next, completed ones first, or `None` if there are
     /// too many orders.
-    fn next(&mut self, remaining: u32, state: &S::State) -> Option<Vec<Next<S::State>>> {
+    fn next_operations(
+        &mut self,
+        remaining: u32,
+        state: &S::State,
+    ) -> Option<Vec<NextOperation<S::State>>> {
         let calls = self.calls;
         let is_remaining = |&index: &usize| remaining & 1 << index != 0;
         let first_return =
@@ -112,37 +120,37 @@ impl<S: Specification> Search<'_, S> {
         let mut next: Vec<usize> =
             (0..calls.len()).filter(is_remaining).filter(can_be_next).collect();
         crate::sort::by_key(&mut next, |&index| calls[index].ret == NEVER);
-        next.into_iter().map(|index| self.evaluate(remaining, state, index)).collect()
+        next.into_iter().map(|index| self.evaluate_candidate(remaining, state, index)).collect()
     }
 
     /// Applies the operation at `index`, and computes the longest order that starts with it.
-    fn evaluate(
+    fn evaluate_candidate(
         &mut self,
         remaining: u32,
         state: &S::State,
         index: usize,
-    ) -> Option<Next<S::State>> {
+    ) -> Option<NextOperation<S::State>> {
         let call = &self.calls[index];
         let Some(after) = self.specification.step(state, &call.operation) else {
-            return Some(Next { index, then: None });
+            return Some(NextOperation { index, then: None });
         };
-        let mut reach = self.reach(remaining & !(1 << index), &after)?;
+        let mut reach = self.longest_length(remaining & !(1 << index), &after)?;
         let returned = call.ret != NEVER;
         reach.returned += usize::from(returned);
         reach.others += usize::from(returned && call.id != self.stuck);
-        Some(Next { index, then: Some((after, reach)) })
+        Some(NextOperation { index, then: Some((after, reach)) })
     }
 
     /// Returns the length of the longest order of the `remaining` operations from `state`.
-    fn reach(&mut self, remaining: u32, state: &S::State) -> Option<OrderLength> {
+    fn longest_length(&mut self, remaining: u32, state: &S::State) -> Option<OrderLength> {
         let key = (remaining, state.clone());
         if let Some(reach) = self.memo.get(&key) {
             return Some(*reach);
         }
-        if self.memo.len() == MAX_VISITED {
+        if self.memo.len() == MAX_MEMO_ENTRIES {
             return None;
         }
-        let next = self.next(remaining, state)?;
+        let next = self.next_operations(remaining, state)?;
         let reach = next.iter().filter_map(|next| Some(next.then.as_ref()?.1)).max();
         let reach = reach.unwrap_or_default();
         self.memo.insert(key, reach);
@@ -152,10 +160,10 @@ impl<S: Specification> Search<'_, S> {
 
 /// Returns the first candidate with the longest order, and the state after it. Returns `None` if no
 /// candidate makes progress.
-fn best<State>(next: &[Next<State>]) -> Option<(usize, &State)> {
+fn best_candidate<State>(next: &[NextOperation<State>]) -> Option<(usize, &State)> {
     let mut furthest = OrderLength::default();
     let mut best = None;
-    for Next { index, then } in next {
+    for NextOperation { index, then } in next {
         if let Some((state, reach)) = then
             && *reach > furthest
         {
@@ -173,8 +181,8 @@ mod tests {
     use crate::support::{WORKLOADS, history};
     use crate::thorough::cases;
 
-    /// Visitor that checks the longest order of each non-linearizable part by brute force, and
-    /// counts those parts.
+    /// Visitor that checks the longest order of each non-linearizable object by brute force, and
+    /// counts those objects.
     struct CheckLongest;
 
     impl Visitor for CheckLongest {
@@ -189,7 +197,7 @@ mod tests {
     }
 
     /// Returns the maximum number of completed operations in any valid order, by trying all orders.
-    fn max_length<S: Specification>(
+    fn brute_force_max_length<S: Specification>(
         specification: &S,
         state: &S::State,
         remaining: &[Call<S::Operation>],
@@ -199,7 +207,10 @@ mod tests {
             rest.remove(index);
             let in_real_time = rest.iter().all(|other| next.call < other.ret);
             let state = in_real_time.then(|| specification.step(state, &next.operation))??;
-            Some(max_length(specification, &state, &rest) + usize::from(next.ret != NEVER))
+            Some(
+                brute_force_max_length(specification, &state, &rest)
+                    + usize::from(next.ret != NEVER),
+            )
         };
         remaining.iter().enumerate().filter_map(after).max().unwrap_or(0)
     }
@@ -208,7 +219,8 @@ mod tests {
         let (specification, calls) = (&part.specification, &part.calls);
         let stuck = calls.last().map_or(OpId(0), |call| call.id);
         let describe = |state: &S::State| format!("{state:?}");
-        let steps = longest(specification, specification.init(), calls, stuck, describe);
+        let steps =
+            longest_valid_order(specification, specification.init(), calls, stuck, describe);
         let (mut state, mut remaining) = (specification.init(), calls.clone());
         for (place, step) in steps.iter().enumerate() {
             if let Some(id) = step.operation {
@@ -236,15 +248,19 @@ mod tests {
         }
         let returned =
             |calls: &[Call<S::Operation>]| calls.iter().filter(|call| call.ret != NEVER).count();
-        let max_length = max_length(specification, &specification.init(), calls);
-        assert_eq!(returned(calls) - returned(&remaining), max_length, "{steps:?}");
+        let brute_force_max_length =
+            brute_force_max_length(specification, &specification.init(), calls);
+        assert_eq!(returned(calls) - returned(&remaining), brute_force_max_length, "{steps:?}");
         assert!(
-            steps.iter().flat_map(|step| &step.others).all(|it| it.reaches <= Some(max_length))
+            steps
+                .iter()
+                .flat_map(|step| &step.others)
+                .all(|it| it.reaches <= Some(brute_force_max_length))
         );
     }
 
     #[test]
-    fn no_legal_order_is_longer() {
+    fn brute_force_finds_no_longer_valid_order() {
         for workload in WORKLOADS {
             let mut checked = 0;
             for seed in 0..cases(4_000) {

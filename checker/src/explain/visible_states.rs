@@ -10,17 +10,17 @@ use crate::linearizability::{Budget, Outcome, Problem, decide_fully};
 use crate::model::{Call, Specification};
 
 #[derive(Debug)]
-struct Probed<'a, S>(&'a S);
+struct StateRecordingModel<'a, S>(&'a S);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Step<O> {
+enum ProbeOperation<O> {
     Plain(O),
-    Remember,
-    Impossible,
+    RecordState,
+    AlwaysFail,
 }
 
-impl<S: Specification> Specification for Probed<'_, S> {
-    type Operation = Step<S::Operation>;
+impl<S: Specification> Specification for StateRecordingModel<'_, S> {
+    type Operation = ProbeOperation<S::Operation>;
     /// The current state, and the state recorded at the read.
     type State = (S::State, Option<S::State>);
 
@@ -30,14 +30,14 @@ impl<S: Specification> Specification for Probed<'_, S> {
 
     fn step(&self, (now, seen): &Self::State, step: &Self::Operation) -> Option<Self::State> {
         match step {
-            Step::Plain(operation) => Some((self.0.step(now, operation)?, seen.clone())),
-            Step::Remember => Some((now.clone(), Some(now.clone()))),
-            Step::Impossible => None,
+            ProbeOperation::Plain(operation) => Some((self.0.step(now, operation)?, seen.clone())),
+            ProbeOperation::RecordState => Some((now.clone(), Some(now.clone()))),
+            ProbeOperation::AlwaysFail => None,
         }
     }
 
     fn is_read(&self, step: &Self::Operation) -> bool {
-        matches!(step, Step::Plain(operation) if self.0.is_read(operation))
+        matches!(step, ProbeOperation::Plain(operation) if self.0.is_read(operation))
     }
 
     fn size(&self, (now, seen): &Self::State) -> usize {
@@ -62,14 +62,14 @@ pub(super) fn visible_states<S: Specification>(
         call: call.call,
         ret: call.ret,
         operation: match call.id == read.id {
-            true => Step::Remember,
-            false => Step::Plain(call.operation.clone()),
+            true => ProbeOperation::RecordState,
+            false => ProbeOperation::Plain(call.operation.clone()),
         },
     };
     let (call, ret) = (read.ret + 1, read.ret + 2);
-    let end = Call { id: OpId(u32::MAX), call, ret, operation: Step::Impossible };
+    let end = Call { id: OpId(u32::MAX), call, ret, operation: ProbeOperation::AlwaysFail };
     let calls: Vec<_> = calls.iter().map(replace).chain([end]).collect();
-    let specification = &Probed(specification);
+    let specification = &StateRecordingModel(specification);
     let problem = Problem { specification, start: &specification.init(), calls: &calls };
     let mut visible = Vec::new();
     if let Outcome::Violation { stuck, states } = decide_fully(&problem, budget)

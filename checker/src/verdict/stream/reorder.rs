@@ -10,10 +10,10 @@ use rustc_hash::FxHashMap;
 use crate::history::{Event, EventType, Process, Value};
 
 /// Maximum time that an event is buffered, waiting for lines with earlier timestamps.
-pub(super) const MAX_HOLD: Duration = Duration::from_secs(2);
+pub(super) const MAX_BUFFERING_TIME: Duration = Duration::from_secs(2);
 /// Events whose timestamps are within this distance of the newest one are always buffered, until
-/// [`MAX_HOLD`] has passed. In the units of the history's clock.
-const MIN_WINDOW: u64 = 1_000;
+/// [`MAX_BUFFERING_TIME`] has passed. In the units of the history's clock.
+const MIN_REORDER_WINDOW: u64 = 1_000;
 
 /// Buffers the newest events until no later line is likely to have an earlier or equal timestamp.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub(super) struct ReorderBuffer {
 
 impl ReorderBuffer {
     /// Adds `events`, and returns the buffered events that are ready, in their original order.
-    pub(super) fn pass(&mut self, events: &[Event]) -> Vec<Event> {
+    pub(super) fn push_and_release(&mut self, events: &[Event]) -> Vec<Event> {
         let now = Instant::now();
         for event in events {
             if let Some(time) = event.time {
@@ -36,10 +36,12 @@ impl ReorderBuffer {
             self.held.push_back((event.clone(), now));
         }
         // Every event that is released must be older than every event that is still held.
-        let mut limit = self.latest.saturating_sub(self.max_lag.max(MIN_WINDOW));
+        let mut limit = self.latest.saturating_sub(self.max_lag.max(MIN_REORDER_WINDOW));
         let (mut ready, mut oldest) = (self.held.len(), u64::MAX);
         for (position, (event, arrived)) in self.held.iter().enumerate().rev() {
-            let Some(time) = event.time.filter(|_| now - *arrived < MAX_HOLD) else { continue };
+            let Some(time) = event.time.filter(|_| now - *arrived < MAX_BUFFERING_TIME) else {
+                continue;
+            };
             oldest = oldest.min(time);
             if time >= limit {
                 (ready, limit) = (position, limit.min(oldest));
@@ -56,24 +58,24 @@ impl ReorderBuffer {
 
 /// Detects when line order and timestamp order disagree about two operations on one key.
 #[derive(Debug, Default)]
-pub(super) struct OrderMonitor {
+pub(super) struct TimestampOrderMonitor {
     /// The key of each process's pending operation.
     pending: FxHashMap<u64, Option<Value>>,
-    keys: FxHashMap<Option<Value>, Latest>,
+    keys: FxHashMap<Option<Value>, LatestTimestamps>,
 }
 
 #[derive(Debug, Default)]
-struct Latest {
+struct LatestTimestamps {
     invocation: Option<u64>,
     /// The timestamp of the latest completion on the key, and its process. The process is `None` if
     /// several completed at that time.
     completion: Option<(u64, Option<u64>)>,
 }
 
-impl OrderMonitor {
+impl TimestampOrderMonitor {
     /// Records the next event. Returns `false` if line order and timestamp order disagree about
     /// whether it precedes or overlaps another operation on its key.
-    pub(super) fn holds(&mut self, event: &Event) -> bool {
+    pub(super) fn observe_event(&mut self, event: &Event) -> bool {
         let (Process::Client(process), Some(time)) = (&event.process, event.time) else {
             return true;
         };

@@ -14,7 +14,7 @@ pub(super) fn why_no_model(history: &History) -> Option<String> {
     let mut functions: Vec<&str> = history.functions().collect();
     functions.sort_unstable();
     let unknown: Vec<&str> = functions.iter().copied().filter(|f| !known.contains(f)).collect();
-    let with_suggestion = |f: &&str| match similar(f) {
+    let with_suggestion = |f: &&str| match closest_known_function(f) {
         Some(similar) => format!("`{f}` (did you mean `{similar}`?)"),
         None => format!("`{f}`"),
     };
@@ -22,7 +22,7 @@ pub(super) fn why_no_model(history: &History) -> Option<String> {
         ([], _) => return None,
         (_, []) => {
             let names: Vec<String> = functions.iter().map(|f| format!("`{f}`")).collect();
-            format!("no model has {} together", names.join(" and "))
+            format!("no single model supports all of {}", names.join(" and "))
         }
         (_, [f]) => format!("no model has the operation {}", with_suggestion(f)),
         (_, unknown) => {
@@ -37,7 +37,7 @@ pub(super) fn why_no_model(history: &History) -> Option<String> {
 }
 
 /// Returns the known operation name that `f` is most likely a misspelling of, if any.
-pub(super) fn similar(f: &str) -> Option<&'static str> {
+pub(super) fn closest_known_function(f: &str) -> Option<&'static str> {
     let similarity = |known: &&str| strsim::normalized_damerau_levenshtein(f, known);
     let known = known_functions()
         .into_iter()
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
     use crate::history::read_bytes;
 
-    fn why(functions: &[&str]) -> String {
+    fn error_message_for(functions: &[&str]) -> String {
         let event = |f: &&str| format!("0 :invoke :{f} nil\n0 :ok :{f} nil\n");
         let log: String = functions.iter().map(event).collect();
         let recording = read_bytes(log.as_bytes(), "history", None).expect("a log");
@@ -60,12 +60,12 @@ mod tests {
 
     #[test]
     fn only_unknown_functions_are_listed() {
-        let message = why(&["write", "raed"]);
+        let message = error_message_for(&["write", "raed"]);
         assert!(message.contains("the operation `raed` (did you mean `read`?);"), "{message}");
-        let message = why(&["read", "frobnicate", "xyz"]);
+        let message = error_message_for(&["read", "frobnicate", "xyz"]);
         assert!(message.contains("the operations `frobnicate`, `xyz`;"), "{message}");
-        let message = why(&["transfer", "acquire"]);
-        assert!(message.contains("no model has `acquire` and `transfer` together"), "{message}");
+        let message = error_message_for(&["transfer", "acquire"]);
+        assert!(message.contains("supports all of `acquire` and `transfer`"), "{message}");
     }
 
     /// Swaps two letters in the name of each known function.
@@ -76,7 +76,7 @@ mod tests {
             letters.swap(1, 2);
             let misspelt: String = letters.iter().collect();
             if misspelt != f {
-                assert_eq!(similar(&misspelt), Some(f));
+                assert_eq!(closest_known_function(&misspelt), Some(f));
             }
         }
     }

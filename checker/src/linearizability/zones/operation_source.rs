@@ -3,38 +3,38 @@
 
 use std::borrow::Cow;
 
-use super::ZoneError;
+use super::UniqueValuesError;
 use crate::history::{History, OpId, Operation, Outcome};
 use crate::model::{Call, RegisterDecoder, RegisterOperation};
 
 /// An indexed sequence of register operations. Reading them is most of the engine's work, so the
 /// engine is compiled separately for each implementation.
-pub(super) trait Rows {
-    /// Returns the number of operations, including those that [`Self::each`] skips.
+pub(super) trait OperationSource {
+    /// Returns the number of operations, including those that [`Self::for_each_operation`] skips.
     fn len(&self) -> usize;
 
     /// Visits the operations with their indices, skipping those that failed or that constrain
     /// nothing.
-    fn each(
+    fn for_each_operation(
         &self,
-        visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
-    ) -> Result<(), ZoneError>;
+        visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), UniqueValuesError>,
+    ) -> Result<(), UniqueValuesError>;
 
     /// Returns the history position at which the operation with `index` is invoked.
     fn call(&self, index: u32) -> u32;
 }
 
 /// Operations that have already been decoded.
-impl Rows for Cow<'_, [Call<RegisterOperation>]> {
+impl OperationSource for Cow<'_, [Call<RegisterOperation>]> {
     fn len(&self) -> usize {
         <[_]>::len(self)
     }
 
     #[inline(always)]
-    fn each(
+    fn for_each_operation(
         &self,
-        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
-    ) -> Result<(), ZoneError> {
+        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), UniqueValuesError>,
+    ) -> Result<(), UniqueValuesError> {
         for (index, call) in (0..).zip(self.iter()) {
             visit(index, *call)?;
         }
@@ -48,33 +48,33 @@ impl Rows for Cow<'_, [Call<RegisterOperation>]> {
 
 /// The operations of a single register, read directly from a history's columnar storage.
 #[derive(Debug)]
-pub(crate) struct Columns<'a> {
+pub(crate) struct ColumnarOperations<'a> {
     /// The history.
     pub(crate) history: &'a History,
     /// Decoder for the history's operations.
     pub(crate) decoder: &'a RegisterDecoder<'a>,
 }
 
-impl Columns<'_> {
+impl ColumnarOperations<'_> {
     /// Decodes any operation. This is the slow path, for operations that
     /// `RegisterDecoder::decode_plain` does not handle.
     #[inline(never)]
-    fn decode(&self, row: Operation<'_>) -> Result<Option<RegisterOperation>, ZoneError> {
-        let decoded = self.decoder.decode(row).map_err(|_| ZoneError::Unsupported)?;
+    fn decode(&self, row: Operation<'_>) -> Result<Option<RegisterOperation>, UniqueValuesError> {
+        let decoded = self.decoder.decode(row).map_err(|_| UniqueValuesError::Unsupported)?;
         Ok(decoded.filter(|_| row.outcome() != Outcome::Fail))
     }
 }
 
-impl Rows for Columns<'_> {
+impl OperationSource for ColumnarOperations<'_> {
     fn len(&self) -> usize {
         self.history.len()
     }
 
     #[inline(always)]
-    fn each(
+    fn for_each_operation(
         &self,
-        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
-    ) -> Result<(), ZoneError> {
+        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), UniqueValuesError>,
+    ) -> Result<(), UniqueValuesError> {
         for index in 0..self.len() as u32 {
             let row = self.history.operation(OpId(index));
             let operation = match self.decoder.decode_plain(row) {

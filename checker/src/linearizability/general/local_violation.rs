@@ -8,24 +8,24 @@
 //! completed before the anchor was invoked can only take effect in the wildcard state, and are left
 //! out. If even this relaxed problem has no legal order, the whole history has none.
 
-use super::metadata::Metadata;
+use super::metadata::OperationMetadata;
 use super::search;
-use super::steps::{InternedModel, START};
+use super::transition_cache::{InternedModel, START_STATE};
 use crate::linearizability::{Budget, Outcome};
 
 /// The overwrites from which to start a search: the 1st, 2nd, 4th, ... most recent one before the
 /// suspect operation. A more recent start is cheaper, but ignores more of the history and so proves
 /// fewer violations.
-const ANCHORS: [usize; 5] = [1, 2, 4, 8, 16];
+const RECENT_OVERWRITES_TO_TRY: [usize; 5] = [1, 2, 4, 8, 16];
 
 /// Reserved operation ID for the overwrite at which the search starts, to distinguish that one
 /// operation from equal ones.
-const ANCHOR: u32 = u32::MAX - 1;
+const STARTING_OVERWRITE_ID: u32 = u32::MAX - 1;
 
 /// Returns `true` if the operations since a recent overwrite prove that the history is not
 /// linearizable by the completion of `stuck`. `false` is inconclusive.
-pub(super) fn refutes(
-    metadata: &Metadata,
+pub(super) fn proves_violation(
+    metadata: &OperationMetadata,
     model: &mut dyn InternedModel,
     stuck: u32,
     budget: &Budget,
@@ -34,15 +34,21 @@ pub(super) fn refutes(
     let mut count = 0;
     for anchor in earlier {
         let class = metadata.class(anchor);
-        if !model.overwrites(class) || model.step(START, class).is_none() {
+        if !model.overwrites(class) || model.step(START_STATE, class).is_none() {
             continue;
         }
         count += 1;
-        if ANCHORS.contains(&count) {
-            let suffix = metadata.between(anchor, ANCHOR, metadata.ret(stuck));
-            match search::decide(&suffix, &mut Wildcard { model, anchor: class }, None, budget) {
+        if RECENT_OVERWRITES_TO_TRY.contains(&count) {
+            let suffix =
+                metadata.restricted_to_period(anchor, STARTING_OVERWRITE_ID, metadata.ret(stuck));
+            match search::decide(
+                &suffix,
+                &mut WildcardStartModel { model, anchor: class },
+                None,
+                budget,
+            ) {
                 Outcome::Violation { .. } => return true,
-                Outcome::Linearizable(_) if ANCHORS.last() != Some(&count) => {}
+                Outcome::Linearizable(_) if RECENT_OVERWRITES_TO_TRY.last() != Some(&count) => {}
                 Outcome::Linearizable(_) | Outcome::Exhausted { .. } => return false,
             }
         }
@@ -54,32 +60,34 @@ pub(super) fn refutes(
 /// chosen overwrite is applied. The wildcard state has ID 0, and the wrapped model's state IDs are
 /// shifted up by one.
 #[derive(Debug)]
-struct Wildcard<'a> {
+struct WildcardStartModel<'a> {
     model: &'a mut dyn InternedModel,
     /// The ID, in `model`, of the overwrite that ends the wildcard state.
     anchor: u32,
 }
 
-impl InternedModel for Wildcard<'_> {
+impl InternedModel for WildcardStartModel<'_> {
     fn reset(&mut self) {
         self.model.reset();
     }
 
     fn step(&mut self, state: u32, class: u32) -> Option<u32> {
         let next = match (state, class) {
-            (_, ANCHOR) => self.model.step(START, self.anchor),
-            (START, _) => return Some(START),
+            (_, STARTING_OVERWRITE_ID) => self.model.step(START_STATE, self.anchor),
+            (START_STATE, _) => return Some(START_STATE),
             _ => self.model.step(state - 1, class),
         };
         next.map(|next| next + 1)
     }
 
-    fn is_past(&self, state: u32, class: u32) -> bool {
-        state != START && class != ANCHOR && self.model.is_past(state - 1, class)
+    fn is_dead_end(&self, state: u32, class: u32) -> bool {
+        state != START_STATE
+            && class != STARTING_OVERWRITE_ID
+            && self.model.is_dead_end(state - 1, class)
     }
 
-    fn lost(&self, state: u32) -> usize {
-        state.checked_sub(1).map_or(0, |state| self.model.lost(state))
+    fn unobservable_amount(&self, state: u32) -> usize {
+        state.checked_sub(1).map_or(0, |state| self.model.unobservable_amount(state))
     }
 
     fn size(&self, state: u32) -> usize {

@@ -1,14 +1,14 @@
 //! A cursor into a register's events that tracks the pending operations, indexed by function and
 //! value.
 
-use super::action::Action;
-use super::plan::{Event, Lookahead, Plan};
-use super::{WORD, bit};
+use super::action::RegisterAction;
+use super::preprocess::{Event, NextUses, PreparedHistory};
+use super::{WORD_BITS, word_and_mask};
 
 /// Bit sets of the pending operations that involve one register value. Indeterminate operations are
 /// not included.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Pending {
+pub(super) struct PendingOnValue {
     /// Reads of the value.
     pub(super) reads: u64,
     /// Compare-and-sets that expected the value and failed.
@@ -24,12 +24,12 @@ pub(super) struct Pending {
 /// A cursor into the list of events that tracks which operations are pending there. It can move in
 /// both directions, so backtracking needs no copies.
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct PendingOperations {
     at: usize,
     words: usize,
     owners: Vec<u32>,
     pending: Vec<u64>,
-    by_value: Vec<Pending>,
+    by_value: Vec<PendingOnValue>,
     /// Bit sets of all pending writes, and of all pending failed compare-and-sets.
     writes: Vec<u64>,
     mismatches: Vec<u64>,
@@ -38,78 +38,78 @@ pub(super) struct Window {
     invoked: Vec<u32>,
     /// For each register value, when operations that have not been invoked yet will next read or
     /// write it.
-    ahead: Vec<Lookahead>,
+    ahead: Vec<NextUses>,
     next_mismatch: u32,
 }
 
-impl Window {
-    pub(super) fn new(plan: &Plan) -> Self {
+impl PendingOperations {
+    pub(super) fn new(plan: &PreparedHistory) -> Self {
         let words = plan.widths.slots;
-        Window {
+        PendingOperations {
             at: 0,
             words,
-            owners: vec![0; words * WORD],
+            owners: vec![0; words * WORD_BITS],
             pending: vec![0; words],
-            by_value: vec![Pending::default(); plan.values.len() * words],
+            by_value: vec![PendingOnValue::default(); plan.values.len() * words],
             writes: vec![0; words],
             mismatches: vec![0; words],
             invoked: vec![0; plan.kinds.len()],
-            ahead: plan.initial_lookahead.clone(),
+            ahead: plan.initial_next_uses.clone(),
             next_mismatch: plan.mismatch,
         }
     }
 
     /// Returns the memory that a cursor over `plan` needs for its per-value tables, in bytes.
-    pub(super) fn size(plan: &Plan) -> usize {
-        let value = size_of::<Lookahead>() + plan.widths.slots * size_of::<Pending>();
+    pub(super) fn size(plan: &PreparedHistory) -> usize {
+        let value = size_of::<NextUses>() + plan.widths.slots * size_of::<PendingOnValue>();
         plan.values.len() * value
     }
 
     /// Returns the index of the next event. All earlier events have been applied.
-    pub(super) fn at(&self) -> usize {
+    pub(super) fn event_index(&self) -> usize {
         self.at
     }
 
     /// Returns the pending operation that has the bit index `slot`.
-    pub(super) fn owner(&self, slot: u32) -> u32 {
+    pub(super) fn operation_in_slot(&self, slot: u32) -> u32 {
         self.owners[slot as usize]
     }
 
     /// Returns one 64-bit word of the bit set of pending operations.
-    pub(super) fn pending(&self, word: usize) -> u64 {
+    pub(super) fn pending_bits(&self, word: usize) -> u64 {
         self.pending[word]
     }
 
     /// Returns one 64-bit word of each bit set of the pending operations that involve `value`.
-    pub(super) fn of(&self, value: u32, word: usize) -> Pending {
+    pub(super) fn pending_on_value(&self, value: u32, word: usize) -> PendingOnValue {
         self.by_value[value as usize * self.words + word]
     }
 
     /// Returns one 64-bit word of the bit set of pending writes.
-    pub(super) fn writes(&self, word: usize) -> u64 {
+    pub(super) fn pending_writes(&self, word: usize) -> u64 {
         self.writes[word]
     }
 
     /// Returns one 64-bit word of the bit set of pending failed compare-and-sets.
-    pub(super) fn mismatches(&self, word: usize) -> u64 {
+    pub(super) fn pending_failed_cas(&self, word: usize) -> u64 {
         self.mismatches[word]
     }
 
     /// Returns one 64-bit word of the bit set of pending operations that are valid, and change
     /// nothing, while the register holds `value`.
     pub(super) fn satisfied_by(&self, value: u32, word: usize) -> u64 {
-        let current = self.of(value, word);
+        let current = self.pending_on_value(value, word);
         current.reads | current.writes | self.mismatches[word] & !current.mismatches
     }
 
     /// Returns how many of the identical indeterminate operations in group `kind` have been
     /// invoked, or 0 once nothing can observe their value any more.
-    pub(super) fn invoked(&self, kind: u32) -> u32 {
+    pub(super) fn invoked_in_group(&self, kind: u32) -> u32 {
         self.invoked[kind as usize]
     }
 
     /// Returns when operations that have not been invoked yet will next read or write `value`.
-    pub(super) fn ahead(&self, value: u32) -> Lookahead {
+    pub(super) fn next_uses_of(&self, value: u32) -> NextUses {
         self.ahead[value as usize]
     }
 
@@ -119,41 +119,41 @@ impl Window {
     }
 
     /// Advances past the next event.
-    pub(super) fn forward(&mut self, plan: &Plan) {
+    pub(super) fn advance_one_event(&mut self, plan: &PreparedHistory) {
         match plan.events[self.at] {
             Event::Call(op) => {
                 self.toggle_pending(op, plan);
-                self.advance_lookahead(op, plan);
+                self.advance_next_uses(op, plan);
             }
             Event::Return(op) => self.toggle_pending(op, plan),
-            Event::Crash(kind) => {
+            Event::InvokeIndeterminate(kind) => {
                 let invoked = &mut self.invoked[kind as usize];
                 let op = plan.kinds[kind as usize].members[*invoked as usize];
                 *invoked += 1;
-                self.advance_lookahead(op, plan);
+                self.advance_next_uses(op, plan);
             }
-            Event::Retire(kind) => self.invoked[kind as usize] = 0,
+            Event::RetireGroup(kind) => self.invoked[kind as usize] = 0,
         }
         self.at += 1;
     }
 
     /// Moves back to the earlier event with index `at`.
-    pub(super) fn rewind(&mut self, at: usize, plan: &Plan) {
+    pub(super) fn rewind(&mut self, at: usize, plan: &PreparedHistory) {
         while self.at > at {
             self.at -= 1;
             match plan.events[self.at] {
                 Event::Call(op) => {
                     self.toggle_pending(op, plan);
-                    self.rewind_lookahead(op, plan);
+                    self.rewind_next_uses(op, plan);
                 }
                 Event::Return(op) => self.toggle_pending(op, plan),
-                Event::Crash(kind) => {
+                Event::InvokeIndeterminate(kind) => {
                     let invoked = &mut self.invoked[kind as usize];
                     *invoked -= 1;
                     let op = plan.kinds[kind as usize].members[*invoked as usize];
-                    self.rewind_lookahead(op, plan);
+                    self.rewind_next_uses(op, plan);
                 }
-                Event::Retire(kind) => {
+                Event::RetireGroup(kind) => {
                     self.invoked[kind as usize] = plan.kinds[kind as usize].members.len() as u32;
                 }
             }
@@ -162,56 +162,56 @@ impl Window {
 
     /// Updates the next reads and writes of the values that `op` involves, as the cursor passes the
     /// invocation of `op`.
-    fn advance_lookahead(&mut self, op: u32, plan: &Plan) {
+    fn advance_next_uses(&mut self, op: u32, plan: &PreparedHistory) {
         let (action, then) = (plan.actions[op as usize], plan.ahead[op as usize]);
-        if let Some(value) = action.needs() {
+        if let Some(value) = action.required_value() {
             let ahead = &mut self.ahead[value as usize];
             (ahead.need, ahead.observer) = (then.need, then.observer);
         }
-        if let Some(value) = action.produces() {
+        if let Some(value) = action.written_value() {
             self.ahead[value as usize].source = then.source;
         }
-        if let Action::Mismatch(_) = action {
+        if let RegisterAction::Mismatch(_) = action {
             self.next_mismatch = then.observer;
         }
     }
 
     /// Restores the next reads and writes of the values that `op` involves, as the cursor moves
     /// back over the invocation of `op`.
-    fn rewind_lookahead(&mut self, op: u32, plan: &Plan) {
+    fn rewind_next_uses(&mut self, op: u32, plan: &PreparedHistory) {
         let (action, call) = (plan.actions[op as usize], plan.calls[op as usize]);
-        if let Some(value) = action.needs() {
+        if let Some(value) = action.required_value() {
             let ahead = &mut self.ahead[value as usize];
             // An indeterminate operation completes at `NEVER`, so it does not change the minimum.
             ahead.need = ahead.need.min(plan.returns[op as usize]);
             ahead.observer = call;
         }
-        if let Some(value) = action.produces() {
+        if let Some(value) = action.written_value() {
             self.ahead[value as usize].source = call;
         }
-        if let Action::Mismatch(_) = action {
+        if let RegisterAction::Mismatch(_) = action {
             self.next_mismatch = call;
         }
     }
 
     /// Adds `op` to the bit sets of pending operations, or removes it if it is already there.
-    fn toggle_pending(&mut self, op: u32, plan: &Plan) {
-        let (word, bit) = bit(plan.places[op as usize]);
+    fn toggle_pending(&mut self, op: u32, plan: &PreparedHistory) {
+        let (word, bit) = word_and_mask(plan.places[op as usize]);
         let words = self.words;
         let value = |value: u32| value as usize * words + word;
         match plan.actions[op as usize] {
-            Action::Nothing => return,
-            Action::Read(read) => self.by_value[value(read)].reads ^= bit,
-            Action::Mismatch(other) => {
+            RegisterAction::Nothing => return,
+            RegisterAction::Read(read) => self.by_value[value(read)].reads ^= bit,
+            RegisterAction::Mismatch(other) => {
                 self.by_value[value(other)].mismatches ^= bit;
                 self.mismatches[word] ^= bit;
             }
-            Action::Write(written) => {
+            RegisterAction::Write(written) => {
                 self.by_value[value(written)].writes ^= bit;
                 self.by_value[value(written)].sources ^= bit;
                 self.writes[word] ^= bit;
             }
-            Action::Cas(expected, new) => {
+            RegisterAction::Cas(expected, new) => {
                 self.by_value[value(expected)].cas ^= bit;
                 self.by_value[value(new)].sources ^= bit;
             }

@@ -10,7 +10,7 @@ use crate::model::SequentialModel;
 
 /// Maximum number of past states kept per object. A result counts as a real test only if it would
 /// have been illegal in one of these states.
-const MAX_SEEN: usize = 32;
+const MAX_PAST_STATES: usize = 32;
 
 /// Statistics on how thoroughly a history tested the object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,13 +25,13 @@ pub struct Tested {
 }
 
 /// Replays a history in a given order using only the model, independently of the search.
-pub(super) struct Replay<'a, M: SequentialModel> {
+pub(super) struct ModelReplay<'a, M: SequentialModel> {
     start: &'a M,
     history: &'a TypedHistory<M::Op, M::Ret>,
-    objects: FxHashMap<Option<String>, Object<M>>,
+    objects: FxHashMap<Option<String>, ObjectState<M>>,
 }
 
-struct Object<M> {
+struct ObjectState<M> {
     /// The currently possible states.
     states: Vec<M>,
     /// A sample of the states that the object has been in.
@@ -40,15 +40,15 @@ struct Object<M> {
     changes: Vec<OpId>,
 }
 
-impl<'a, M: SequentialModel> Replay<'a, M> {
+impl<'a, M: SequentialModel> ModelReplay<'a, M> {
     pub(super) fn new(start: &'a M, history: &'a TypedHistory<M::Op, M::Ret>) -> Self {
-        Replay { start, history, objects: FxHashMap::default() }
+        ModelReplay { start, history, objects: FxHashMap::default() }
     }
 
     /// Applies the next operation. If it is illegal, the error lists the current states.
     pub(super) fn step(&mut self, id: OpId) -> Result<(), String> {
         let (op, ret) = &self.history.operations[index(id)];
-        let object = self.objects.entry(M::key(op)).or_insert_with(|| Object {
+        let object = self.objects.entry(M::key(op)).or_insert_with(|| ObjectState {
             states: vec![self.start.clone()],
             seen: vec![self.start.clone()],
             answered: Vec::new(),
@@ -70,7 +70,7 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
         }
         if after != object.states {
             object.changes.push(id);
-            if object.seen.len() < MAX_SEEN {
+            if object.seen.len() < MAX_PAST_STATES {
                 object.seen.extend(
                     after
                         .iter()
@@ -86,13 +86,13 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
 
     /// Returns the statistics, and whether the history tested anything: some result would have been
     /// illegal in another state that the object was in.
-    pub(super) fn evidence(&self) -> (Tested, bool) {
+    pub(super) fn test_statistics(&self) -> (Tested, bool) {
         let outcomes = self.history.history.operations().map(|operation| operation.outcome());
         let unknown = outcomes.filter(|outcome| *outcome == Outcome::Info).count();
         let (mut tested, mut is_tested) = (Tested { unknown, ..Tested::default() }, false);
         for object in self.objects.values() {
             tested.answered += object.answered.len();
-            tested.concurrent += self.concurrent(object);
+            tested.concurrent += self.count_concurrent(object);
             is_tested |= object.answered.iter().any(|&id| {
                 let (op, ret) = &self.history.operations[index(id)];
                 object.seen.iter().any(|state| state.step(op, ret.as_ref()).is_empty())
@@ -102,7 +102,7 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
     }
 
     /// Counts the successful operations that overlap another operation that changed the object.
-    fn concurrent(&self, object: &Object<M>) -> usize {
+    fn count_concurrent(&self, object: &ObjectState<M>) -> usize {
         let interval = |id: &OpId| {
             let operation = self.history.history.operation(*id);
             (operation.call(), operation.ret(), *id)

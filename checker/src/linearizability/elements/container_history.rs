@@ -30,7 +30,7 @@ use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
 /// Estimated memory use per operation, in bytes. It covers the operation's events, two
 /// representations of its item, a hash table entry, and entries in sorted lists.
-const BYTES_PER_CALL: usize = 96;
+const BYTES_PER_OP: usize = 96;
 
 /// Sentinel index that means "no operation" or "no item".
 pub(super) const NONE: u32 = u32::MAX;
@@ -55,7 +55,7 @@ pub(super) struct Item<T> {
 /// A dequeue or pop that found the container empty: its invocation time, completion time and
 /// operation index.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Empty {
+pub(super) struct EmptyRemoval {
     pub(super) call: u32,
     pub(super) ret: u32,
     pub(super) index: u32,
@@ -67,7 +67,7 @@ pub struct Items<T> {
     /// The items, in the order in which their insertions were invoked.
     pub(super) list: Vec<Item<T>>,
     /// Dequeues or pops that found the container empty, in invocation order.
-    pub(super) empties: Vec<Empty>,
+    pub(super) empties: Vec<EmptyRemoval>,
     /// Number of events (invocations and completions) in the history.
     pub(super) places: u32,
 }
@@ -75,7 +75,7 @@ pub struct Items<T> {
 impl<T> Items<T> {
     /// Returns the items' indices, sorted by the event index that `place` returns for each item. No
     /// two items may have the same event index, except [`NEVER`], which sorts last.
-    pub(super) fn by(&self, place: impl Fn(&Item<T>) -> u32) -> Vec<u32> {
+    pub(super) fn sorted_by_event(&self, place: impl Fn(&Item<T>) -> u32) -> Vec<u32> {
         let mut at = vec![NONE; self.places as usize];
         let mut last = Vec::new();
         for (item, index) in self.list.iter().zip(0..) {
@@ -100,8 +100,8 @@ pub(crate) fn decide<D: Discipline>(
     if !problem.start.is_empty() {
         return None;
     }
-    run_engine(budget, problem.calls.len() * BYTES_PER_CALL, |meter| {
-        let Some(recorded) = Recorded::read(problem.calls) else { return Ok(None) };
+    run_engine(budget, problem.calls.len() * BYTES_PER_OP, |meter| {
+        let Some(recorded) = RecordedHistory::group_by_item(problem.calls) else { return Ok(None) };
         let discipline = problem.specification.discipline();
         let mut order = Vec::with_capacity(problem.calls.len());
         let end = recorded.impossible;
@@ -115,7 +115,7 @@ pub(crate) fn decide<D: Discipline>(
         // before index `good` are linearizable, and those before index `bad` are not.
         let (mut good, mut bad) = (0, end.min(recorded.timeline.len() as u32));
         while good + 1 < bad {
-            meter.tick()?;
+            meter.poll_deadline()?;
             let middle = good.midpoint(bad);
             match recorded.check_prefix(discipline, middle, &mut order) {
                 None => return Ok(None),
@@ -130,13 +130,13 @@ pub(crate) fn decide<D: Discipline>(
 /// The history of a queue or stack as it was recorded, grouped by item. Indeterminate operations
 /// are not yet resolved.
 #[derive(Debug)]
-struct Recorded<T> {
+struct RecordedHistory<T> {
     timeline: Vec<Event>,
     /// The items, in the order in which their insertions were invoked.
     recorded_items: Vec<RecordedItem<T>>,
-    empties: Vec<Empty>,
+    empties: Vec<EmptyRemoval>,
     /// Event indices at which indeterminate dequeues or pops are invoked.
-    crashed_takes: Vec<u32>,
+    indeterminate_takes: Vec<u32>,
     /// Event index of the first completion that no order could explain, such as a second removal of
     /// the same item.
     impossible: u32,
@@ -156,20 +156,20 @@ struct RecordedItem<T> {
     first_take: u32,
 }
 
-impl<T: Copy + Eq + Hash> Recorded<T> {
+impl<T: Copy + Eq + Hash> RecordedHistory<T> {
     /// Groups the operations of a history by item. Returns `None` if an item is inserted twice.
-    fn read(calls: &[Call<ContainerOperation<T>>]) -> Option<Self> {
+    fn group_by_item(calls: &[Call<ContainerOperation<T>>]) -> Option<Self> {
         let timeline = timeline(calls);
         let (mut begins, mut ends) = (vec![NEVER; calls.len()], vec![NEVER; calls.len()]);
         for (event, place) in timeline.iter().zip(0..) {
             let side = if event.is_return() { &mut ends } else { &mut begins };
             side[event.call() as usize] = place;
         }
-        let mut recorded = Recorded {
+        let mut recorded = RecordedHistory {
             timeline,
             recorded_items: Vec::with_capacity(calls.len() / 2),
             empties: Vec::new(),
-            crashed_takes: Vec::new(),
+            indeterminate_takes: Vec::new(),
             impossible: NEVER,
         };
         let mut numbers = FxHashMap::with_capacity_and_hasher(calls.len() / 2, Default::default());
@@ -187,14 +187,18 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
             match &call.operation {
                 Put(_) => {}
                 Take(value) => match numbers.get(value) {
-                    Some(&number) => recorded.take(number, begin, end),
+                    Some(&number) => recorded.record_removal(number, begin, end),
                     None => recorded.impossible = recorded.impossible.min(end),
                 },
                 TakeNothing if end == NEVER => {}
                 TakeNothing => {
-                    recorded.empties.push(Empty { call: begin, ret: end, index: index as u32 });
+                    recorded.empties.push(EmptyRemoval {
+                        call: begin,
+                        ret: end,
+                        index: index as u32,
+                    });
                 }
-                TakeUnknown => recorded.crashed_takes.push(begin),
+                TakeUnknown => recorded.indeterminate_takes.push(begin),
             }
         }
         Some(recorded)
@@ -202,7 +206,7 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
 
     /// Records a dequeue or pop that returned the item with index `number`. Calls must be made in
     /// invocation order.
-    fn take(&mut self, number: u32, call: u32, ret: u32) {
+    fn record_removal(&mut self, number: u32, call: u32, ret: u32) {
         let item = &mut self.recorded_items[number as usize];
         let mut impossible_at = ret;
         if item.first_take == NEVER {
@@ -231,10 +235,10 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
             order.clear();
             discipline.order(items, |index| order.push(index))
         };
-        let mut items = self.until(end);
-        let crashed_takes =
-            &self.crashed_takes[..self.crashed_takes.partition_point(|&place| place < end)];
-        if crashed_takes.is_empty() || items.list.iter().all(|item| item.take_ret != NEVER) {
+        let mut items = self.normalised_prefix(end);
+        let indeterminate_takes = &self.indeterminate_takes
+            [..self.indeterminate_takes.partition_point(|&place| place < end)];
+        if indeterminate_takes.is_empty() || items.list.iter().all(|item| item.take_ret != NEVER) {
             return Some(has_order(&items));
         }
         if !D::TAKES_IN_ORDER && has_order(&items) {
@@ -242,20 +246,20 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
         }
         // If an item's removal is still pending, an indeterminate removal could have taken the item
         // instead. Such items cannot prove a violation, so leave them out.
-        let mut certain = self.until(end);
+        let mut certain = self.normalised_prefix(end);
         certain
             .list
             .retain(|item| item.take_ret != NEVER || D::TAKES_IN_ORDER && item.take == NONE);
-        self.assign_crashed_takes(discipline, crashed_takes, &mut items);
+        self.assign_indeterminate_removals(discipline, indeterminate_takes, &mut items);
         if has_order(&items) {
             return Some(true);
         }
-        self.assign_crashed_takes(discipline, crashed_takes, &mut certain);
+        self.assign_indeterminate_removals(discipline, indeterminate_takes, &mut certain);
         if has_order(&certain) { None } else { Some(false) }
     }
 
     /// Returns the history of the events before index `end`, grouped by item.
-    fn until(&self, end: u32) -> Items<T> {
+    fn normalised_prefix(&self, end: u32) -> Items<T> {
         let invoked =
             &self.recorded_items[..self.recorded_items.partition_point(|item| item.put_call < end)];
         let mut list = Vec::with_capacity(invoked.len());
@@ -286,10 +290,10 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
     /// Guesses which item each indeterminate dequeue or pop removed. Among the items that no other
     /// operation removes, each gets the one that the container would return first, as soon as one
     /// is available.
-    fn assign_crashed_takes<D: Discipline<Item = T>>(
+    fn assign_indeterminate_removals<D: Discipline<Item = T>>(
         &self,
         discipline: &D,
-        crashed_takes: &[u32],
+        indeterminate_takes: &[u32],
         items: &mut Items<T>,
     ) {
         let is_untaken = |&index: &usize| items.list[index].take == NONE;
@@ -304,10 +308,10 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
             item.take_call = taker.max(item.put_call);
             item.take = self.timeline[taker as usize].call();
         };
-        let mut crashed_takes = crashed_takes.iter().copied().peekable();
+        let mut indeterminate_takes = indeterminate_takes.iter().copied().peekable();
         let (mut present, mut waiting) = (VecDeque::new(), VecDeque::new());
         for (place, value) in arrivals {
-            while let Some(taker) = crashed_takes.next_if(|&taker| taker < place) {
+            while let Some(taker) = indeterminate_takes.next_if(|&taker| taker < place) {
                 match present.pop_front() {
                     Some(value) => assign(taker, value),
                     None => waiting.push_back(taker),
@@ -319,7 +323,7 @@ impl<T: Copy + Eq + Hash> Recorded<T> {
                 present.pop_front();
             }
         }
-        for (taker, value) in crashed_takes.zip(present) {
+        for (taker, value) in indeterminate_takes.zip(present) {
             assign(taker, value);
         }
     }

@@ -8,66 +8,69 @@
 
 use std::collections::BinaryHeap;
 
-use super::action::Action;
+use super::action::RegisterAction;
 
 /// Sentinel history position for a value that no operation ever observes.
-pub(super) const UNNEEDED: u32 = 0;
+pub(super) const NEVER_OBSERVED: u32 = 0;
 
 /// Returns, for each value, the history position of the last completion of an operation that could
 /// observe the value. Such positions are always above 0, because an invocation comes first.
-pub(super) fn last_needs(
+pub(super) fn last_observable_positions(
     values: usize,
-    completed: impl Iterator<Item = (Action, u32)>,
-    crashed: impl Iterator<Item = Action>,
+    completed: impl Iterator<Item = (RegisterAction, u32)>,
+    indeterminate: impl Iterator<Item = RegisterAction>,
 ) -> Vec<u32> {
-    let mut last = vec![UNNEEDED; values];
+    let mut last = vec![NEVER_OBSERVED; values];
     // `latest` is the expected value and completion of the last failed compare-and-set. `other` is
     // the completion of the last one that expected a different value.
-    let (mut latest, mut other): (Option<(u32, u32)>, u32) = (None, UNNEEDED);
+    let (mut latest, mut other): (Option<(u32, u32)>, u32) = (None, NEVER_OBSERVED);
     for (action, ret) in completed {
         match action {
-            Action::Read(value) | Action::Cas(value, _) => {
+            RegisterAction::Read(value) | RegisterAction::Cas(value, _) => {
                 last[value as usize] = last[value as usize].max(ret);
             }
-            Action::Mismatch(value) => match latest {
+            RegisterAction::Mismatch(value) => match latest {
                 Some((known, _)) if known == value => {
                     latest = latest.max(Some((known, ret)));
                 }
-                Some((_, rank)) if rank > ret => other = other.max(ret),
+                Some((_, position)) if position > ret => other = other.max(ret),
                 _ => {
-                    other = other.max(latest.map_or(UNNEEDED, |(_, rank)| rank));
+                    other = other.max(latest.map_or(NEVER_OBSERVED, |(_, position)| position));
                     latest = Some((value, ret));
                 }
             },
-            Action::Nothing | Action::Write(_) => {}
+            RegisterAction::Nothing | RegisterAction::Write(_) => {}
         }
     }
-    if let Some((mismatched, rank)) = latest {
+    if let Some((mismatched, position)) = latest {
         for (value, last) in last.iter_mut().enumerate() {
-            *last = (*last).max(if value as u32 == mismatched { other } else { rank });
+            *last = (*last).max(if value as u32 == mismatched { other } else { position });
         }
     }
-    propagate_needs(&mut last, crashed);
+    propagate_through_indeterminate_cas(&mut last, indeterminate);
     last
 }
 
 /// Extends the times in `last` through indeterminate compare-and-sets. Such an operation can turn
 /// its expected value into its new value, so the expected value is needed for as long as the new
 /// one is.
-fn propagate_needs(last: &mut [u32], crashed: impl Iterator<Item = Action>) {
+fn propagate_through_indeterminate_cas(
+    last: &mut [u32],
+    indeterminate: impl Iterator<Item = RegisterAction>,
+) {
     let mut expected_for: Vec<Vec<u32>> = vec![Vec::new(); last.len()];
-    for action in crashed {
-        if let Action::Cas(expected, new) = action {
+    for action in indeterminate {
+        if let RegisterAction::Cas(expected, new) = action {
             expected_for[new as usize].push(expected);
         }
     }
     // Process the value that is needed longest first, so that each value is processed only once.
     let mut open: BinaryHeap<(u32, u32)> = last.iter().copied().zip(0..).collect();
-    while let Some((rank, new)) = open.pop() {
+    while let Some((position, new)) = open.pop() {
         for expected in std::mem::take(&mut expected_for[new as usize]) {
-            if last[expected as usize] < rank {
-                last[expected as usize] = rank;
-                open.push((rank, expected));
+            if last[expected as usize] < position {
+                last[expected as usize] = position;
+                open.push((position, expected));
             }
         }
     }
@@ -79,21 +82,23 @@ mod tests {
 
     #[test]
     fn a_failed_cas_can_observe_every_value_except_the_expected_one() {
-        let mismatch = |value, ret| (Action::Mismatch(value), ret);
-        let needs = |completed: &[(Action, u32)]| {
-            last_needs(3, completed.iter().copied(), std::iter::empty())
+        let mismatch = |value, ret| (RegisterAction::Mismatch(value), ret);
+        let required_value = |completed: &[(RegisterAction, u32)]| {
+            last_observable_positions(3, completed.iter().copied(), std::iter::empty())
         };
-        assert_eq!(needs(&[mismatch(0, 4)]), [0, 4, 4]);
-        assert_eq!(needs(&[mismatch(0, 4), mismatch(1, 7)]), [7, 4, 7]);
-        assert_eq!(needs(&[mismatch(0, 4), mismatch(1, 7), mismatch(0, 9)]), [7, 9, 9]);
-        assert_eq!(needs(&[mismatch(1, 7), mismatch(1, 8), mismatch(2, 3)]), [8, 3, 8]);
+        assert_eq!(required_value(&[mismatch(0, 4)]), [0, 4, 4]);
+        assert_eq!(required_value(&[mismatch(0, 4), mismatch(1, 7)]), [7, 4, 7]);
+        assert_eq!(required_value(&[mismatch(0, 4), mismatch(1, 7), mismatch(0, 9)]), [7, 9, 9]);
+        assert_eq!(required_value(&[mismatch(1, 7), mismatch(1, 8), mismatch(2, 3)]), [8, 3, 8]);
     }
 
     #[test]
     fn an_indeterminate_cas_keeps_its_expected_value_needed() {
-        let crashed = [Action::Cas(0, 1), Action::Cas(1, 2), Action::Cas(3, 0)];
-        let completed = [(Action::Read(2), 5), (Action::Cas(0, 3), 2)];
-        let needs = last_needs(4, completed.into_iter(), crashed.into_iter());
-        assert_eq!(needs, [5, 5, 5, 5]);
+        let indeterminate =
+            [RegisterAction::Cas(0, 1), RegisterAction::Cas(1, 2), RegisterAction::Cas(3, 0)];
+        let completed = [(RegisterAction::Read(2), 5), (RegisterAction::Cas(0, 3), 2)];
+        let required_value =
+            last_observable_positions(4, completed.into_iter(), indeterminate.into_iter());
+        assert_eq!(required_value, [5, 5, 5, 5]);
     }
 }

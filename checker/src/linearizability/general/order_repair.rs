@@ -14,15 +14,15 @@ use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::metadata::Metadata;
-use super::steps::{InternedModel, START, TransitionCache};
+use super::metadata::OperationMetadata;
+use super::transition_cache::{InternedModel, START_STATE, TransitionCache};
 use crate::history::NEVER;
-use crate::linearizability::budget::{Budget, Meter, Resource};
+use crate::linearizability::budget::{Budget, BudgetMeter, Resource};
 
 /// A way to reorder the candidate linearization when one of its operations is impossible in the
 /// model.
 #[derive(Clone, Copy, Debug)]
-enum Strategy {
+enum RepairStrategy {
     /// Tries permutations of the last `before` operations that deviate from the current order in at
     /// most `changes` places.
     Permute { before: usize, changes: u32, steps: u32 },
@@ -32,64 +32,68 @@ enum Strategy {
 
 /// The repair strategies, cheapest first, with their step limits. These settings found the most
 /// orders in the least time for registers, lists and queues (`benches/peers/models`).
-const STRATEGIES: [Strategy; 6] = [
-    Strategy::Permute { before: 8, changes: 4, steps: 200 },
-    Strategy::Permute { before: 16, changes: 2, steps: 1_000 },
-    Strategy::Swap { steps: 10_000 },
-    Strategy::Permute { before: 16, changes: 9, steps: 150_000 },
-    Strategy::Swap { steps: 100_000 },
-    Strategy::Permute { before: 24, changes: 9, steps: 300_000 },
+const REPAIR_STRATEGIES: [RepairStrategy; 6] = [
+    RepairStrategy::Permute { before: 8, changes: 4, steps: 200 },
+    RepairStrategy::Permute { before: 16, changes: 2, steps: 1_000 },
+    RepairStrategy::Swap { steps: 10_000 },
+    RepairStrategy::Permute { before: 16, changes: 9, steps: 150_000 },
+    RepairStrategy::Swap { steps: 100_000 },
+    RepairStrategy::Permute { before: 24, changes: 9, steps: 300_000 },
 ];
 
 /// Number of operations after the impossible one that a repair may move in front of it.
-const MAX_LOOKAHEAD: usize = 16;
+const MAX_MOVABLE_LATER_OPS: usize = 16;
 /// Number of most recent indeterminate operations that a repair may insert into the order.
-const MAX_CRASHED: usize = 32;
+const MAX_INDETERMINATE_CANDIDATES: usize = 32;
 /// Maximum distance between two operations that are swapped.
 const MAX_SWAP_DISTANCE: usize = 24;
 
 /// Returns a valid order of the operations, if the heuristic finds one.
-pub(super) fn order(
-    metadata: &Metadata,
+pub(super) fn find_linearization(
+    metadata: &OperationMetadata,
     states: &mut dyn InternedModel,
     budget: &Budget,
 ) -> Option<Vec<u32>> {
-    let mut repair = Repair::new(metadata, states, budget);
+    let mut repair = OrderRepair::new(metadata, states, budget);
     repair.run().ok()?.then_some(repair.order)
 }
 
-struct Repair<'a> {
-    metadata: &'a Metadata,
+struct OrderRepair<'a> {
+    metadata: &'a OperationMetadata,
     steps: TransitionCache<'a>,
-    meter: Meter<'a>,
+    meter: BudgetMeter<'a>,
     order: Vec<u32>,
     /// The state before each operation in the valid prefix of `order`, followed by the state after
     /// that prefix.
     states: Vec<u32>,
     /// Indeterminate operations that have not been inserted into `order`, in invocation order.
-    unused_crashed: Vec<u32>,
+    unused_indeterminate: Vec<u32>,
     /// Steps remaining for the current repair strategy.
     steps_left: u32,
 }
 
-impl<'a> Repair<'a> {
-    fn new(metadata: &'a Metadata, states: &'a mut dyn InternedModel, budget: &'a Budget) -> Self {
+impl<'a> OrderRepair<'a> {
+    fn new(
+        metadata: &'a OperationMetadata,
+        states: &'a mut dyn InternedModel,
+        budget: &'a Budget,
+    ) -> Self {
         let all = 0..metadata.len() as u32;
-        let (mut unused_crashed, mut order): (Vec<u32>, Vec<u32>) =
-            all.partition(|&op| metadata.is_crashed(op));
+        let (mut unused_indeterminate, mut order): (Vec<u32>, Vec<u32>) =
+            all.partition(|&op| metadata.is_indeterminate(op));
         // Sort by the midpoint between invocation and completion. This respects real time: an
         // operation that precedes another also has the earlier midpoint.
         crate::sort::by_key(&mut order, |&op| {
             u64::from(metadata.call(op)) + u64::from(metadata.ret(op))
         });
-        unused_crashed.retain(|&op| !metadata.is_read(op));
-        Repair {
+        unused_indeterminate.retain(|&op| !metadata.is_read(op));
+        OrderRepair {
             metadata,
             steps: TransitionCache::new(metadata, states),
             meter: budget.meter(),
-            states: vec![START],
+            states: vec![START_STATE],
             order,
-            unused_crashed,
+            unused_indeterminate,
             steps_left: 0,
         }
     }
@@ -99,7 +103,7 @@ impl<'a> Repair<'a> {
             self.steps_left = u32::MAX;
             match self.step(self.states[self.states.len() - 1], op)? {
                 Some(after) => self.states.push(after),
-                None if self.repair_failure()? => {}
+                None if self.repair_impossible_operation()? => {}
                 None => return Ok(false),
             }
         }
@@ -108,16 +112,16 @@ impl<'a> Repair<'a> {
 
     /// Reorders operations so that a longer prefix of the order is valid for the model. Returns
     /// `false` if every strategy fails.
-    fn repair_failure(&mut self) -> Result<bool, Resource> {
-        for strategy in STRATEGIES {
+    fn repair_impossible_operation(&mut self) -> Result<bool, Resource> {
+        for strategy in REPAIR_STRATEGIES {
             let is_repaired = match strategy {
-                Strategy::Permute { before, changes, steps } => {
+                RepairStrategy::Permute { before, changes, steps } => {
                     self.steps_left = steps;
-                    self.permute(before, changes)?
+                    self.repair_by_permuting(before, changes)?
                 }
-                Strategy::Swap { steps } => {
+                RepairStrategy::Swap { steps } => {
                     self.steps_left = steps;
-                    self.swap()?
+                    self.repair_by_swapping()?
                 }
             };
             if is_repaired {
@@ -135,7 +139,7 @@ impl<'a> Repair<'a> {
 
     /// Returns the earliest completion among the operations in `order[position..]`. An operation
     /// invoked after that completion cannot be moved in front of them.
-    fn first_return(&self, position: usize) -> u32 {
+    fn earliest_completion_from(&self, position: usize) -> u32 {
         let mut first = NEVER;
         for &op in &self.order[position..] {
             // The order respects real time, so all later operations complete after `op` was
@@ -150,20 +154,24 @@ impl<'a> Repair<'a> {
 
     /// Searches for a permutation of the last `before` operations that makes a longer prefix of the
     /// order valid.
-    fn permute(&mut self, before: usize, changes: u32) -> Result<bool, Resource> {
+    fn repair_by_permuting(&mut self, before: usize, changes: u32) -> Result<bool, Resource> {
         let failed = self.states.len() - 1;
         let first = (failed + 1).saturating_sub(before);
-        let end = self.order.len().min(failed + 1 + MAX_LOOKAHEAD);
-        let deadline = self.first_return(end);
-        let unused_crashed =
-            self.unused_crashed.iter().copied().filter(|&op| self.metadata.call(op) < deadline);
-        let unused_crashed: Vec<u32> = unused_crashed.rev().take(MAX_CRASHED).collect();
+        let end = self.order.len().min(failed + 1 + MAX_MOVABLE_LATER_OPS);
+        let deadline = self.earliest_completion_from(end);
+        let unused_indeterminate = self
+            .unused_indeterminate
+            .iter()
+            .copied()
+            .filter(|&op| self.metadata.call(op) < deadline);
+        let unused_indeterminate: Vec<u32> =
+            unused_indeterminate.rev().take(MAX_INDETERMINATE_CANDIDATES).collect();
         let completed = end - first;
-        let ops = [&self.order[first..end], &unused_crashed].concat();
+        let ops = [&self.order[first..end], &unused_indeterminate].concat();
         let is_read = |&op: &u32| self.metadata.is_read(op);
         let reads =
             ops.iter().map(is_read).enumerate().map(|(position, it)| u128::from(it) << position);
-        let mut permutation = Permutation {
+        let mut permutation = PartialPermutation {
             times: ops.iter().map(|&op| (self.metadata.call(op), self.metadata.ret(op))).collect(),
             reads: reads.sum(),
             ops,
@@ -174,14 +182,17 @@ impl<'a> Repair<'a> {
             states: vec![self.states[first]],
             tried: FxHashMap::default(),
         };
-        if !self.choose(&mut permutation, Chosen { ops: 0, skipped: 0, changes })? {
+        if !self.extend_permutation(
+            &mut permutation,
+            PermutationProgress { ops: 0, skipped: 0, changes },
+        )? {
             return Ok(false);
         }
-        let Permutation { ops, chosen, states, .. } = permutation;
+        let PartialPermutation { ops, chosen, states, .. } = permutation;
         let is_unchosen = |position: &usize| !chosen.contains(position);
         let positions = chosen.iter().copied().chain((0..completed).filter(is_unchosen));
         let replacement: Vec<u32> = positions.map(|position| ops[position]).collect();
-        self.unused_crashed.retain(|op| !replacement.contains(op));
+        self.unused_indeterminate.retain(|op| !replacement.contains(op));
         self.order.splice(first..end, replacement);
         self.states.truncate(first);
         self.states.extend(states);
@@ -190,31 +201,40 @@ impl<'a> Repair<'a> {
 
     /// Extends the permutation depth first, until it is longer than the valid prefix that it
     /// replaces. Returns `true` on success.
-    fn choose(&mut self, permutation: &mut Permutation, chosen: Chosen) -> Result<bool, Resource> {
+    fn extend_permutation(
+        &mut self,
+        permutation: &mut PartialPermutation,
+        chosen: PermutationProgress,
+    ) -> Result<bool, Resource> {
         if (chosen.ops & permutation.completed).count_ones() == permutation.required {
             return Ok(true);
         }
         let state = permutation.states[permutation.states.len() - 1];
-        if self.steps_left == 0 || !permutation.is_new(chosen, state) {
+        if self.steps_left == 0 || !permutation.record_visit(chosen, state) {
             return Ok(false);
         }
-        let possible = permutation.possible(chosen.ops);
+        let possible = permutation.allowed_by_real_time(chosen.ops);
         // A read does not change the state, so it is always safe to linearize it as soon as its
         // result matches.
-        for position in ones(possible & permutation.reads) {
+        for position in set_bit_indices(possible & permutation.reads) {
             if let Some(after) = self.step(state, permutation.ops[position])? {
                 let ops = chosen.ops | 1 << position;
-                return self.descend(permutation, position, after, Chosen { ops, ..chosen });
+                return self.try_extending_with(
+                    permutation,
+                    position,
+                    after,
+                    PermutationProgress { ops, ..chosen },
+                );
             }
         }
-        for position in ones(possible & !permutation.reads) {
+        for position in set_bit_indices(possible & !permutation.reads) {
             let bit = 1 << position;
             let skipped = chosen.skipped | permutation.completed & !chosen.ops & (bit - 1);
             let is_change = skipped != chosen.skipped || permutation.completed & bit == 0;
             let Some(changes) = chosen.changes.checked_sub(is_change.into()) else { continue };
             if let Some(after) = self.step(state, permutation.ops[position])? {
-                let next = Chosen { ops: chosen.ops | bit, skipped, changes };
-                if self.descend(permutation, position, after, next)? {
+                let next = PermutationProgress { ops: chosen.ops | bit, skipped, changes };
+                if self.try_extending_with(permutation, position, after, next)? {
                     return Ok(true);
                 }
             }
@@ -222,16 +242,16 @@ impl<'a> Repair<'a> {
         Ok(false)
     }
 
-    fn descend(
+    fn try_extending_with(
         &mut self,
-        permutation: &mut Permutation,
+        permutation: &mut PartialPermutation,
         position: usize,
         after: u32,
-        chosen: Chosen,
+        chosen: PermutationProgress,
     ) -> Result<bool, Resource> {
         permutation.chosen.push(position);
         permutation.states.push(after);
-        let is_found = self.choose(permutation, chosen)?;
+        let is_found = self.extend_permutation(permutation, chosen)?;
         if !is_found {
             permutation.chosen.pop();
             permutation.states.pop();
@@ -241,21 +261,25 @@ impl<'a> Repair<'a> {
 
     /// Tries swapping two operations or inserting an indeterminate one, working backwards from the
     /// impossible operation.
-    fn swap(&mut self) -> Result<bool, Resource> {
+    fn repair_by_swapping(&mut self) -> Result<bool, Resource> {
         let failed = self.states.len() - 1;
-        let mut deadline = self.first_return(failed);
+        let mut deadline = self.earliest_completion_from(failed);
         for first in (0..=failed).rev() {
             for later in first + 1..self.order.len().min(first + 1 + MAX_SWAP_DISTANCE) {
-                if self.swap_two(first, later)? {
+                if self.try_swap(first, later)? {
                     return Ok(true);
                 }
             }
             deadline = deadline.min(self.metadata.ret(self.order[first]));
-            for position in (0..self.unused_crashed.len()).rev().take(MAX_CRASHED) {
-                let op = self.unused_crashed[position];
+            for position in
+                (0..self.unused_indeterminate.len()).rev().take(MAX_INDETERMINATE_CANDIDATES)
+            {
+                let op = self.unused_indeterminate[position];
                 let replacement = vec![op, self.order[first]];
-                if self.metadata.call(op) < deadline && self.replace(first, first, replacement)? {
-                    self.unused_crashed.remove(position);
+                if self.metadata.call(op) < deadline
+                    && self.try_replace_range(first, first, replacement)?
+                {
+                    self.unused_indeterminate.remove(position);
                     return Ok(true);
                 }
             }
@@ -269,7 +293,7 @@ impl<'a> Repair<'a> {
     /// Tries to put the operation at index `later` before the one at index `first`. Either the
     /// later one moves forward along with its real-time predecessors, or the first one moves back
     /// along with its real-time successors.
-    fn swap_two(&mut self, first: usize, later: usize) -> Result<bool, Resource> {
+    fn try_swap(&mut self, first: usize, later: usize) -> Result<bool, Resource> {
         let (one, other) = (self.order[first], self.order[later]);
         if self.metadata.ret(one) < self.metadata.call(other) {
             return Ok(false);
@@ -282,13 +306,13 @@ impl<'a> Repair<'a> {
             between.iter().partition(|&&op| self.metadata.ret(one) < self.metadata.call(op));
         let later_on = [&rest[..], &[other, one], &after].concat();
         let is_same = sooner == later_on;
-        Ok(self.replace(first, later, sooner)?
-            || !is_same && self.replace(first, later, later_on)?)
+        Ok(self.try_replace_range(first, later, sooner)?
+            || !is_same && self.try_replace_range(first, later, later_on)?)
     }
 
     /// Replaces the operations in `order[first..=last]` with `replacement`, if that makes a longer
     /// prefix of the order valid.
-    fn replace(
+    fn try_replace_range(
         &mut self,
         first: usize,
         last: usize,
@@ -319,7 +343,7 @@ impl<'a> Repair<'a> {
 
 /// A partial permutation of a few operations. Sets of operations are bit masks over indices into
 /// `ops`.
-struct Permutation {
+struct PartialPermutation {
     /// The operations to permute: a range of the current order, followed by indeterminate
     /// operations that may be inserted.
     ops: Vec<u32>,
@@ -346,7 +370,7 @@ struct Permutation {
 /// The operations chosen so far for a permutation, and how far it may still deviate from the
 /// current order.
 #[derive(Clone, Copy)]
-struct Chosen {
+struct PermutationProgress {
     ops: u128,
     /// Bit mask of the operations that a later one has overtaken. Skipping an operation counts as
     /// one deviation from the current order, however long it stays skipped.
@@ -355,26 +379,27 @@ struct Chosen {
     changes: u32,
 }
 
-impl Permutation {
+impl PartialPermutation {
     /// Records a visit to this set of chosen operations and `state`. Returns `false` if an earlier
     /// visit allowed at least as many further deviations, so that this one cannot find anything
     /// new.
-    fn is_new(&mut self, chosen: Chosen, state: u32) -> bool {
+    fn record_visit(&mut self, chosen: PermutationProgress, state: u32) -> bool {
         let steps_left = chosen.changes + 1;
         let key = FxBuildHasher.hash_one((chosen.ops, state));
         let tried = self.tried.entry(key).or_default();
-        let is_new = *tried < steps_left;
+        let record_visit = *tried < steps_left;
         *tried = steps_left.max(*tried);
-        is_new
+        record_visit
     }
 
     /// Returns a bit mask of the operations that real time allows next: those invoked before every
     /// unchosen operation completed.
-    fn possible(&self, chosen: u128) -> u128 {
-        let returns = ones(self.completed & !chosen).map(|position| self.times[position].1);
+    fn allowed_by_real_time(&self, chosen: u128) -> u128 {
+        let returns =
+            set_bit_indices(self.completed & !chosen).map(|position| self.times[position].1);
         let deadline = returns.min().unwrap_or(NEVER).min(self.deadline);
         let open = !chosen & u128::MAX >> (128 - self.ops.len());
-        ones(open)
+        set_bit_indices(open)
             .filter(|&position| self.times[position].0 < deadline)
             .map(|position| 1 << position)
             .sum()
@@ -382,7 +407,7 @@ impl Permutation {
 }
 
 /// Returns the indices of the set bits.
-fn ones(mut bits: u128) -> impl Iterator<Item = usize> {
+fn set_bit_indices(mut bits: u128) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let position = bits.trailing_zeros() as usize;
         bits &= bits.wrapping_sub(1);
@@ -401,13 +426,13 @@ mod tests {
 
     use super::*;
     use crate::linearizability::general::search;
-    use crate::linearizability::general::steps::States;
+    use crate::linearizability::general::transition_cache::InternedStates;
     use crate::linearizability::{Limit, Outcome, Problem, Witness, general, verify};
     use crate::model::Specification;
     use crate::recorder::Invocation;
     use crate::{Options, Recorder, SequentialModel, machines};
 
-    /// Uses random histories of random models, including crashed operations.
+    /// Uses random histories of random models, including indeterminate operations.
     #[test]
     fn finds_most_valid_orders_and_no_invalid_ones() {
         let (mut found, mut legal) = (0, 0);
@@ -419,9 +444,11 @@ mod tests {
                 let budget = Budget::new(Limit::Steps(u64::MAX), usize::MAX);
                 let outcome = general::decide(&problem, &budget, true);
                 legal += usize::from(matches!(outcome, Outcome::Linearizable(_)));
-                let (metadata, operations) = Metadata::of(&problem, true);
-                let mut states = States::new(&problem, &operations);
-                let Some(order) = order(&metadata, &mut states, &budget) else { continue };
+                let (metadata, operations) = OperationMetadata::of(&problem, true);
+                let mut states = InternedStates::new(&problem, &operations);
+                let Some(order) = find_linearization(&metadata, &mut states, &budget) else {
+                    continue;
+                };
                 found += 1;
                 let mut state = specification.init();
                 let ids: Vec<_> = order.iter().map(|op| calls[*op as usize].id).collect();
@@ -494,9 +521,10 @@ mod tests {
         let parts = history.parts(&Queue::default(), false, &Arc::default());
         let (specification, calls) = (&parts[0].specification, &parts[0].calls[..]);
         let problem = Problem { specification, start: &specification.init(), calls };
-        let (metadata, operations) = Metadata::of(&problem, true);
+        let (metadata, operations) = OperationMetadata::of(&problem, true);
         let budget = Budget::new(Options::default().limit, usize::MAX);
-        let found = order(&metadata, &mut States::new(&problem, &operations), &budget);
+        let found =
+            find_linearization(&metadata, &mut InternedStates::new(&problem, &operations), &budget);
         let order = found.expect("an order").iter().map(|&op| calls[op as usize].id).collect();
         assert_eq!(history.certify(&Queue::default(), &Witness { order }), Ok(()));
     }
@@ -515,16 +543,20 @@ mod tests {
         let (specification, calls) = (&parts[0].specification, &parts[0].calls[..]);
         let problem = Problem { specification, start: &specification.init(), calls };
         let alone = Budget::new(Limit::Steps(u64::MAX), usize::MAX);
-        let (metadata, operations) = Metadata::of(&problem, true);
-        let outcome =
-            search::decide(&metadata, &mut States::new(&problem, &operations), None, &alone);
+        let (metadata, operations) = OperationMetadata::of(&problem, true);
+        let outcome = search::decide(
+            &metadata,
+            &mut InternedStates::new(&problem, &operations),
+            None,
+            &alone,
+        );
         assert!(matches!(outcome, Outcome::Violation { .. }), "{outcome:?}");
         assert!(
-            alone.spent() > 5_000,
+            alone.steps_used() > 5_000,
             "{} steps are too few to trigger the heuristic",
-            alone.spent()
+            alone.steps_used()
         );
-        let budget = Budget::new(Limit::Steps(alone.spent()), usize::MAX);
+        let budget = Budget::new(Limit::Steps(alone.steps_used()), usize::MAX);
         let outcome = general::decide(&problem, &budget, false);
         assert!(matches!(outcome, Outcome::Violation { .. }), "{outcome:?}");
     }

@@ -8,23 +8,23 @@
 
 use std::collections::BTreeMap;
 
-use super::WORD;
+use super::WORD_BITS;
 
 /// The location of a bit-packed counter within an array of 64-bit words.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Counter {
+pub(super) struct PackedCounter {
     word: u32,
     shift: u8,
     width: u8,
 }
 
-impl Counter {
+impl PackedCounter {
     fn mask(self) -> u64 {
         ((1 << self.width) - 1) << self.shift
     }
 
     /// Sets all bits of the counter.
-    pub(super) fn mark(self, words: &mut [u64]) {
+    pub(super) fn set_all_bits(self, words: &mut [u64]) {
         words[self.word as usize] |= self.mask();
     }
 
@@ -46,60 +46,62 @@ impl Counter {
 
 /// Allocator that packs counters into 64-bit words.
 #[derive(Debug, Default)]
-pub(super) struct Layout {
-    free: BTreeMap<u8, Vec<Counter>>,
+pub(super) struct CounterAllocator {
+    free: BTreeMap<u8, Vec<PackedCounter>>,
     /// For each word, a mask of the guard bits that separate its counters.
-    spare: Vec<u64>,
+    guard_bits: Vec<u64>,
     /// Number of bits allocated in the last word.
     taken: usize,
 }
 
-impl Layout {
+impl CounterAllocator {
     /// Allocates a counter that can count up to `max`.
-    pub(super) fn allocate(&mut self, max: u32) -> Counter {
+    pub(super) fn allocate(&mut self, max: u32) -> PackedCounter {
         let width = (u32::BITS - max.leading_zeros()) as u8;
         if let Some(counter) = self.free.get_mut(&width).and_then(Vec::pop) {
             return counter;
         }
-        if self.spare.is_empty() || self.taken + usize::from(width) + 1 > WORD {
-            self.spare.push(0);
+        if self.guard_bits.is_empty() || self.taken + usize::from(width) + 1 > WORD_BITS {
+            self.guard_bits.push(0);
             self.taken = 0;
         }
-        let word = self.spare.len() - 1;
-        let counter = Counter { word: word as u32, shift: self.taken as u8, width };
+        let word = self.guard_bits.len() - 1;
+        let counter = PackedCounter { word: word as u32, shift: self.taken as u8, width };
         self.taken += usize::from(width) + 1;
-        self.spare[word] |= 1 << (self.taken - 1);
+        self.guard_bits[word] |= 1 << (self.taken - 1);
         counter
     }
 
     /// Makes a counter's location available for reuse. The counter must be zero.
-    pub(super) fn release(&mut self, counter: Counter) {
+    pub(super) fn release(&mut self, counter: PackedCounter) {
         self.free.entry(counter.width).or_default().push(counter);
     }
 
     /// Returns, for each word, a mask of the guard bits that separate its counters.
-    pub(super) fn into_spare_bits(self) -> Vec<u64> {
-        self.spare
+    pub(super) fn into_guard_bits(self) -> Vec<u64> {
+        self.guard_bits
     }
 }
 
-/// Returns `true` if no counter in `fewer` exceeds the corresponding counter in `more`. `spare`
-/// holds the masks of the guard bits between counters.
-pub(super) fn is_within(fewer: &[u64], more: &[u64], spare: &[u64]) -> bool {
-    let mut words = fewer.iter().zip(more).zip(spare);
-    words.all(|((fewer, more), spare)| ((more | spare) - fewer) & spare == *spare)
+/// Returns `true` if no counter in `fewer` exceeds the corresponding counter in `more`.
+/// `guard_bits` holds the masks of the guard bits between counters.
+pub(super) fn all_counters_at_most(fewer: &[u64], more: &[u64], guard_bits: &[u64]) -> bool {
+    let mut words = fewer.iter().zip(more).zip(guard_bits);
+    words.all(|((fewer, more), guard_bits)| {
+        ((more | guard_bits) - fewer) & guard_bits == *guard_bits
+    })
 }
 
-/// Returns a mask that covers every non-zero counter packed in `word`. `spare` is the mask of the
-/// guard bits between counters.
-pub(super) fn nonzero(word: u64, spare: u64) -> u64 {
+/// Returns a mask that covers every non-zero counter packed in `word`. `guard_bits` is the mask of
+/// the guard bits between counters.
+pub(super) fn nonzero_counters_mask(word: u64, guard_bits: u64) -> u64 {
     // Set the guard bit above each counter, and subtract 1 from every counter. A counter that is 0
     // borrows from its guard bit, which clears that bit.
-    let mut left = (word | spare).wrapping_sub(spare << 1 | 1) & spare;
+    let mut left = (word | guard_bits).wrapping_sub(guard_bits << 1 | 1) & guard_bits;
     let mut bits = 0;
     while left != 0 {
         let top = left & left.wrapping_neg();
-        let below = spare & (top - 1);
+        let below = guard_bits & (top - 1);
         let start = if below == 0 { 0 } else { u64::BITS - below.leading_zeros() };
         bits |= (top - 1) >> start << start;
         left ^= top;
@@ -113,12 +115,12 @@ mod tests {
 
     #[test]
     fn packed_comparison_agrees_with_comparing_each_counter() {
-        let mut layout = Layout::default();
+        let mut layout = CounterAllocator::default();
         let maximum = [1, 3, 1_000, u32::MAX, 7, 1];
         let counters = maximum.map(|maximum| layout.allocate(maximum));
-        let spare = layout.into_spare_bits();
+        let guard_bits = layout.into_guard_bits();
         let words = |counts: [u32; 6]| {
-            let mut words = vec![0; spare.len()];
+            let mut words = vec![0; guard_bits.len()];
             for (counter, count) in counters.iter().zip(counts) {
                 (0..count).for_each(|_| counter.increment(&mut words));
             }
@@ -136,24 +138,29 @@ mod tests {
         ];
         for fewer in all {
             for more in all {
-                let mut marked = vec![0; spare.len()];
+                let mut marked = vec![0; guard_bits.len()];
                 for (counter, &count) in counters.iter().zip(&more) {
                     if count > 0 {
-                        counter.mark(&mut marked);
+                        counter.set_all_bits(&mut marked);
                     }
                 }
-                let nonzero = |(&word, &spare): (&u64, &u64)| nonzero(word, spare);
-                let found: Vec<u64> = words(more).iter().zip(&spare).map(nonzero).collect();
+                let nonzero_counters_mask =
+                    |(&word, &guard_bits): (&u64, &u64)| nonzero_counters_mask(word, guard_bits);
+                let found: Vec<u64> =
+                    words(more).iter().zip(&guard_bits).map(nonzero_counters_mask).collect();
                 assert_eq!(found, marked);
                 let expected = fewer.iter().zip(&more).all(|(fewer, more)| fewer <= more);
-                assert_eq!(is_within(&words(fewer), &words(more), &spare), expected);
+                assert_eq!(
+                    all_counters_at_most(&words(fewer), &words(more), &guard_bits),
+                    expected
+                );
             }
         }
     }
 
     #[test]
     fn released_counters_are_reused() {
-        let mut layout = Layout::default();
+        let mut layout = CounterAllocator::default();
         let first = layout.allocate(1);
         assert_ne!(layout.allocate(1), first);
         layout.release(first);

@@ -25,15 +25,15 @@
 //! is *blamed*: it is added to the frame's conflict set, which explains the failure if all moves
 //! fail. Nothing is blamed for moves that are ruled out for other reasons, or added.
 
-use super::action::Action;
-use super::search::Search;
-use super::window::Pending;
-use super::{bit, ones};
+use super::action::RegisterAction;
+use super::pending_operations::PendingOnValue;
+use super::search::RegisterSearch;
+use super::{set_bit_indices, word_and_mask};
 
 /// A write or compare-and-set that the search could linearize next. Candidates that should be tried
 /// first compare lower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Candidate {
+pub(super) struct CandidateUpdate {
     /// `false` if the candidate is the operation that is about to return, which is tried first.
     is_other: bool,
     /// `true` if the operation that is about to return would be impossible directly after this
@@ -46,39 +46,42 @@ pub(super) struct Candidate {
     is_optional: bool,
 }
 
-impl Search<'_> {
+impl RegisterSearch<'_> {
     /// Returns `true` if the search must branch at the return of `op`.
-    pub(super) fn needs_decision(&mut self, op: u32) -> bool {
-        if !self.is_free(op) {
+    pub(super) fn must_branch_at_return(&mut self, op: u32) -> bool {
+        if !self.may_return(op) {
             return true;
         }
         let is_choice = match self.plan.actions[op as usize] {
-            Action::Write(value) => self.may_be_observed(op, value),
-            Action::Cas(..) => true,
-            Action::Nothing | Action::Read(_) | Action::Mismatch(_) => false,
+            RegisterAction::Write(value) => self.may_be_observed(op, value),
+            RegisterAction::Cas(..) => true,
+            RegisterAction::Nothing | RegisterAction::Read(_) | RegisterAction::Mismatch(_) => {
+                false
+            }
         };
-        if is_choice && self.is_used(op) {
-            let (word, bit) = bit(self.plan.places[op as usize]);
-            self.blame_used(word, bit);
+        if is_choice && self.has_taken_effect(op) {
+            let (word, bit) = word_and_mask(self.plan.places[op as usize]);
+            self.add_applied_to_conflict_set(word, bit);
         }
-        is_choice && !self.is_used(op)
+        is_choice && !self.has_taken_effect(op)
     }
 
     /// Pushes the updates that could be linearized now on the candidate stack, best last. The
     /// operation `returning` is best, then the updates that make it possible. Ties go to the
     /// earliest completion.
-    pub(super) fn list_candidates(&mut self, returning: u32) {
-        let interlude = self.interlude();
-        let mut listed: Vec<Candidate> = Vec::new();
+    pub(super) fn push_candidates(&mut self, returning: u32) {
+        let isolated_write = self.isolated_write();
+        let mut listed: Vec<CandidateUpdate> = Vec::new();
         for word in 0..self.plan.widths.slots {
-            let possible = self.window.writes(word) | self.window.of(self.value, word).cas;
-            for slot in ones(possible, word) {
-                let op = self.window.owner(slot);
-                if !self.should_try(op, returning, interlude) {
+            let possible = self.window.pending_writes(word)
+                | self.window.pending_on_value(self.value, word).cas;
+            for slot in set_bit_indices(possible, word) {
+                let op = self.window.operation_in_slot(slot);
+                if !self.should_try_update(op, returning, isolated_write) {
                     continue;
                 }
-                if self.is_used(op) {
-                    self.blame_used(word, bit(slot).1);
+                if self.has_taken_effect(op) {
+                    self.add_applied_to_conflict_set(word, word_and_mask(slot).1);
                 } else {
                     self.add_candidate(op, returning, &mut listed);
                 }
@@ -86,10 +89,12 @@ impl Search<'_> {
         }
         for kind in 0..self.plan.kinds.len() as u32 {
             let first = self.plan.kinds[kind as usize].members[0];
-            if self.window.invoked(kind) > 0 && self.should_try(first, returning, interlude) {
-                match self.next_of_kind(kind) {
+            if self.window.invoked_in_group(kind) > 0
+                && self.should_try_update(first, returning, isolated_write)
+            {
+                match self.next_unused_indeterminate(kind) {
                     Some(op) => self.add_candidate(op, returning, &mut listed),
-                    None => self.blame_spent(kind),
+                    None => self.add_used_up_group_to_conflict_set(kind),
                 }
             }
         }
@@ -99,30 +104,31 @@ impl Search<'_> {
 
     /// Adds `op` to the candidates in `listed`. Of identical operations, only the one that returns
     /// first is kept.
-    fn add_candidate(&mut self, op: u32, returning: u32, listed: &mut Vec<Candidate>) {
+    fn add_candidate(&mut self, op: u32, returning: u32, listed: &mut Vec<CandidateUpdate>) {
         let action = self.plan.actions[op as usize];
         // A compare-and-set that may be skipped is not interchangeable with one that must take
         // effect, so the two are listed separately.
-        let is_optional =
-            matches!(action, Action::Cas(..)) && !self.plan.is_crashed(op) && self.is_free(op);
+        let is_optional = matches!(action, RegisterAction::Cas(..))
+            && !self.plan.is_indeterminate(op)
+            && self.may_return(op);
         let returning_action = self.plan.actions[returning as usize];
-        let candidate = Candidate {
+        let candidate = CandidateUpdate {
             is_other: op != returning,
             is_detour: action
-                .apply(self.value)
+                .apply_to_value(self.value)
                 .is_none_or(|value| !returning_action.is_possible_at(value)),
             ret: self.plan.returns[op as usize],
             op,
             is_optional,
         };
-        let same = |other: &&mut Candidate| {
+        let same = |other: &&mut CandidateUpdate| {
             other.is_optional == is_optional && self.plan.actions[other.op as usize] == action
         };
         let Some(other) = listed.iter_mut().find(same) else { return listed.push(candidate) };
         for op in [other.op, op] {
-            if !self.plan.is_crashed(op) && !is_optional {
-                let (word, bit) = bit(self.plan.places[op as usize]);
-                self.blame_waiting(word, bit);
+            if !self.plan.is_indeterminate(op) && !is_optional {
+                let (word, bit) = word_and_mask(self.plan.places[op as usize]);
+                self.add_unlinearized_to_conflict_set(word, bit);
             }
         }
         *other = candidate.min(*other);
@@ -130,12 +136,12 @@ impl Search<'_> {
 
     /// Returns `true` if the search must try linearizing `op` now: `op` is possible, and postponing
     /// it could lose a linearization.
-    fn should_try(&mut self, op: u32, returning: u32, interlude: Option<u32>) -> bool {
+    fn should_try_update(&mut self, op: u32, returning: u32, isolated_write: Option<u32>) -> bool {
         let action = self.plan.actions[op as usize];
         let returning_action = self.plan.actions[returning as usize];
-        let Some(value) = action.apply(self.value) else { return false };
-        let is_write = matches!(action, Action::Write(_));
-        if is_write && interlude.is_some_and(|interlude| interlude != op) {
+        let Some(value) = action.apply_to_value(self.value) else { return false };
+        let is_write = matches!(action, RegisterAction::Write(_));
+        if is_write && isolated_write.is_some_and(|isolated_write| isolated_write != op) {
             return false;
         }
         match action {
@@ -143,78 +149,87 @@ impl Search<'_> {
             // The operation that is about to return is tried anyway, so an identical one adds
             // nothing.
             _ if action == returning_action => false,
-            Action::Write(_) if value == self.value => self.is_absorber_wanted(),
-            Action::Cas(..) if !self.plan.is_crashed(op) => true,
-            _ => self.is_needed_now(value, returning_action),
+            RegisterAction::Write(_) if value == self.value => {
+                self.is_rewriting_current_value_useful()
+            }
+            RegisterAction::Cas(..) if !self.plan.is_indeterminate(op) => true,
+            _ => self.is_value_needed_now(value, returning_action),
         }
     }
 
     /// Returns one word of the bit set of operations that have not taken effect. Unassigned bits
     /// are set too.
-    fn unused(&self, word: usize) -> u64 {
+    fn unapplied_bits(&self, word: usize) -> u64 {
         !self.current[self.plan.widths.slots + word]
     }
 
     /// Returns one word of the bit set of operations that may not return yet, because they are not
     /// linearized. Unassigned bits are set too.
-    fn waiting(&self, word: usize) -> u64 {
+    fn unlinearized_bits(&self, word: usize) -> u64 {
         !self.current[word]
     }
 
     /// Among the identical indeterminate operations in group `kind`, returns the next one that has
     /// been invoked and has not taken effect.
-    fn next_of_kind(&self, kind: u32) -> Option<u32> {
+    fn next_unused_indeterminate(&self, kind: u32) -> Option<u32> {
         let spent = &self.current[2 * self.plan.widths.slots..];
-        let (invoked, kind) = (self.window.invoked(kind), &self.plan.kinds[kind as usize]);
+        let (invoked, kind) = (self.window.invoked_in_group(kind), &self.plan.kinds[kind as usize]);
         let spent = kind.counter.get(spent);
         (spent < invoked).then(|| kind.members[spent as usize])
     }
 
     /// Returns `true` if one of the groups `kinds` has an indeterminate operation that has been
     /// invoked and has not taken effect. Otherwise adds the used-up groups to the conflict set.
-    fn has_unspent(&mut self, kinds: &[u32]) -> bool {
-        let has_unspent = kinds.iter().any(|&kind| self.next_of_kind(kind).is_some());
+    fn has_unused_indeterminate(&mut self, kinds: &[u32]) -> bool {
+        let has_unused_indeterminate =
+            kinds.iter().any(|&kind| self.next_unused_indeterminate(kind).is_some());
         for &kind in kinds {
-            if !has_unspent && self.window.invoked(kind) > 0 {
-                self.blame_spent(kind);
+            if !has_unused_indeterminate && self.window.invoked_in_group(kind) > 0 {
+                self.add_used_up_group_to_conflict_set(kind);
             }
         }
-        has_unspent
+        has_unused_indeterminate
     }
 
     /// Finds a write that can safely be linearized before all other writes: a pending read returned
     /// its value, and no other operation could ever observe it.
-    fn interlude(&mut self) -> Option<u32> {
+    fn isolated_write(&mut self) -> Option<u32> {
         let mut first: Option<(u32, u32)> = None;
         for word in 0..self.plan.widths.slots {
-            for slot in ones(self.window.writes(word) & self.unused(word), word) {
-                let op = self.window.owner(slot);
-                let Some(value) = self.plan.actions[op as usize].produces() else { continue };
+            for slot in
+                set_bit_indices(self.window.pending_writes(word) & self.unapplied_bits(word), word)
+            {
+                let op = self.window.operation_in_slot(slot);
+                let Some(value) = self.plan.actions[op as usize].written_value() else { continue };
                 let this = (self.plan.returns[op as usize], op);
                 if value != self.value
                     && first.is_none_or(|first| this < first)
-                    && self.first_waiting_read(value).is_some()
+                    && self.first_unlinearized_read(value).is_some()
                     && !self.may_be_observed_later(op, value)
-                    && !self.has_cas_from(value)
+                    && !self.has_unapplied_cas_expecting(value)
                 {
                     first = Some(this);
                 }
             }
         }
         let (_, op) = first?;
-        if let Some(value) = self.plan.actions[op as usize].produces()
-            && let Some(read) = self.first_waiting_read(value)
+        if let Some(value) = self.plan.actions[op as usize].written_value()
+            && let Some(read) = self.first_unlinearized_read(value)
         {
-            let (word, bit) = bit(read);
-            self.blame_waiting(word, bit);
+            let (word, bit) = word_and_mask(read);
+            self.add_unlinearized_to_conflict_set(word, bit);
         }
         Some(op)
     }
 
     /// Returns the bit index of a pending read that returned `value` and is not linearized yet.
-    fn first_waiting_read(&self, value: u32) -> Option<u32> {
-        let mut slots = (0..self.plan.widths.slots)
-            .flat_map(|word| ones(self.window.of(value, word).reads & self.waiting(word), word));
+    fn first_unlinearized_read(&self, value: u32) -> Option<u32> {
+        let mut slots = (0..self.plan.widths.slots).flat_map(|word| {
+            set_bit_indices(
+                self.window.pending_on_value(value, word).reads & self.unlinearized_bits(word),
+                word,
+            )
+        });
         slots.next()
     }
 
@@ -222,64 +237,67 @@ impl Search<'_> {
     /// pending operation or by one invoked before the write is definitely overwritten.
     fn may_be_observed(&mut self, op: u32, value: u32) -> bool {
         let is_awaited = |word| {
-            let observers = self.window.of(value, word).reads | self.window.mismatches(word);
-            observers & self.waiting(word) != 0
+            let observers = self.window.pending_on_value(value, word).reads
+                | self.window.pending_failed_cas(word);
+            observers & self.unlinearized_bits(word) != 0
         };
         self.may_be_observed_later(op, value)
             || (0..self.plan.widths.slots).any(is_awaited)
-            || self.has_cas_from(value)
+            || self.has_unapplied_cas_expecting(value)
     }
 
     /// Returns `true` if an operation that has not been invoked yet could observe the write `op`.
     fn may_be_observed_later(&self, op: u32, value: u32) -> bool {
-        let first = self.window.ahead(value).observer.min(self.window.next_mismatch());
+        let first = self.window.next_uses_of(value).observer.min(self.window.next_mismatch());
         first < self.plan.overwritten[op as usize]
     }
 
     /// Returns `true` if it is useful to write the register's current value again. That lets
     /// another pending write be overwritten unobserved, while a pending compare-and-set that
     /// expects the current value can still succeed afterwards.
-    fn is_absorber_wanted(&mut self) -> bool {
-        let waits = |word| self.window.writes(word) & self.waiting(word) != 0;
-        (0..self.plan.widths.slots).any(waits) && self.has_cas_from(self.value)
+    fn is_rewriting_current_value_useful(&mut self) -> bool {
+        let waits = |word| self.window.pending_writes(word) & self.unlinearized_bits(word) != 0;
+        (0..self.plan.widths.slots).any(waits) && self.has_unapplied_cas_expecting(self.value)
     }
 
     /// Returns `true` if a pending compare-and-set expects `value` and has not taken effect.
     /// Otherwise adds those that have taken effect to the conflict set.
-    fn has_cas_from(&mut self, value: u32) -> bool {
-        let is_unused = |word| self.window.of(value, word).cas & self.unused(word) != 0;
+    fn has_unapplied_cas_expecting(&mut self, value: u32) -> bool {
+        let is_unused =
+            |word| self.window.pending_on_value(value, word).cas & self.unapplied_bits(word) != 0;
         if (0..self.plan.widths.slots).any(is_unused) {
             return true;
         }
         let plan = self.plan;
-        let has_crashed = self.has_unspent(&plan.crashed_cas[value as usize]);
-        if !has_crashed {
-            self.blame_all_cas_from(value);
+        let has_indeterminate =
+            self.has_unused_indeterminate(&plan.indeterminate_cas[value as usize]);
+        if !has_indeterminate {
+            self.add_applied_cas_to_conflict_set(value);
         }
-        has_crashed
+        has_indeterminate
     }
 
-    fn blame_all_cas_from(&mut self, value: u32) {
+    fn add_applied_cas_to_conflict_set(&mut self, value: u32) {
         for word in 0..self.plan.widths.slots {
-            self.blame_used(word, self.window.of(value, word).cas);
+            self.add_applied_to_conflict_set(word, self.window.pending_on_value(value, word).cas);
         }
     }
 
     /// Returns `true` if a pending operation needs the register to hold `value`, or a value that
     /// indeterminate compare-and-sets can derive from it. Otherwise adds the constraints that
     /// prevent this to the conflict set.
-    fn is_needed_now(&mut self, value: u32, returning_action: Action) -> bool {
+    fn is_value_needed_now(&mut self, value: u32, returning_action: RegisterAction) -> bool {
         let plan = self.plan;
         let mut reachable = vec![value];
         let mut next = 0;
         while let Some(&value) = reachable.get(next) {
-            if self.is_awaited(value, returning_action) {
+            if self.is_value_wanted_by_pending_op(value, returning_action) {
                 return true;
             }
             next += 1;
-            for &kind in &plan.crashed_cas[value as usize] {
-                let value = plan.kinds[kind as usize].action.produces();
-                if self.has_unspent(&[kind]) {
+            for &kind in &plan.indeterminate_cas[value as usize] {
+                let value = plan.kinds[kind as usize].action.written_value();
+                if self.has_unused_indeterminate(&[kind]) {
                     reachable.extend(value.filter(|value| !reachable.contains(value)));
                 }
             }
@@ -289,25 +307,29 @@ impl Search<'_> {
 
     /// Returns `true` if a pending operation needs the register to hold `value` in order to be
     /// linearized. `returning_action` is the operation that is about to return.
-    fn is_awaited(&mut self, value: u32, returning_action: Action) -> bool {
+    fn is_value_wanted_by_pending_op(
+        &mut self,
+        value: u32,
+        returning_action: RegisterAction,
+    ) -> bool {
         if value == self.value {
             // The register already holds `value`. Writing it again helps only to overwrite another
             // pending write before anything observes that write.
-            return self.is_absorber_wanted();
+            return self.is_rewriting_current_value_useful();
         }
         let is_wanted_by_returning = match returning_action {
-            Action::Read(wanted) | Action::Cas(wanted, _) => wanted == value,
-            Action::Mismatch(other) => other != value,
-            Action::Nothing | Action::Write(_) => false,
+            RegisterAction::Read(wanted) | RegisterAction::Cas(wanted, _) => wanted == value,
+            RegisterAction::Mismatch(other) => other != value,
+            RegisterAction::Nothing | RegisterAction::Write(_) => false,
         };
         let is_awaited = is_wanted_by_returning
             || (0..self.plan.widths.slots).any(|word| {
-                let Pending { reads, cas, .. } = self.window.of(value, word);
-                let observers = reads | self.window.mismatches(word);
-                observers & self.waiting(word) | cas & self.unused(word) != 0
+                let PendingOnValue { reads, cas, .. } = self.window.pending_on_value(value, word);
+                let observers = reads | self.window.pending_failed_cas(word);
+                observers & self.unlinearized_bits(word) | cas & self.unapplied_bits(word) != 0
             });
         if !is_awaited {
-            self.blame_all_cas_from(value);
+            self.add_applied_cas_to_conflict_set(value);
         }
         is_awaited
     }
@@ -315,9 +337,9 @@ impl Search<'_> {
     /// Returns `true` unless an operation needs the register to hold `value`, and nothing can write
     /// that value in time. In that case the search is at a dead end, and that operation's
     /// completion is recorded in `failing_return`.
-    pub(super) fn is_still_obtainable(&mut self, value: Option<u32>) -> bool {
+    pub(super) fn can_still_provide_value(&mut self, value: Option<u32>) -> bool {
         let starved = match value {
-            Some(value) if value != self.value => self.starved(value),
+            Some(value) if value != self.value => self.find_unsatisfiable_operation(value),
             _ => None,
         };
         self.failing_return = self.failing_return.max(starved.unwrap_or(0));
@@ -327,35 +349,42 @@ impl Search<'_> {
     /// Finds an operation that needs the register to hold `value`, although no pending or future
     /// update writes that value in time. Returns the history position of its completion. The
     /// register must not currently hold `value`.
-    fn starved(&mut self, value: u32) -> Option<u32> {
+    fn find_unsatisfiable_operation(&mut self, value: u32) -> Option<u32> {
         let plan = self.plan;
         let slots = 0..plan.widths.slots;
-        let is_unused = |word| self.window.of(value, word).sources & self.unused(word) != 0;
+        let is_unused = |word| {
+            self.window.pending_on_value(value, word).sources & self.unapplied_bits(word) != 0
+        };
         if slots.clone().any(is_unused) {
             return None;
         }
-        let ahead = self.window.ahead(value);
+        let ahead = self.window.next_uses_of(value);
         let limit = ahead.source.min(self.horizon);
         let mut starved = ahead.need;
         if starved >= limit {
             let waiting = slots.clone().flat_map(|word| {
-                let Pending { reads, cas, .. } = self.window.of(value, word);
-                ones((reads | cas) & self.waiting(word), word)
+                let PendingOnValue { reads, cas, .. } = self.window.pending_on_value(value, word);
+                set_bit_indices((reads | cas) & self.unlinearized_bits(word), word)
             });
-            let returns =
-                waiting.map(|slot| (plan.returns[self.window.owner(slot) as usize], slot));
+            let returns = waiting
+                .map(|slot| (plan.returns[self.window.operation_in_slot(slot) as usize], slot));
             let (first, slot) = returns.min()?;
-            if first >= limit || self.has_unspent(&plan.crashed_sources[value as usize]) {
+            if first >= limit
+                || self.has_unused_indeterminate(&plan.indeterminate_writers[value as usize])
+            {
                 return None;
             }
-            let (word, bit) = bit(slot);
-            self.blame_waiting(word, bit);
+            let (word, bit) = word_and_mask(slot);
+            self.add_unlinearized_to_conflict_set(word, bit);
             starved = first;
-        } else if self.has_unspent(&plan.crashed_sources[value as usize]) {
+        } else if self.has_unused_indeterminate(&plan.indeterminate_writers[value as usize]) {
             return None;
         }
         for word in slots {
-            self.blame_used(word, self.window.of(value, word).sources);
+            self.add_applied_to_conflict_set(
+                word,
+                self.window.pending_on_value(value, word).sources,
+            );
         }
         Some(starved)
     }

@@ -37,7 +37,7 @@ pub(crate) fn decide(
         // The process that must hold the lock at the current event, in every linearization.
         let mut holder = *problem.start;
         for event in timeline(calls) {
-            meter.tick()?;
+            meter.poll_deadline()?;
             let index = event.call();
             match (calls[index as usize].operation, event.is_return()) {
                 (Acquire(_), false) => {}

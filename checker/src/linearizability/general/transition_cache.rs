@@ -6,19 +6,19 @@ use std::fmt::Debug;
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::metadata::Metadata;
+use super::metadata::OperationMetadata;
 use crate::linearizability::Problem;
-use crate::linearizability::budget::{Meter, Resource};
+use crate::linearizability::budget::{BudgetMeter, Resource};
 use crate::model::Specification;
 
-const IMPOSSIBLE: u32 = u32::MAX;
+const IMPOSSIBLE_TRANSITION: u32 = u32::MAX;
 
 /// Initial capacity of the state and transition tables. Without it, a short search spends much of
 /// its time resizing them.
 const INITIAL_CAPACITY: usize = 28;
 
 /// ID of the starting state.
-pub(super) const START: u32 = 0;
+pub(super) const START_STATE: u32 = 0;
 
 /// A specification whose states and operations are integer IDs.
 pub(super) trait InternedModel: Debug {
@@ -29,9 +29,9 @@ pub(super) trait InternedModel: Debug {
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
     /// Returns `true` if the operation is impossible in `state` and in every state reachable from
     /// it. See [`Specification::is_past`].
-    fn is_past(&self, state: u32, class: u32) -> bool;
+    fn is_dead_end(&self, state: u32, class: u32) -> bool;
     /// Returns how much of `state` no operation can observe. See [`Specification::lost`].
-    fn lost(&self, state: u32) -> usize;
+    fn unobservable_amount(&self, state: u32) -> usize;
     /// Returns the memory use of `state` in bytes. See [`Specification::size`].
     fn size(&self, state: u32) -> usize;
     /// Returns `true` if the operation replaces the whole state. See [`Specification::overwrites`].
@@ -45,18 +45,18 @@ pub(super) trait InternedModel: Debug {
 
 /// A specification with a table of the states seen so far, indexed by ID.
 #[derive(Debug)]
-pub(super) struct States<'a, S: Specification> {
+pub(super) struct InternedStates<'a, S: Specification> {
     specification: &'a S,
     /// The distinct operations, indexed by their ID.
     operations: &'a [&'a S::Operation],
     states: IndexSet<S::State, FxBuildHasher>,
 }
 
-impl<'a, S: Specification> States<'a, S> {
+impl<'a, S: Specification> InternedStates<'a, S> {
     pub(super) fn new(problem: &Problem<'a, S>, operations: &'a [&'a S::Operation]) -> Self {
         let mut states = IndexSet::with_capacity_and_hasher(INITIAL_CAPACITY, FxBuildHasher);
         states.insert(problem.start.clone());
-        States { specification: problem.specification, operations, states }
+        InternedStates { specification: problem.specification, operations, states }
     }
 
     /// Returns the state with the ID `number`.
@@ -65,7 +65,7 @@ impl<'a, S: Specification> States<'a, S> {
     }
 }
 
-impl<S: Specification> InternedModel for States<'_, S> {
+impl<S: Specification> InternedModel for InternedStates<'_, S> {
     fn reset(&mut self) {
         self.states.truncate(1);
         self.states.shrink_to(INITIAL_CAPACITY);
@@ -77,11 +77,11 @@ impl<S: Specification> InternedModel for States<'_, S> {
         Some(self.states.insert_full(next).0 as u32)
     }
 
-    fn is_past(&self, state: u32, class: u32) -> bool {
+    fn is_dead_end(&self, state: u32, class: u32) -> bool {
         self.specification.is_past(&self.states[state as usize], self.operations[class as usize])
     }
 
-    fn lost(&self, state: u32) -> usize {
+    fn unobservable_amount(&self, state: u32) -> usize {
         self.specification.lost(&self.states[state as usize])
     }
 
@@ -101,7 +101,7 @@ impl<S: Specification> InternedModel for States<'_, S> {
 /// A cache of state transitions.
 #[derive(Debug)]
 pub(super) struct TransitionCache<'a> {
-    metadata: &'a Metadata,
+    metadata: &'a OperationMetadata,
     states: &'a mut dyn InternedModel,
     /// Number of interned states.
     count: u32,
@@ -110,10 +110,10 @@ pub(super) struct TransitionCache<'a> {
 
 impl<'a> TransitionCache<'a> {
     /// Resets `states`, and creates an empty cache.
-    pub(super) fn new(metadata: &'a Metadata, states: &'a mut dyn InternedModel) -> Self {
+    pub(super) fn new(metadata: &'a OperationMetadata, states: &'a mut dyn InternedModel) -> Self {
         states.reset();
         let cache = FxHashMap::with_capacity_and_hasher(INITIAL_CAPACITY, FxBuildHasher);
-        TransitionCache { metadata, states, count: START + 1, cache }
+        TransitionCache { metadata, states, count: START_STATE + 1, cache }
     }
 
     /// Returns the state after `op`, or `None` if `op` is impossible in `state`.
@@ -121,14 +121,14 @@ impl<'a> TransitionCache<'a> {
         &mut self,
         state: u32,
         op: u32,
-        meter: &mut Meter<'_>,
+        meter: &mut BudgetMeter<'_>,
     ) -> Result<Option<u32>, Resource> {
         let class = self.metadata.class(op);
         let next = match self.cache.get(&(state, class)) {
             Some(&next) => next,
             None => {
-                let next = self.states.step(state, class).unwrap_or(IMPOSSIBLE);
-                if next != IMPOSSIBLE && next >= self.count {
+                let next = self.states.step(state, class).unwrap_or(IMPOSSIBLE_TRANSITION);
+                if next != IMPOSSIBLE_TRANSITION && next >= self.count {
                     // Reserve memory for the new state, its hash and its index.
                     meter.reserve(self.states.size(next) + 2 * size_of::<usize>())?;
                     self.count = next + 1;
@@ -140,17 +140,17 @@ impl<'a> TransitionCache<'a> {
                 next
             }
         };
-        Ok((next != IMPOSSIBLE).then_some(next))
+        Ok((next != IMPOSSIBLE_TRANSITION).then_some(next))
     }
 
     /// Returns `true` if `op` is impossible in `state` and in every state reachable from it.
-    pub(super) fn is_past(&self, state: u32, op: u32) -> bool {
-        self.states.is_past(state, self.metadata.class(op))
+    pub(super) fn is_dead_end(&self, state: u32, op: u32) -> bool {
+        self.states.is_dead_end(state, self.metadata.class(op))
     }
 
     /// Returns the amount of data in `state` that no operation can observe, which the search uses
     /// to sort its candidates.
-    pub(super) fn lost(&self, state: u32) -> usize {
-        self.states.lost(state)
+    pub(super) fn unobservable_amount(&self, state: u32) -> usize {
+        self.states.unobservable_amount(state)
     }
 }
