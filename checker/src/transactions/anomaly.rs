@@ -27,7 +27,7 @@ pub enum Anomaly {
     DirtyWrite,
     /// G1a: a read returned a value written by an aborted transaction.
     AbortedRead,
-    /// A committed version follows an aborted one.
+    /// A committed write builds on the write of an aborted transaction.
     DirtyUpdate,
     /// G1b: a read returned a value that its writer later overwrote in the same transaction.
     IntermediateRead,
@@ -57,7 +57,7 @@ pub enum Anomaly {
     LostUpdate,
     /// Each of two transactions overwrote a value that the other had read.
     WriteSkew,
-    /// G2-item: any other cycle with anti-dependency edges.
+    /// G2-item: any other dependency cycle with anti-dependency (read-write) edges.
     G2Item,
 }
 
@@ -116,9 +116,9 @@ impl Anomaly {
         }
     }
 
-    /// Returns the weakest isolation level that forbids this anomaly, for anomalies found without a
-    /// cycle.
-    pub(super) fn weakest_violated(self) -> Isolation {
+    /// Returns the weakest isolation level that forbids this anomaly. Valid only for anomalies that
+    /// are detected without a dependency cycle.
+    pub(super) fn weakest_violated_level(self) -> Isolation {
         match self {
             Anomaly::ThinAirRead
             | Anomaly::Internal

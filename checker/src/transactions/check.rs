@@ -1,15 +1,16 @@
-//! Checks all isolation levels, from the strongest down, until one holds with real-time order.
+//! Checks a history against every isolation level, from the strongest down. Once a level holds with
+//! real-time order, all weaker levels are implied and need no check.
 
 use std::cell::OnceCell;
 
-use super::facts::{Facts, Flaw};
-use super::graph::sort;
-use super::links::{DependencyGraph, EdgeReason};
-use super::search::{Outcome, Stop, search};
-use super::table::Table;
+use super::dependency_graph::{DependencyGraph, EdgeReason};
+use super::graph_algorithms::topological_sort;
+use super::indexed_history::{IndexedHistory, NonCycleAnomaly};
+use super::jagged_array::JaggedArray;
+use super::order_search::{SearchOutcome, StopReason, search_for_order};
 use super::{
     Anomaly, Answer, History, Isolation, Level, Limit, Options, Order, Report, Violation, Witness,
-    weak,
+    weak_isolation,
 };
 use crate::linearizability::{Budget, Resource};
 
@@ -18,10 +19,11 @@ pub fn check(history: &History, options: &Options) -> Report {
     check_within(history, options, &Level::all().collect::<Vec<_>>(), &Budget::unlimited()).report
 }
 
-/// A report, and the levels that the deadline left undecided.
+/// The report on all isolation levels, plus a list of the levels that ran out of time.
 #[derive(Debug)]
 pub(crate) struct Decided {
-    /// The results. Levels in `late` appear as [`Limit::NotAsked`].
+    /// The result for each level. The levels listed in `late` appear here as [`Limit::NotAsked`],
+    /// because [`Limit`] has no variant for a deadline.
     pub(crate) report: Report,
     pub(crate) late: Vec<(Level, Resource)>,
 }
@@ -38,86 +40,97 @@ impl Decided {
     }
 }
 
-/// Like [`check`], but stops searching at the deadline of `budget`. Passes that are linear in the history still run
-/// after it. Once the `required` levels are decided, the others get a quarter of the time limit.
+/// Like [`check`], but stops searching at the deadline of `budget`. Checks that take linear time
+/// still run after the deadline. Levels that cannot affect the `required` ones get only a quarter
+/// of the time limit.
 pub(crate) fn check_within(
     history: &History,
     options: &Options,
     required: &[Level],
     budget: &Budget,
 ) -> Decided {
-    let mut facts = Facts::new(history, false);
-    let flaws = std::mem::take(&mut facts.flaws);
+    let mut indexed = IndexedHistory::new(history, false);
+    let anomalies = std::mem::take(&mut indexed.anomalies);
     let dirty = OnceCell::new();
-    let mut check = Check { history, options, facts, dirty, flaws, results: Vec::new() };
-    check.decide_all(required, budget);
-    check.report(&budget.extended())
+    let mut check =
+        LevelChecker { history, options, indexed, dirty, anomalies, results: Vec::new() };
+    check.decide_all_levels(required, budget);
+    check.into_report(&budget.extended())
 }
 
-/// Scales the work that each level may do after the deadline, to cover vector clocks for a few dozen sessions.
-pub(super) const PASSES: usize = 2;
+/// After the deadline, the check of each level may still do work proportional to the size of the
+/// history. This factor makes that allowance large enough to compute vector clocks for a few dozen
+/// sessions.
+pub(super) const GRACE_WORK_FACTOR: usize = 2;
 
-/// The result for one level.
+/// The result of checking one isolation level.
 #[derive(Debug)]
 enum LevelResult {
     /// The level holds. Contains a witness order, or `None` if a stronger level implies it.
     Holds(Option<Vec<u32>>),
-    Flawed(Flaw),
-    /// These edges, together with the known dependencies, form a cycle.
+    NonCycleAnomaly(NonCycleAnomaly),
+    /// The level is violated: these inferred edges form a cycle with the known dependencies.
     Cycle(Vec<(u32, u32, EdgeReason)>),
     /// The level is violated because a weaker level is.
     Implied,
-    Unknown(Stop),
+    Unknown(StopReason),
 }
 
 impl LevelResult {
     fn is_violated(&self) -> bool {
-        matches!(self, LevelResult::Flawed(_) | LevelResult::Cycle(_) | LevelResult::Implied)
+        matches!(
+            self,
+            LevelResult::NonCycleAnomaly(_) | LevelResult::Cycle(_) | LevelResult::Implied
+        )
     }
 }
 
-struct Check<'a> {
+struct LevelChecker<'a> {
     history: &'a History,
     options: &'a Options,
-    facts: Facts<'a>,
-    /// The facts for read uncommitted, where reads may observe uncommitted writes and so prove
-    /// nothing.
-    dirty: OnceCell<Facts<'a>>,
-    flaws: Vec<Flaw>,
+    indexed: IndexedHistory<'a>,
+    /// The history as indexed for read uncommitted. That level allows dirty reads, so this index
+    /// ignores what the reads imply about dependencies.
+    dirty: OnceCell<IndexedHistory<'a>>,
+    anomalies: Vec<NonCycleAnomaly>,
     results: Vec<(Level, LevelResult)>,
 }
 
-impl Check<'_> {
-    fn decide_all(&mut self, required: &[Level], budget: &Budget) {
+impl LevelChecker<'_> {
+    fn decide_all_levels(&mut self, required: &[Level], budget: &Budget) {
         let mut pending = required.to_vec();
         let mut optional = None;
-        // The strongest order for which a stronger isolation level is already known to hold.
+        // The strongest ordering guarantee (none, session or real time) with which a stronger
+        // isolation level is already known to hold.
         let mut best = None;
         let mut read_atomic = [const { None }; Order::ALL.len()];
         for isolation in Isolation::ALL.into_iter().rev() {
             for order in Order::ALL.into_iter().rev() {
                 let level = Level::new(isolation, order);
                 if isolation > self.options.up_to {
-                    self.results.push((level, LevelResult::Unknown(Stop::Limit(Limit::NotAsked))));
+                    self.results
+                        .push((level, LevelResult::Unknown(StopReason::Limit(Limit::NotAsked))));
                     continue;
                 }
                 let is_implied = best.is_some_and(|best| order <= best);
-                // Only the required levels, and those that could refute them, get the full time
-                // limit.
+                // A level gets the full time limit only if it is required, or if its violation
+                // would also violate a required level.
                 let budget = match pending.iter().any(|required| required.implies(level)) {
                     true => budget,
                     false => &*optional.get_or_insert_with(|| budget.quarter()),
                 };
                 let result = match is_implied {
                     true => LevelResult::Holds(None),
-                    false => self.decide_after_read_atomic(level, &mut read_atomic, budget),
+                    false => self.decide_with_read_atomic_shortcut(level, &mut read_atomic, budget),
                 };
                 match result {
                     LevelResult::Holds(_) => {
                         best = best.max(Some(order));
                         pending.retain(|required| !level.implies(*required));
                     }
-                    LevelResult::Flawed(_) | LevelResult::Cycle(_) | LevelResult::Implied => {
+                    LevelResult::NonCycleAnomaly(_)
+                    | LevelResult::Cycle(_)
+                    | LevelResult::Implied => {
                         pending.retain(|required| !required.implies(level));
                     }
                     LevelResult::Unknown(_) => {}
@@ -128,44 +141,49 @@ impl Check<'_> {
         self.results.sort_by_key(|(level, _)| *level);
     }
 
-    /// Decides `level`. Once some level is violated, read atomic is decided first: that takes
-    /// linear time, and a violation makes the searches unnecessary. `early` caches that result for
-    /// each order.
-    fn decide_after_read_atomic(
+    /// Decides `level`, with a shortcut for histories that already violate some level: read atomic
+    /// is checked first, in linear time, because its violation implies that of all stronger levels.
+    /// `read_atomic_results` caches the read atomic result for each ordering guarantee.
+    fn decide_with_read_atomic_shortcut(
         &self,
         level: Level,
-        early: &mut [Option<LevelResult>],
+        read_atomic_results: &mut [Option<LevelResult>],
         budget: &Budget,
     ) -> LevelResult {
         let read_atomic = Level::new(Isolation::ReadAtomic, level.order);
-        let early = &mut early[level.order as usize];
+        let read_atomic_results = &mut read_atomic_results[level.order as usize];
         if level == read_atomic
-            && let Some(result) =
-                early.take().filter(|result| !matches!(result, LevelResult::Unknown(_)))
+            && let Some(result) = read_atomic_results
+                .take()
+                .filter(|result| !matches!(result, LevelResult::Unknown(_)))
         {
             return result;
         }
         if level.isolation > Isolation::ReadAtomic
             && self.results.iter().any(|(_, result)| result.is_violated())
-            && early.get_or_insert_with(|| self.decide(read_atomic, budget)).is_violated()
+            && read_atomic_results
+                .get_or_insert_with(|| self.decide_level(read_atomic, budget))
+                .is_violated()
         {
             return LevelResult::Implied;
         }
-        self.decide(level, budget)
+        self.decide_level(level, budget)
     }
 
-    fn facts(&self, level: Level) -> &Facts<'_> {
+    fn index_for(&self, level: Level) -> &IndexedHistory<'_> {
         match level.isolation {
-            Isolation::ReadUncommitted => self.dirty.get_or_init(|| Facts::new(self.history, true)),
-            _ => &self.facts,
+            Isolation::ReadUncommitted => {
+                self.dirty.get_or_init(|| IndexedHistory::new(self.history, true))
+            }
+            _ => &self.indexed,
         }
     }
 
-    fn decide(&self, level: Level, budget: &Budget) -> LevelResult {
+    fn decide_level(&self, level: Level, budget: &Budget) -> LevelResult {
         if level.order == Order::RealTime && !self.history.has_real_time {
-            return LevelResult::Unknown(Stop::Limit(Limit::NoTimes));
+            return LevelResult::Unknown(StopReason::Limit(Limit::NoTimes));
         }
-        // Repeatable read has the same graph as serializability.
+        // Repeatable read has the same dependency graph as serializability, so reuse that cycle.
         if level.isolation == Isolation::RepeatableRead
             && let Some((_, LevelResult::Cycle(derived))) = self
                 .results
@@ -174,72 +192,98 @@ impl Check<'_> {
         {
             return LevelResult::Cycle(derived.clone());
         }
-        let facts = self.facts(level);
+        let indexed = self.index_for(level);
         // At read uncommitted, only interleaving among committed writes counts as a dirty write.
         let is_dirty = level.isolation == Isolation::ReadUncommitted;
-        let applies = |flaw: &&Flaw| !is_dirty || flaw.kind != Anomaly::DirtyWrite;
-        let mut flaws = self.flaws.iter().filter(applies).chain(&facts.flaws);
-        if let Some(flaw) = flaws.find(|flaw| flaw.kind.weakest_violated() <= level.isolation) {
-            return LevelResult::Flawed(*flaw);
+        let applies = |anomaly: &&NonCycleAnomaly| !is_dirty || anomaly.kind != Anomaly::DirtyWrite;
+        let mut anomalies = self.anomalies.iter().filter(applies).chain(&indexed.anomalies);
+        if let Some(anomaly) =
+            anomalies.find(|anomaly| anomaly.kind.weakest_violated_level() <= level.isolation)
+        {
+            return LevelResult::NonCycleAnomaly(*anomaly);
         }
-        let mut links = DependencyGraph::new(facts, level, false);
-        if links.lost_update.is_some() {
+        let mut dependencies = DependencyGraph::new(indexed, level, false);
+        if dependencies.lost_update.is_some() {
             return LevelResult::Cycle(Vec::new());
         }
-        let budget = &budget.for_object(PASSES * facts.size());
+        let budget = &budget.for_object(GRACE_WORK_FACTOR * indexed.total_size());
         let outcome = if level.isolation > Isolation::Causal {
-            search(facts, &links, self.options, budget)
+            search_for_order(indexed, &dependencies, self.options, budget)
         } else {
-            match weak::infer(facts, &mut links, self.options, budget) {
-                Ok(Some(order)) => Outcome::Holds(order),
+            match weak_isolation::infer_edges(indexed, &mut dependencies, self.options, budget) {
+                Ok(Some(order)) => SearchOutcome::Holds(order),
                 Ok(None) => {
-                    let out = Table::new(links.nodes as usize, links.edges.iter().copied());
-                    let sorted = sort(&out, links.nodes);
-                    let is_acyclic = sorted.len() == links.nodes as usize;
-                    if is_acyclic { Outcome::Holds(sorted) } else { Outcome::Fails(Vec::new()) }
+                    let out = JaggedArray::new(
+                        dependencies.nodes as usize,
+                        dependencies.edges.iter().copied(),
+                    );
+                    let sorted = topological_sort(&out, dependencies.nodes);
+                    let is_acyclic = sorted.len() == dependencies.nodes as usize;
+                    if is_acyclic {
+                        SearchOutcome::Holds(sorted)
+                    } else {
+                        SearchOutcome::Violated(Vec::new())
+                    }
                 }
-                Err(limit) => Outcome::Unknown(limit),
+                Err(limit) => SearchOutcome::Unknown(limit),
             }
         };
         match outcome {
-            Outcome::Holds(events) => {
-                let txn = |node: u32| links.layout.txn(node).map(|node| facts.txns[node as usize]);
+            SearchOutcome::Holds(events) => {
+                let txn = |node: u32| {
+                    dependencies.layout.txn_of(node).map(|node| indexed.txns[node as usize])
+                };
                 LevelResult::Holds(Some(events.into_iter().filter_map(txn).collect()))
             }
-            Outcome::Fails(derived) => LevelResult::Cycle(derived),
-            Outcome::Unknown(limit) => LevelResult::Unknown(limit),
+            SearchOutcome::Violated(derived) => LevelResult::Cycle(derived),
+            SearchOutcome::Unknown(limit) => LevelResult::Unknown(limit),
         }
     }
 
-    fn explain(&self, level: Level, result: &LevelResult, budget: &Budget) -> Option<Violation> {
+    fn explain_violation(
+        &self,
+        level: Level,
+        result: &LevelResult,
+        budget: &Budget,
+    ) -> Option<Violation> {
         match result {
-            LevelResult::Flawed(flaw) => {
-                Some(Violation::from_flaw(self.history, flaw, level.order))
+            LevelResult::NonCycleAnomaly(anomaly) => {
+                Some(Violation::from_non_cycle_anomaly(self.history, anomaly, level.order))
             }
             LevelResult::Cycle(derived) => {
-                let facts = self.facts(level);
-                let mut links = DependencyGraph::new(facts, level, true);
+                let indexed = self.index_for(level);
+                let mut dependencies = DependencyGraph::new(indexed, level, true);
                 for (from, to, why) in derived {
-                    links.push(*from, *to, *why);
+                    dependencies.push(*from, *to, *why);
                 }
-                // This inference already finished within the limits once. Repeat it without limits,
-                // so that its result is not lost.
+                // Infer the edges again, this time with their reasons. The first run finished
+                // within the limits, so this run has none: hitting one would lose the violation.
                 let options = Options { memory: usize::MAX, ..*self.options };
-                weak::infer(facts, &mut links, &options, &Budget::unlimited()).ok()?;
-                Some(Violation::from_cycle(facts, &links, &budget.for_object(facts.size())))
+                weak_isolation::infer_edges(
+                    indexed,
+                    &mut dependencies,
+                    &options,
+                    &Budget::unlimited(),
+                )
+                .ok()?;
+                Some(Violation::from_cycle(
+                    indexed,
+                    &dependencies,
+                    &budget.for_object(indexed.total_size()),
+                ))
             }
             LevelResult::Holds(_) | LevelResult::Implied | LevelResult::Unknown(_) => None,
         }
     }
 
-    fn report(mut self, budget: &Budget) -> Decided {
+    fn into_report(mut self, budget: &Budget) -> Decided {
         let violated = || self.results.iter().filter(|(_, result)| result.is_violated());
         let is_weakest =
             |level: Level| !violated().any(|(other, _)| *other != level && level.implies(*other));
         let mut weakest = Vec::new();
         let mut violations = Vec::new();
         for (level, result) in violated().filter(|(level, _)| is_weakest(*level)) {
-            if let Some(violation) = self.explain(*level, result, budget) {
+            if let Some(violation) = self.explain_violation(*level, result, budget) {
                 weakest.push(*level);
                 violations.push(violation);
             }
@@ -249,8 +293,8 @@ impl Check<'_> {
             match weakest.iter().position(|violated| level.implies(*violated)) {
                 Some(violation) => Answer::Violation(violation),
                 None => match result {
-                    LevelResult::Unknown(Stop::Limit(limit)) => Answer::Unknown(*limit),
-                    LevelResult::Unknown(Stop::Budget(_)) => Answer::Unknown(Limit::NotAsked),
+                    LevelResult::Unknown(StopReason::Limit(limit)) => Answer::Unknown(*limit),
+                    LevelResult::Unknown(StopReason::Budget(_)) => Answer::Unknown(Limit::NotAsked),
                     LevelResult::Holds(_) if self.history.is_ambiguous => {
                         Answer::Unknown(Limit::Ambiguous)
                     }
@@ -262,7 +306,9 @@ impl Check<'_> {
             self.results.iter().map(|(level, result)| (*level, answer(*level, result))).collect();
         let mut report = Report { answers, violations, witnesses: Vec::new() };
         let late = self.results.iter().filter_map(|(level, result)| match result {
-            LevelResult::Unknown(Stop::Budget(resource)) if report.violation(*level).is_none() => {
+            LevelResult::Unknown(StopReason::Budget(resource))
+                if report.violation(*level).is_none() =>
+            {
                 Some((*level, *resource))
             }
             _ => None,

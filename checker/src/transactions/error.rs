@@ -13,12 +13,13 @@ pub enum TransactionsError {
     Refused {
         /// The file name, as given by the caller.
         file: String,
-        /// The problem. It is included in this error's message, so it is not also its `source`.
+        /// The reason why the history is invalid. This error's message already includes it, so it
+        /// is not marked as the error's `source`.
         refusal: InvalidHistory,
     },
 }
 
-/// The reason why operations cannot be checked as transactions.
+/// The reason why a history cannot be checked as a history of transactions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidHistory {
@@ -36,7 +37,7 @@ pub enum InvalidHistory {
         /// The value of the operation.
         value: Value,
     },
-    /// A completion does not repeat the operations of its invocation.
+    /// A transaction's completion lists different reads and writes than its invocation.
     #[error(
         "line {line}: the operations of the completion differ from those of the invocation on line \
          {since}; it must repeat all of them, with the values that were read filled in"
@@ -57,9 +58,9 @@ pub enum InvalidHistory {
         line: u32,
         /// The line of the earlier transaction.
         since: u32,
-        /// The key.
+        /// The key that was written.
         key: Value,
-        /// The value.
+        /// The value that was written twice.
         value: Value,
     },
     /// A read uses an unsupported predicate.
@@ -71,7 +72,8 @@ pub enum InvalidHistory {
         /// The line of the transaction.
         line: u32,
     },
-    /// A line that is not in the notation `r(key,value,session,transaction)`.
+    /// A line of a history in the compact text format is not of the form
+    /// `r(key,value,session,transaction)` or `w(…)`.
     #[error("line {line}: expected r(key,value,session,transaction) or w(…), found {found:?}")]
     NotText {
         /// The line number.

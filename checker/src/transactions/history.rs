@@ -1,17 +1,18 @@
-//! Column-oriented storage for recorded transactions.
+//! Compact in-memory storage for a history of transactions.
 //!
 //! List reads make up most of such a history, and almost every one is a prefix of the longest read
-//! of its key. Only the longest read is stored in full; for the others, only the length.
+//! of its key. Only the longest read is stored in full; for the others, only the length is stored.
 
 use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::predicate::PredicateRead;
-use super::written::WriteIndex;
+use super::predicate_reads::PredicateRead;
+use super::write_index::WriteIndex;
 use crate::history::{Outcome, Value};
 
-/// Completion rank of an indeterminate transaction, which may take effect at any later time.
+/// Sentinel completion position for an indeterminate transaction, which may take effect at any
+/// later time.
 pub(super) const NEVER: u32 = u32::MAX;
 
 /// A recorded history of transactions.
@@ -22,8 +23,9 @@ pub(super) const NEVER: u32 = u32::MAX;
 pub struct History {
     pub(super) txns: Vec<Txn>,
     pub(super) ops: Vec<Op>,
-    pub(super) lists: Vec<List>,
-    /// List reads that are not a prefix of the longest read, stored in full.
+    pub(super) lists: Vec<LongestListRead>,
+    /// List reads that are not a prefix of the longest list read from their key. They are stored in
+    /// full.
     pub(super) divergent_lists: Vec<Box<[Datum]>>,
     pub(super) keys: Interner,
     pub(super) data: Interner,
@@ -31,10 +33,11 @@ pub struct History {
     /// The values of keys before the first transaction.
     pub(super) initial: FxHashMap<u32, Datum>,
     pub(super) predicate_reads: Vec<PredicateRead>,
-    /// The version number that the store reported for each key and value; `None` if it reported
-    /// several.
+    /// The version number that the store reported for each key and value, or `None` if the store
+    /// reported conflicting numbers.
     pub(super) versions: FxHashMap<(u32, Datum), Option<i64>>,
-    /// Whether a read or a version number was ignored because it was ambiguous.
+    /// Whether some read could not be matched to one write, or some reported version numbers were
+    /// unusable. That information is ignored, so no level can be proven to hold.
     pub(super) is_ambiguous: bool,
     /// Whether the real-time order of the transactions is known.
     pub(super) has_real_time: bool,
@@ -43,19 +46,21 @@ pub struct History {
 /// One transaction. Transactions are sorted by completion, where that is known.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Txn {
-    /// Index of its first operation. Its operations end where those of the next transaction start.
+    /// Index in [`History::ops`] of the transaction's first operation. The operations end where
+    /// those of the next transaction start.
     pub(super) first: u32,
     pub(super) process: u32,
     /// Position of the invocation among all events.
     pub(super) call: u32,
-    /// Position of the completion, or [`NEVER`] if the transaction is indeterminate.
+    /// Position of the completion among all events, or [`NEVER`] if the transaction is
+    /// indeterminate.
     pub(super) ret: u32,
     pub(super) line: u32,
     pub(super) outcome: Outcome,
 }
 
-/// An encoded value: an integer stands for itself, and any other value is interned in
-/// [`History::data`].
+/// A value encoded as an `i64`. An integer is stored directly; any other value is stored as its ID
+/// in [`History::data`].
 pub(super) type Datum = i64;
 
 /// One operation within a transaction.
@@ -66,28 +71,28 @@ pub(super) struct Op {
     pub(super) datum: Datum,
 }
 
-/// The kind of an operation, which determines the meaning of its datum.
+/// The kind of an operation within a transaction. It determines the meaning of [`Op::datum`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OpKind {
-    /// Sets a register to the datum.
+    /// Writes the value `datum` to a register.
     Write,
-    /// Appends the datum to a list.
+    /// Appends the value `datum` to a list.
     Append,
-    /// Adds the datum to a set. Set operations are rewritten to register operations before
+    /// Adds the value `datum` to a set. Set operations are rewritten to register operations before
     /// checking.
     Add,
-    /// Reads the datum.
+    /// A register read that returned the value `datum`.
     Read,
-    /// Reads the initial state.
+    /// A read that returned the key's initial state.
     ReadInitial,
-    /// Reads the first `datum` elements of the key's longest list, followed by the earlier appends
-    /// of its own transaction.
+    /// A list read that returned the first `datum` elements of the longest list read from the key,
+    /// followed by its own transaction's earlier appends.
     ReadList,
-    /// Reads any other list; the datum is an index into [`History::divergent_lists`].
+    /// A list read that does not fit [`OpKind::ReadList`]. `datum` is an index into
+    /// [`History::divergent_lists`].
     ReadDivergent,
-    /// Reads all keys that match a predicate; the datum is an index into
-    /// [`History::predicate_reads`].
-    /// Rewritten to reads of single keys before checking.
+    /// A read of all keys that match a predicate. `datum` is an index into
+    /// [`History::predicate_reads`]. It is rewritten to reads of single keys before checking.
     ReadPredicate,
     /// A read whose result is unknown.
     ReadUnknown,
@@ -99,29 +104,32 @@ impl OpKind {
     }
 }
 
-/// The longest read of a key.
+/// The longest list that any transaction read from a key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct List {
+pub(super) struct LongestListRead {
     pub(super) elements: Vec<Datum>,
-    /// A prefix of the list as source text, for fast comparison with other reads.
+    /// A prefix of the list, as written in the input file. Later reads are compared with this text,
+    /// which is faster than parsing them.
     pub(super) text: Vec<u8>,
     /// The end offset of each element in `text`.
     pub(super) ends: Vec<u32>,
 }
 
-/// Interns values as dense IDs. As a [`Datum`], an integer needs no ID and stands for itself.
+/// Assigns consecutive IDs to distinct values. Integers need no ID when they are encoded as a
+/// [`Datum`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Interner {
     values: Vec<Value>,
     ids: FxHashMap<Value, u32>,
 }
 
-/// The smallest integer that stands for itself. Datums below it encode interned values.
+/// The smallest integer that a [`Datum`] stores directly. Lower numbers encode the IDs of interned
+/// values.
 const MIN_PLAIN_INT: i64 = i64::MIN / 2;
 
 impl Interner {
     /// Returns the ID of `value`, interning it if necessary.
-    pub(super) fn id(&mut self, value: &Value) -> u32 {
+    pub(super) fn intern(&mut self, value: &Value) -> u32 {
         if let Some(id) = self.ids.get(value) {
             return *id;
         }
@@ -136,8 +144,9 @@ impl Interner {
         self.ids.get(value).copied()
     }
 
-    /// Returns the datum for `value`, or `None` if it needs an ID and has none.
-    pub(super) fn find(&self, value: &Value) -> Option<Datum> {
+    /// Encodes `value` without interning it. Returns `None` if it is not a directly stored integer
+    /// and has not been interned.
+    pub(super) fn find_datum(&self, value: &Value) -> Option<Datum> {
         match value {
             Value::Int(int) if *int >= MIN_PLAIN_INT => Some(*int),
             other => Some(i64::MIN + i64::from(self.find_id(other)?)),
@@ -152,15 +161,16 @@ impl Interner {
         self.values.len()
     }
 
-    /// Returns the datum for `value`, interning it if necessary.
+    /// Encodes `value` as a [`Datum`], interning it if necessary.
     pub(super) fn datum(&mut self, value: &Value) -> Datum {
         match value {
             Value::Int(int) if *int >= MIN_PLAIN_INT => *int,
-            other => i64::MIN + i64::from(self.id(other)),
+            other => i64::MIN + i64::from(self.intern(other)),
         }
     }
 
-    /// Returns a new datum for `value` that differs from all other datums of the same value.
+    /// Encodes `value` with a new ID, even if it is already interned, so that repeated writes of
+    /// one value (such as deletes) can be told apart.
     pub(super) fn fresh_datum(&mut self, value: &Value) -> Datum {
         self.values.push(value.clone());
         i64::MIN + self.values.len() as i64 - 1
@@ -195,8 +205,8 @@ impl History {
         self.ops.len()
     }
 
-    /// Returns whether the real-time order of the transactions is known. Strict levels cannot be
-    /// decided without it.
+    /// Returns whether the real-time order of the transactions is known. Levels such as strict
+    /// serializability cannot be decided without it.
     pub fn has_real_time(&self) -> bool {
         self.has_real_time
     }
@@ -248,7 +258,7 @@ pub enum MicroOp {
 }
 
 impl<'a> Transaction<'a> {
-    fn row(self) -> &'a Txn {
+    fn txn_record(self) -> &'a Txn {
         &self.history.txns[self.id as usize]
     }
 
@@ -260,28 +270,28 @@ impl<'a> Transaction<'a> {
     /// Returns the line of the completion, or of the invocation if there is no completion. Returns
     /// 0 if the history was not read from a file.
     pub fn line(self) -> u32 {
-        self.row().line
+        self.txn_record().line
     }
 
     /// Returns whether the transaction committed, aborted or is indeterminate.
     pub fn outcome(self) -> Outcome {
-        self.row().outcome
+        self.txn_record().outcome
     }
 
     /// Returns the session of the transaction. Sessions are numbered from 0.
     pub fn session(self) -> u32 {
-        self.row().process
+        self.txn_record().process
     }
 
     /// Returns the position of the invocation among all events.
     pub fn call(self) -> u32 {
-        self.row().call
+        self.txn_record().call
     }
 
     /// Returns the position of the completion among all events, or `None` if the transaction is
     /// indeterminate.
     pub fn ret(self) -> Option<u32> {
-        Some(self.row().ret).filter(|ret| *ret != NEVER)
+        Some(self.txn_record().ret).filter(|ret| *ret != NEVER)
     }
 
     /// Returns the operations of the transaction, in order.
@@ -321,7 +331,7 @@ impl<'a> Transaction<'a> {
 const MAX_ELEMENTS_SHOWN: usize = 8;
 
 /// Formats `value` for a message, showing only the last elements of a long list.
-pub(super) fn abbreviate(value: &Value) -> String {
+pub(super) fn abbreviate_value(value: &Value) -> String {
     match value {
         Value::List(items) if items.len() > MAX_ELEMENTS_SHOWN => {
             let end =
@@ -340,7 +350,7 @@ impl fmt::Display for MicroOp {
             MicroOp::Write(key, value) => write!(f, "w({}, {value})", name(key)),
             MicroOp::Append(key, value) => write!(f, "append({}, {value})", name(key)),
             MicroOp::Read(key, Some(value)) => {
-                write!(f, "r({}) = {}", name(key), abbreviate(value))
+                write!(f, "r({}) = {}", name(key), abbreviate_value(value))
             }
             MicroOp::Read(key, None) => write!(f, "r({}) = ?", name(key)),
         }

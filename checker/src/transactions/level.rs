@@ -24,13 +24,14 @@ pub enum Isolation {
     ReadCommitted,
     /// A transaction observes either all or none of another transaction's writes.
     ReadAtomic,
-    /// A transaction that observes another also observes everything visible to that transaction.
+    /// Visibility is transitive: a transaction that observes transaction T also observes everything
+    /// that T observed.
     Causal,
     /// Every transaction reads from a snapshot that is a prefix of a single commit order. Lost
     /// updates are allowed.
     PrefixConsistency,
-    /// Prefix consistency, and two concurrent transactions that write the same key never both
-    /// commit.
+    /// Every transaction reads from a snapshot of a single commit order, and of two concurrent
+    /// transactions that write the same key, at most one commits.
     SnapshotIsolation,
     /// Adya's PL-2.99: serializable except for predicate reads.
     RepeatableRead,
@@ -85,7 +86,8 @@ impl Isolation {
     }
 }
 
-/// The order between transactions that a store must respect, from weakest to strongest.
+/// The ordering guarantee that is added to an isolation level (none, session order or real-time
+/// order), from weakest to strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
@@ -99,11 +101,12 @@ pub enum Order {
 }
 
 impl Order {
-    /// All orders, from weakest to strongest.
+    /// All ordering guarantees, from weakest to strongest.
     pub const ALL: [Order; 3] = [Order::Free, Order::Session, Order::RealTime];
 
-    /// Returns each way to split `name` into an order prefix, such as `strict-`, and the rest.
-    pub(super) fn split(name: &str) -> impl Iterator<Item = (Order, &str)> {
+    /// Returns each way to split a level's `name` into an ordering guarantee, given by a prefix
+    /// such as `strict-`, and the remaining name.
+    pub(super) fn split_prefix(name: &str) -> impl Iterator<Item = (Order, &str)> {
         let prefixes = [
             ("strong-session-", Order::Session),
             ("session-", Order::Session),
@@ -114,7 +117,8 @@ impl Order {
         prefixes.into_iter().filter_map(|(prefix, order)| Some((order, name.strip_prefix(prefix)?)))
     }
 
-    /// Splits Elle's name of an anomaly, such as `G1c-realtime`, into the plain name and the order.
+    /// Splits an Elle anomaly name such as `G1c-realtime` into its base name (`G1c`) and the
+    /// ordering guarantee that the suffix names.
     pub(crate) fn split_anomaly(anomaly: &str) -> (&str, Order) {
         [("-realtime", Order::RealTime), ("-process", Order::Session)]
             .into_iter()
@@ -146,7 +150,7 @@ impl Order {
 pub struct Level {
     /// The isolation level.
     pub isolation: Isolation,
-    /// The order between transactions that must be respected.
+    /// The ordering guarantee: none, session order or real-time order.
     pub order: Order,
 }
 
@@ -155,7 +159,7 @@ impl Level {
     pub const STRICT_SERIALIZABLE: Level =
         Level { isolation: Isolation::Serializable, order: Order::RealTime };
 
-    /// Combines an isolation level with an order.
+    /// Combines an isolation level with an ordering guarantee.
     pub const fn new(isolation: Isolation, order: Order) -> Self {
         Level { isolation, order }
     }
@@ -200,7 +204,7 @@ impl FromStr for Level {
         if lower == "pl-ss" {
             return Ok(Level::STRICT_SERIALIZABLE);
         }
-        let level = Order::split(&lower)
+        let level = Order::split_prefix(&lower)
             .find_map(|(order, name)| Some(Level::new(Isolation::from_name(name)?, order)));
         level.ok_or_else(|| UnknownLevel { name: name.to_owned() })
     }

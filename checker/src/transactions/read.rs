@@ -1,15 +1,16 @@
-//! Reads transactions from Jepsen's and Elle's EDN and JSON, from Rashomon's recordings, and from
-//! the compact text format of other checkers.
+//! Reads a history of transactions from a file. Supports the EDN and JSON of Jepsen and Elle,
+//! Rashomon's own histories, and the `r(key,value,session,transaction)` text format of other
+//! checkers.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
 use super::error::{InvalidHistory, TransactionsError};
+use super::fast_parser::FastParser;
 use super::history::{History, Op, OpKind};
-use super::predicate::PredicateRead;
-use super::recorder::{Recorder, int};
-use super::scan::Scanner;
+use super::history_builder::{HistoryBuilder, parse_int};
+use super::predicate_reads::PredicateRead;
 use crate::history::{
     self, MAX_LINE, OpId, Outcome, Place, ReadOptions, Value, ValueId, load_reader,
 };
@@ -40,35 +41,40 @@ pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
     }
     let mut head = Vec::new();
     let peeked = File::open(path).and_then(|file| file.take(4096).read_to_end(&mut head));
-    match (peeked.is_ok() && is_text(&head)).then(|| std::fs::read(path)) {
-        Some(Ok(bytes)) => with_file_name(&name, read_text(&bytes)),
-        _ => with_file_name(&name, convert(&history::load_file(path, OPTIONS)?.history)),
+    match (peeked.is_ok() && is_compact_text(&head)).then(|| std::fs::read(path)) {
+        Some(Ok(bytes)) => with_file_name(&name, read_compact_text(&bytes)),
+        _ => with_file_name(
+            &name,
+            convert_to_transactions(&history::load_file(path, UNKEYED_READ_OPTIONS)?.history),
+        ),
     }
 }
 
 /// Fast path for reading a file with one event per line and only common syntax. Returns `None` if
 /// the file needs the general parser or contains no transactions.
 pub fn scan_file(path: &Path) -> Option<History> {
-    File::open(path).ok().and_then(scan).filter(|history| !history.is_empty())
+    File::open(path).ok().and_then(read_with_fast_parser).filter(|history| !history.is_empty())
 }
 
-/// Keys are inside the transactions, so events are not parsed as keyed.
-const OPTIONS: ReadOptions = ReadOptions { format: None, keyed: Some(false), share: None };
+/// Options for loading a history of transactions. Keys appear inside each transaction, so an
+/// event's value must not be parsed as a `[key value]` pair.
+const UNKEYED_READ_OPTIONS: ReadOptions =
+    ReadOptions { format: None, keyed: Some(false), share: None };
 
 /// Number of bytes to read at a time.
 const CHUNK_BYTES: usize = 4 << 20;
 
-/// Reads `file` with the fast scanner. Returns `None` if it needs the general parser.
-fn scan(mut file: impl Read) -> Option<History> {
-    let mut scanner = Scanner::default();
+/// Reads `file` with the fast parser. Returns `None` if it needs the general parser.
+fn read_with_fast_parser(mut file: impl Read) -> Option<History> {
+    let mut parser = FastParser::default();
     let mut chunk = Vec::new();
     loop {
         let read = file.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk).ok()?;
         let newline = memchr::memrchr(b'\n', &chunk).map_or(0, |newline| newline + 1);
         let complete_len = if read == 0 { chunk.len() } else { newline };
-        scanner.take(&chunk[..complete_len])?;
+        parser.parse_lines(&chunk[..complete_len])?;
         if read == 0 {
-            return scanner.recorder.finish(true).ok();
+            return parser.builder.finish(true).ok();
         }
         chunk.drain(..complete_len);
         if chunk.len() > MAX_LINE {
@@ -83,14 +89,14 @@ fn scan(mut file: impl Read) -> Option<History> {
 ///
 /// Same as [`read_file`].
 pub fn read_bytes(bytes: &[u8], name: &str) -> Result<History, TransactionsError> {
-    if is_text(bytes) {
-        return with_file_name(name, read_text(bytes));
+    if is_compact_text(bytes) {
+        return with_file_name(name, read_compact_text(bytes));
     }
-    if let Some(history) = scan(bytes) {
+    if let Some(history) = read_with_fast_parser(bytes) {
         return Ok(history);
     }
-    let loaded = load_reader(bytes, name, OPTIONS)?;
-    with_file_name(name, convert(&loaded.history))
+    let loaded = load_reader(bytes, name, UNKEYED_READ_OPTIONS)?;
+    with_file_name(name, convert_to_transactions(&loaded.history))
 }
 
 fn with_file_name(
@@ -105,30 +111,30 @@ impl History {
     ///
     /// # Errors
     ///
-    /// Returns [`InvalidHistory`] if an operation is not a transaction, a completion does not repeat the
-    /// operations of its invocation, or a value is written twice.
+    /// Returns [`InvalidHistory`] if an operation is not a transaction, if a completion lists
+    /// different reads and writes than its invocation, or if a value is written twice.
     pub fn from_operations(history: &history::History) -> Result<Self, InvalidHistory> {
-        convert(history)
+        convert_to_transactions(history)
     }
 
     /// Returns whether `history` consists of transactions, that is, whether the value of its first
     /// non-empty operation is a list of micro-operations. An `init` operation sets the initial
     /// state and is skipped.
     pub fn is_transactional(history: &history::History) -> bool {
-        let mut recorder = Recorder::default();
+        let mut builder = HistoryBuilder::default();
         let does_something = |operation: &history::Operation<'_>| {
             let is_empty = operation.input().as_list().is_some_and(<[Value]>::is_empty);
             operation.f() != "init" && !is_empty
         };
         history.operations().find(does_something).is_some_and(|first| {
-            record_operations(history, first.input_id(), false, &mut recorder)
-                && !recorder.ops.is_empty()
+            record_operations(history, first.input_id(), false, &mut builder)
+                && !builder.ops.is_empty()
         })
     }
 }
 
-/// Returns the operation of `history` that corresponds to the transaction whose
-/// [`Transaction::line`](super::Transaction::line) is `line`.
+/// Finds the operation of `history` that completed on `line`, or was invoked there if it has no
+/// completion. This maps a [`Transaction::line`](super::Transaction::line) back to an operation.
 pub fn operation_at(history: &history::History, line: u32) -> Option<OpId> {
     let has_line = |place: Place| place.effective_line() == line;
     let matches_line = |operation: &history::Operation<'_>| {
@@ -138,87 +144,95 @@ pub fn operation_at(history: &history::History, line: u32) -> Option<OpId> {
 }
 
 /// An invocation or a completion.
-enum Event {
-    Call,
-    End,
+enum EventKind {
+    Invocation,
+    Completion,
 }
 
-fn convert(history: &history::History) -> Result<History, InvalidHistory> {
+fn convert_to_transactions(history: &history::History) -> Result<History, InvalidHistory> {
     let mut events = Vec::with_capacity(2 * history.len());
     for operation in history.operations() {
-        events.push((operation.call_place().event, Event::Call, operation.id()));
+        events.push((operation.call_place().event, EventKind::Invocation, operation.id()));
         if let Some(place) = operation.return_place() {
-            events.push((place.event, Event::End, operation.id()));
+            events.push((place.event, EventKind::Completion, operation.id()));
         }
     }
     events.sort_unstable_by_key(|(event, ..)| *event);
-    let mut recorder = Recorder::default();
+    let mut builder = HistoryBuilder::default();
     for (_, event, id) in events {
         let operation = history.operation(id);
         let (value, place, time, is_ok) = match event {
-            Event::Call => {
+            EventKind::Invocation => {
                 (operation.input_id(), operation.call_place(), operation.call_time(), false)
             }
-            Event::End => {
+            EventKind::Completion => {
                 let place = operation.return_place().unwrap_or(Place { line: 0, event: 0 });
                 let is_ok = operation.outcome() == Outcome::Ok;
                 let value = if is_ok { operation.output_id() } else { operation.input_id() };
                 (value, place, operation.return_time(), is_ok)
             }
         };
-        recorder.ops.clear();
+        builder.ops.clear();
         if operation.f() == "init" {
             // The input of `init` is the state before all transactions.
-            record_initial_state(&operation.input(), &mut recorder);
+            record_initial_state(&operation.input(), &mut builder);
             continue;
         }
-        if !record_operations(history, value, is_ok, &mut recorder) {
+        if !record_operations(history, value, is_ok, &mut builder) {
             let value = history.values().get(value);
             return Err(InvalidHistory::NotATransaction { place, value });
         }
         let process = operation.process();
         match event {
             // The loader has already checked that invocations and completions are paired.
-            Event::Call => recorder.invoke(process, time, place.effective_line()).unwrap_or(()),
-            Event::End => {
-                recorder
-                    .complete(process, operation.outcome(), time, place.effective_line())
+            EventKind::Invocation => {
+                builder.record_invocation(process, time, place.effective_line()).unwrap_or(())
+            }
+            EventKind::Completion => {
+                builder
+                    .record_completion(process, operation.outcome(), time, place.effective_line())
                     .unwrap_or(Ok(()))?;
             }
         }
     }
-    recorder.finish(true)
+    builder.finish(true)
 }
 
 /// Records the map `value` as the state before the first transaction.
-fn record_initial_state(value: &Value, recorder: &mut Recorder) {
+fn record_initial_state(value: &Value, builder: &mut HistoryBuilder) {
     let Value::Map(pairs) = value else { return };
     for (key, value) in pairs.iter() {
-        let (key, datum) = (recorder.key(key), recorder.history.data.datum(value));
-        recorder.history.initial.insert(key, datum);
+        let (key, datum) = (builder.key_id(key), builder.history.data.datum(value));
+        builder.history.initial.insert(key, datum);
     }
 }
 
 /// Records a predicate read.
-fn record_predicate_read(predicate: &Value, found: &Value, is_ok: bool, recorder: &mut Recorder) {
+fn record_predicate_read(
+    predicate: &Value,
+    found: &Value,
+    is_ok: bool,
+    builder: &mut HistoryBuilder,
+) {
     if !is_ok {
-        return recorder.push(0, OpKind::ReadUnknown, 0);
+        return builder.push_op(0, OpKind::ReadUnknown, 0);
     }
     let pairs = if let Value::Map(pairs) = found { &**pairs } else { &[] };
     let pair =
-        |(key, value): &(Value, Value)| (recorder.key(key), recorder.history.data.datum(value));
+        |(key, value): &(Value, Value)| (builder.key_id(key), builder.history.data.datum(value));
     let found = pairs.iter().map(pair).collect();
-    recorder.history.predicate_reads.push(PredicateRead { predicate: predicate.clone(), found });
-    let last = recorder.history.predicate_reads.len() - 1;
-    recorder.push(0, OpKind::ReadPredicate, last as i64);
+    builder.history.predicate_reads.push(PredicateRead { predicate: predicate.clone(), found });
+    let last = builder.history.predicate_reads.len() - 1;
+    builder.push_op(0, OpKind::ReadPredicate, last as i64);
 }
 
-/// Records `value` as a list of `[f key value]`. Returns `false` if it has another form.
+/// Parses `value` as a list of `[f key value]` micro-operations, and adds them to the current
+/// transaction. Returns `false` if `value` has another form.
 fn record_operations(
     history: &history::History,
     value: ValueId,
     is_ok: bool,
-    recorder: &mut Recorder,
+    builder: &mut HistoryBuilder,
 ) -> bool {
     let values = history.values();
     let Some(items) = values.items(value) else { return false };
@@ -234,7 +248,7 @@ fn record_operations(
             [key, value, version] if matches!(f, "r" | "w") => {
                 let key = values.get(key);
                 if let Value::Int(version) = values.get(version) {
-                    recorder.version(&key, &values.get(value), version);
+                    builder.record_version(&key, &values.get(value), version);
                 }
                 (key, value)
             }
@@ -243,21 +257,21 @@ fn record_operations(
             _ => return false,
         };
         if f == "rp" {
-            record_predicate_read(&key, &values.get(value), is_ok, recorder);
+            record_predicate_read(&key, &values.get(value), is_ok, builder);
             return true;
         }
         let key = match key {
-            Value::Int(key) => recorder.int_key(key),
-            key => recorder.key(&key),
+            Value::Int(key) => builder.int_key_id(key),
+            key => builder.key_id(&key),
         };
-        let mut datum = |value: &ValueId| recorder.history.data.datum(&values.get(*value));
+        let mut datum = |value: &ValueId| builder.history.data.datum(&values.get(*value));
         let (kind, datum) = match f {
             "r" if !is_ok => (OpKind::ReadUnknown, 0),
             "r" if value == ValueId::NIL => (OpKind::ReadInitial, 0),
             "r" => match values.items(value) {
                 Some(elements) => {
                     let elements: Vec<_> = elements.iter().map(datum).collect();
-                    recorder.push_list(key, &elements);
+                    builder.push_list_read(key, &elements);
                     return true;
                 }
                 None => (OpKind::Read, datum(&value)),
@@ -266,19 +280,19 @@ fn record_operations(
             "add" => (OpKind::Add, datum(&value)),
             _ => (OpKind::Write, datum(&value)),
         };
-        recorder.push(key, kind, datum);
+        builder.push_op(key, kind, datum);
         true
     })
 }
 
-/// Returns whether `bytes` starts like the compact text format.
-fn is_text(bytes: &[u8]) -> bool {
+/// Returns whether `bytes` starts with `r(` or `w(`, as histories in the compact text format do.
+fn is_compact_text(bytes: &[u8]) -> bool {
     matches!(bytes.trim_ascii_start(), [b'r' | b'w', b'(', ..])
 }
 
 /// Reads lines of `r(key,value,session,transaction)`. The operations of a transaction need not be
 /// adjacent. A session's transactions are ordered by their first lines.
-fn read_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
+fn read_compact_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
     struct ParsedTxn {
         session: u64,
         line: u32,
@@ -287,7 +301,7 @@ fn read_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
     }
     let mut txns: Vec<ParsedTxn> = Vec::new();
     let mut ids = rustc_hash::FxHashMap::default();
-    let mut recorder = Recorder::default();
+    let mut builder = HistoryBuilder::default();
     for (line, text) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
         let text = text.trim_ascii();
         if text.is_empty() {
@@ -295,8 +309,8 @@ fn read_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
         }
         let syntax_error =
             || InvalidHistory::NotText { line, found: String::from_utf8_lossy(text).into_owned() };
-        let (f, [key, value, session, txn]) = parse_operation(text).ok_or_else(syntax_error)?;
-        let key = recorder.int_key(key);
+        let (f, [key, value, session, txn]) = parse_compact_line(text).ok_or_else(syntax_error)?;
+        let key = builder.int_key_id(key);
         let kind = match (f, value) {
             (b'r', 0) => OpKind::ReadInitial,
             (b'r', _) => OpKind::Read,
@@ -311,18 +325,20 @@ fn read_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
         txns[id].ops.push(Op { key, kind, datum: value });
     }
     for txn in txns {
-        recorder.ops.extend(txn.ops);
+        builder.ops.extend(txn.ops);
         let outcome = if txn.is_committed { Outcome::Ok } else { Outcome::Fail };
-        recorder.untimed(txn.session, outcome, txn.line);
+        builder.record_untimed(txn.session, outcome, txn.line);
     }
-    recorder.finish(false)
+    builder.finish(false)
 }
 
-/// Parses `r(…)` or `w(…)` into the letter and its four numbers.
-fn parse_operation(text: &[u8]) -> Option<(u8, [i64; 4])> {
+/// Parses a line such as `r(key,value,session,transaction)` into its letter (`r` or `w`) and its
+/// four numbers.
+fn parse_compact_line(text: &[u8]) -> Option<(u8, [i64; 4])> {
     let (&f, rest) = text.split_first()?;
     let inside = rest.strip_prefix(b"(")?.strip_suffix(b")")?;
-    let mut numbers = inside.split(|byte| *byte == b',').map(|number| int(number.trim_ascii()));
+    let mut numbers =
+        inside.split(|byte| *byte == b',').map(|number| parse_int(number.trim_ascii()));
     let four = [numbers.next()??, numbers.next()??, numbers.next()??, numbers.next()??];
     (matches!(f, b'r' | b'w') && numbers.next().is_none()).then_some((f, four))
 }

@@ -1,4 +1,4 @@
-//! The results for all levels.
+//! The options and results of checking a history of transactions against all isolation levels.
 
 use std::fmt;
 
@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Isolation, Level, Order, Violation};
 
-/// The levels to check, and the resource limits for each when the order of some writes is unknown.
+/// Options for checking transactions: which isolation levels to check, and the resource limits for
+/// each level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The strongest isolation level to check.
@@ -18,43 +19,48 @@ pub struct Options {
 }
 
 impl Default for Options {
-    /// Returns options that check all levels, with under a minute of steps for each, and 4 GiB.
+    /// Returns options that check all levels. Each level may use 4 GiB of memory and 500 million
+    /// search steps, which take under a minute.
     fn default() -> Self {
         Options { up_to: Isolation::Serializable, steps: 500_000_000, memory: 4 << 30 }
     }
 }
 
-/// The reason why a level is undecided.
+/// The reason why the checker could not decide whether an isolation level holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "kebab-case")]
 pub enum Limit {
     /// The step limit was reached.
-    #[error("undecided after {0} steps; allow more, or let transactions read what they overwrite")]
+    #[error(
+        "undecided after {0} search steps; raise the step limit, or make each transaction read a \
+         key before overwriting it"
+    )]
     Steps(u64),
     /// The memory limit was reached.
-    #[error("needs {} MiB of memory, and {} are allowed", needed >> 20, allowed >> 20)]
+    #[error("needs {} MiB of memory, but the limit is {} MiB", needed >> 20, allowed >> 20)]
     Memory {
         /// Number of bytes needed.
         needed: usize,
         /// Number of bytes allowed.
         allowed: usize,
     },
-    /// Some reads cannot be matched to one write, or the reported versions do not order all writes.
+    /// Some reads cannot be matched to one write, or the version numbers that the store reported do
+    /// not order all writes.
     #[error(
-        "some reads of deleted keys, or of keys that did not match a predicate, cannot be matched \
-         to one write, or the reported versions do not order all writes; delete each key at most \
-         once, and give each value its own version"
+        "the history is ambiguous: either a read of a deleted key or a predicate read matches \
+         several writes, or the reported version numbers do not order all writes; delete each key \
+         at most once, and give each value its own version"
     )]
     Ambiguous,
     /// The level was not requested.
-    #[error("not asked for")]
+    #[error("this level was not requested")]
     NotAsked,
     /// The history does not record the real-time order of transactions.
-    #[error("the history has no times")]
+    #[error("the history does not record the real-time order of its transactions")]
     NoTimes,
 }
 
-/// The result for one level.
+/// The result of checking one isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", content = "detail", rename_all = "kebab-case")]
 pub enum Answer {
@@ -66,7 +72,7 @@ pub enum Answer {
     Unknown(Limit),
 }
 
-/// An order of the transactions that proves that a level holds.
+/// An order of the transactions that proves that an isolation level holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
     /// The level that the order proves.
@@ -81,10 +87,11 @@ pub struct Witness {
 pub struct Report {
     /// The result for each level.
     pub answers: Vec<(Level, Answer)>,
-    /// One violation for each violated level whose weaker levels are not violated, weakest level
-    /// first.
+    /// The counterexamples, weakest level first. A violated level has its own entry only if no
+    /// weaker level is violated.
     pub violations: Vec<Violation>,
-    /// One witness for each level in [`Report::strongest`].
+    /// For each level in [`Report::strongest`], a transaction order that proves that the level
+    /// holds.
     pub witnesses: Vec<Witness>,
 }
 
@@ -103,7 +110,8 @@ impl Report {
         }
     }
 
-    /// Returns the strongest levels that hold. None of them implies another.
+    /// Returns the strongest levels that hold. There may be several, because the levels are only
+    /// partially ordered.
     pub fn strongest(&self) -> Vec<Level> {
         let valid = || self.answers.iter().filter(|(_, answer)| *answer == Answer::Valid);
         let is_strongest =
@@ -137,7 +145,7 @@ impl fmt::Display for Report {
         for violation in &self.violations {
             write!(f, "\n{violation}")?;
         }
-        // The table already explains these limits.
+        // The table printed above already shows these two reasons, so do not repeat them.
         let mut reported = vec![Limit::NotAsked, Limit::NoTimes];
         for (level, answer) in &self.answers {
             if let Answer::Unknown(limit) = answer

@@ -1,7 +1,8 @@
-//! Verifies that a witness order explains a history.
+//! Independently verifies that the transaction order which the checker found (the witness) really
+//! satisfies its isolation level.
 //!
-//! The verifier replays the transactions, or checks each read against the axiom of the level. It
-//! shares no code with the engines that find the order.
+//! The verifier replays the transactions, or checks each read against the definition of the level.
+//! It shares no code with the algorithms that find the order.
 
 use std::collections::{BinaryHeap, HashMap, HashSet};
 
@@ -9,7 +10,7 @@ use super::history::MicroOp;
 use super::{History, Isolation, Level, Order, Transaction, Witness};
 use crate::history::{Outcome, Value};
 
-/// A transaction that the witness order does not explain.
+/// A transaction whose results or position contradict the order that is being verified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("transaction {transaction} (line {line}): {what}")]
 pub struct Contradiction {
@@ -21,35 +22,37 @@ pub struct Contradiction {
     pub what: &'static str,
 }
 
-/// Verifies that `witness` proves its level for `history`. Levels up to causal consistency take
-/// time quadratic in the size of the history.
+/// Verifies that the transaction order in `witness` proves that `history` satisfies the witness's
+/// isolation level. For causal consistency and weaker levels, this takes time quadratic in the size
+/// of the history.
 ///
 /// # Errors
 ///
 /// Returns the first [`Contradiction`] found.
 pub fn verify(history: &History, witness: &Witness) -> Result<(), Contradiction> {
-    let verifier = Verifier::new(history, witness)?;
-    verifier.check_order()?;
+    let verifier = WitnessVerifier::new(history, witness)?;
+    verifier.check_ordering_constraints()?;
     if witness.level.isolation >= Isolation::PrefixConsistency {
-        verifier.replay()
+        verifier.replay_transactions()
     } else {
-        verifier.check_axioms()
+        verifier.check_read_visibility()
     }
 }
 
-struct Verifier<'a> {
+struct WitnessVerifier<'a> {
     history: &'a History,
     initial: Vec<(&'a Value, Value)>,
     txns: Vec<Transaction<'a>>,
     ops: Vec<Vec<MicroOp>>,
     level: Level,
     order: &'a [u32],
-    /// Positions of each transaction's snapshot and commit in the order, if it took effect.
+    /// For each transaction, the position of its snapshot in the order being verified, or `None` if
+    /// it did not take effect. `end` holds the position of its commit.
     begin: Vec<Option<usize>>,
     end: Vec<usize>,
 }
 
-impl<'a> Verifier<'a> {
+impl<'a> WitnessVerifier<'a> {
     fn new(history: &'a History, witness: &'a Witness) -> Result<Self, Contradiction> {
         let txns: Vec<_> = history.transactions().collect();
         let mut begin = vec![None; txns.len()];
@@ -60,7 +63,7 @@ impl<'a> Verifier<'a> {
         }
         let ops = txns.iter().map(|txn| txn.operations()).collect();
         let initial = history.initial_state().collect();
-        let verifier = Verifier {
+        let verifier = WitnessVerifier {
             history,
             initial,
             ops,
@@ -75,13 +78,14 @@ impl<'a> Verifier<'a> {
                 (Outcome::Ok, None) => {
                     return Err(verifier.contradiction(
                         txn.index(),
-                        "it committed, but is missing from the order",
+                        "the transaction committed, but is missing from the order",
                     ));
                 }
                 (Outcome::Fail, Some(_)) => {
-                    return Err(
-                        verifier.contradiction(txn.index(), "it aborted, but is in the order")
-                    );
+                    return Err(verifier.contradiction(
+                        txn.index(),
+                        "the transaction aborted, but appears in the order",
+                    ));
                 }
                 _ => {}
             }
@@ -94,7 +98,7 @@ impl<'a> Verifier<'a> {
     }
 
     /// Returns whether session order or real-time order requires `one` to be visible to `other`.
-    fn is_ordered(&self, one: usize, other: usize) -> bool {
+    fn must_be_visible_to(&self, one: usize, other: usize) -> bool {
         let (one, other) = (self.txns[one], self.txns[other]);
         let in_session =
             one.ret().is_some() && one.session() == other.session() && one.call() < other.call();
@@ -106,7 +110,7 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    fn check_order(&self) -> Result<(), Contradiction> {
+    fn check_ordering_constraints(&self) -> Result<(), Contradiction> {
         let mut last_of_session: HashMap<u32, u32> = HashMap::new();
         let mut last_call = 0;
         let mut versions: HashMap<&Value, i64> = HashMap::new();
@@ -120,11 +124,12 @@ impl<'a> Verifier<'a> {
             }
             for op in &self.ops[index] {
                 let MicroOp::Write(key, value) = op else { continue };
-                let Some(version) = self.history.version(key, value) else { continue };
+                let Some(version) = self.history.reported_version(key, value) else { continue };
                 if versions.insert(key, version).is_some_and(|last| last > version) {
                     return Err(self.contradiction(
                         index,
-                        "it is ordered after a newer version of a key that it wrote",
+                        "the transaction's write is ordered after a write with a higher version \
+                         number",
                     ));
                 }
             }
@@ -132,23 +137,25 @@ impl<'a> Verifier<'a> {
             if self.level.order == Order::RealTime && is_late {
                 return Err(self.contradiction(
                     index,
-                    "it is ordered after a transaction that was invoked after it completed",
+                    "the order violates real time: this transaction follows one that was invoked \
+                     only after its completion",
                 ));
             }
             let last = last_of_session.entry(txn.session()).or_default();
             let is_late = txn.ret().is_some() && *last > txn.call();
             *last = txn.call().max(*last);
             if self.level.order != Order::Free && is_late {
-                return Err(
-                    self.contradiction(index, "a later transaction of its session comes before it")
-                );
+                return Err(self.contradiction(
+                    index,
+                    "the transaction is ordered after a later transaction of the same session",
+                ));
             }
         }
         Ok(())
     }
 
     /// Replays the transactions. Each reads from its snapshot plus its own writes.
-    fn replay(&self) -> Result<(), Contradiction> {
+    fn replay_transactions(&self) -> Result<(), Contradiction> {
         let mut state: HashMap<&Value, Value> = self.initial.iter().cloned().collect();
         let mut changed: HashMap<&Value, usize> = HashMap::new();
         for (position, txn) in self.order.iter().enumerate() {
@@ -166,12 +173,14 @@ impl<'a> Verifier<'a> {
                         .entry(key)
                         .or_insert_with(|| state.get(key).cloned().unwrap_or_default());
                     if let MicroOp::Read(_, Some(read)) = op
-                        && !is_same(read, value)
+                        && !is_same_state(read, value)
                     {
-                        return Err(self
-                            .contradiction(txn, "it read a value that differs from its snapshot"));
+                        return Err(self.contradiction(
+                            txn,
+                            "the transaction read a value that differs from its snapshot",
+                        ));
                     }
-                    apply(op, value);
+                    apply_write(op, value);
                 }
             }
             if self.end[txn] == position {
@@ -186,15 +195,16 @@ impl<'a> Verifier<'a> {
                         );
                     }
                     changed.insert(key, position);
-                    apply(op, state.entry(key).or_default());
+                    apply_write(op, state.entry(key).or_default());
                 }
             }
         }
         Ok(())
     }
 
-    /// Checks each read against the axiom of the level.
-    fn check_axioms(&self) -> Result<(), Contradiction> {
+    /// Checks that no read misses a write that the isolation level makes visible to it. Used for
+    /// causal consistency and weaker levels.
+    fn check_read_visibility(&self) -> Result<(), Contradiction> {
         let is_dirty = self.level.isolation == Isolation::ReadUncommitted;
         let mut writer: HashMap<(&Value, &Value), usize> = HashMap::new();
         let mut longest: HashMap<&Value, &[Value]> = HashMap::new();
@@ -225,7 +235,8 @@ impl<'a> Verifier<'a> {
                 if self.end[*txn] < last {
                     return Err(self.contradiction(
                         *txn,
-                        "a list has its append after that of a later transaction",
+                        "in a list, the transaction's append follows that of a transaction ordered \
+                         later",
                     ));
                 }
                 last = self.end[*txn];
@@ -252,7 +263,10 @@ impl<'a> Verifier<'a> {
                 };
                 let from = sources(key, read);
                 if from.iter().any(|from| *from != txn && self.end[*from] > self.end[txn]) {
-                    return Err(self.contradiction(txn, "it read from a later transaction"));
+                    return Err(self.contradiction(
+                        txn,
+                        "the transaction read a value whose writer is ordered later",
+                    ));
                 }
                 let last = from.iter().copied().rfind(|from| *from != txn);
                 let writes_key = |other: &usize| {
@@ -264,7 +278,10 @@ impl<'a> Verifier<'a> {
                     |other: &usize| last.is_none_or(|last| self.end[*other] > self.end[last]);
                 let is_own = own.contains(key) && read.as_list().is_none();
                 if !is_own && visible.iter().any(|other| writes_key(other) && is_newer(other)) {
-                    return Err(self.contradiction(txn, "it missed a write that was visible to it"));
+                    return Err(self.contradiction(
+                        txn,
+                        "the transaction's read missed a write that it was required to see",
+                    ));
                 }
                 visible.extend(from);
             }
@@ -280,8 +297,9 @@ impl<'a> Verifier<'a> {
         visible: &mut HashSet<usize>,
         sources: &impl Fn(&Value, &Value) -> Vec<usize>,
     ) {
-        // A predecessor of a transaction also precedes the later ones of its session. Visiting the
-        // latest first therefore takes about one scan per session, instead of one per transaction.
+        // Whatever precedes a transaction also precedes the later transactions of its session. So
+        // visit the latest transaction first: then all transactions are scanned for predecessors
+        // about once per session, instead of once per transaction.
         let mut scanned: HashMap<u32, u32> = HashMap::new();
         let mut pending = BinaryHeap::from([(self.end[txn], txn)]);
         while let Some((_, next)) = pending.pop() {
@@ -294,8 +312,9 @@ impl<'a> Verifier<'a> {
                 MicroOp::Read(key, Some(read)) => Some(sources(key, read)),
                 _ => None,
             });
-            let before = (0..if is_covered { 0 } else { self.ops.len() })
-                .filter(|other| self.begin[*other].is_some() && self.is_ordered(*other, next));
+            let before = (0..if is_covered { 0 } else { self.ops.len() }).filter(|other| {
+                self.begin[*other].is_some() && self.must_be_visible_to(*other, next)
+            });
             for seen in reads.flatten().chain(before) {
                 if seen != txn && visible.insert(seen) && self.level.isolation == Isolation::Causal
                 {
@@ -306,7 +325,7 @@ impl<'a> Verifier<'a> {
     }
 }
 
-fn apply(op: &MicroOp, value: &mut Value) {
+fn apply_write(op: &MicroOp, value: &mut Value) {
     match op {
         MicroOp::Write(_, written) => *value = written.clone(),
         MicroOp::Append(_, element) => {
@@ -318,7 +337,7 @@ fn apply(op: &MicroOp, value: &mut Value) {
 }
 
 /// Compares two values, treating `nil` and the empty list as the same initial state.
-fn is_same(one: &Value, other: &Value) -> bool {
+fn is_same_state(one: &Value, other: &Value) -> bool {
     let is_initial = |value: &Value| value.is_nil() || value.as_list().is_some_and(<[_]>::is_empty);
     one == other || is_initial(one) && is_initial(other)
 }

@@ -5,12 +5,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::anomaly::Anomaly;
-use super::facts::{Facts, Flaw, NONE};
-use super::graph::{shortest_cycle, shortest_path, sort};
-use super::history::{History, MicroOp, abbreviate};
-use super::links::{DependencyGraph, EdgeReason, LostUpdate, Proof};
-use super::table::Table;
-use super::{Isolation, Level, Order, weak};
+use super::dependency_graph::{DependencyGraph, EdgeReason, LostUpdate, VersionOrderEvidence};
+use super::graph_algorithms::{shortest_cycle, shortest_path, topological_sort};
+use super::history::{History, MicroOp, abbreviate_value};
+use super::indexed_history::{IndexedHistory, NONE, NonCycleAnomaly};
+use super::jagged_array::JaggedArray;
+use super::{Isolation, Level, Order, weak_isolation};
 use crate::history::Value;
 use crate::linearizability::Budget;
 
@@ -24,7 +24,8 @@ use crate::linearizability::Budget;
 pub struct Violation {
     /// The kind of anomaly.
     pub anomaly: Anomaly,
-    /// The weakest violated level among those with the same order.
+    /// The weakest isolation level that is violated under this ordering guarantee (none, session or
+    /// real time).
     pub level: Level,
     /// The transactions involved, in invocation order.
     pub transactions: Vec<Participant>,
@@ -32,7 +33,8 @@ pub struct Violation {
     pub steps: Vec<Step>,
     /// A description of the invalid read, if the violation is not a cycle.
     pub sentence: Option<String>,
-    /// Justifications for the write orders that no read shows directly.
+    /// For each order of two writes that the cycle relies on but no read shows directly, the
+    /// reasoning that proves it.
     pub orders: Vec<Inference>,
 }
 
@@ -52,11 +54,11 @@ pub struct Inference {
 pub struct Participant {
     /// The index of the transaction in the history.
     pub index: usize,
-    /// The line of its completion.
+    /// The line of the history file on which the transaction completed.
     pub line: u32,
     /// The session of the transaction.
     pub session: u32,
-    /// Its operations on the keys involved in the violation.
+    /// The transaction's operations on the keys involved in the violation.
     pub operations: Vec<String>,
 }
 
@@ -106,17 +108,17 @@ impl Dependency {
 }
 
 /// The transactions and keys involved in a violation.
-struct Involved<'a> {
+struct InvolvedTransactions<'a> {
     history: &'a History,
     txns: Vec<u32>,
     keys: Vec<u32>,
 }
 
-impl<'a> Involved<'a> {
+impl<'a> InvolvedTransactions<'a> {
     fn new(history: &'a History, mut txns: Vec<u32>, keys: Vec<u32>) -> Self {
         txns.sort_unstable_by_key(|txn| history.txns[*txn as usize].call);
         txns.dedup();
-        Involved { history, txns, keys }
+        InvolvedTransactions { history, txns, keys }
     }
 
     fn position(&self, txn: u32) -> usize {
@@ -144,16 +146,20 @@ impl<'a> Involved<'a> {
 }
 
 impl Violation {
-    /// Builds the violation for an anomaly that needs no cycle.
-    pub(super) fn from_flaw(history: &History, flaw: &Flaw, order: Order) -> Self {
-        let mut txns = vec![flaw.txn];
-        txns.extend(Some(flaw.other).filter(|other| *other != NONE));
-        let involved = Involved::new(history, txns, vec![flaw.key]);
+    /// Builds the violation for an anomaly that is not a dependency cycle, such as an aborted read.
+    pub(super) fn from_non_cycle_anomaly(
+        history: &History,
+        anomaly: &NonCycleAnomaly,
+        order: Order,
+    ) -> Self {
+        let mut txns = vec![anomaly.txn];
+        txns.extend(Some(anomaly.other).filter(|other| *other != NONE));
+        let involved = InvolvedTransactions::new(history, txns, vec![anomaly.key]);
         let name = |txn: u32| format!("T{}", involved.position(txn) + 1);
-        let (key, value) = (key_name(history, flaw.key), history.data.value(flaw.datum));
-        let reader = name(flaw.txn);
-        let writer = name(if flaw.other == NONE { flaw.txn } else { flaw.other });
-        let sentence = match flaw.kind {
+        let (key, value) = (key_name(history, anomaly.key), history.data.value(anomaly.datum));
+        let reader = name(anomaly.txn);
+        let writer = name(if anomaly.other == NONE { anomaly.txn } else { anomaly.other });
+        let sentence = match anomaly.kind {
             Anomaly::ThinAirRead => {
                 format!("{reader} read {value} in {key}, which was never written")
             }
@@ -196,17 +202,17 @@ impl Violation {
             Anomaly::NonRepeatableRead => {
                 format!("{reader} read {key} before and after {writer} wrote to it")
             }
-            _ if flaw.is_missing => {
+            _ if anomaly.is_missing => {
                 format!("{reader} read {key} without {value}, which {writer} appended")
             }
             _ => {
                 format!("{reader} and {writer} read {key} in different orders, starting at {value}")
             }
         };
-        let level = Level::new(flaw.kind.weakest_violated(), order);
+        let level = Level::new(anomaly.kind.weakest_violated_level(), order);
         let transactions = involved.participants();
         Violation {
-            anomaly: flaw.kind,
+            anomaly: anomaly.kind,
             level,
             transactions,
             steps: Vec::new(),
@@ -215,86 +221,103 @@ impl Violation {
         }
     }
 
-    /// Builds the violation for the shortest cycle in `links` found within `budget`. `links` must
-    /// have reasons.
-    pub(super) fn from_cycle(facts: &Facts<'_>, links: &DependencyGraph, budget: &Budget) -> Self {
-        // A write-write dependency does not make the earlier write visible, so explain a missed
-        // write without such edges if possible.
-        if matches!(links.layout.level.isolation, Isolation::ReadAtomic | Isolation::Causal) {
-            let visible = weak::visible(facts, links);
-            let out = Table::new(visible.nodes as usize, visible.edges.iter().copied());
-            if sort(&out, visible.nodes).len() < visible.nodes as usize {
-                return Self::from_graph(facts, &visible, budget);
+    /// Builds the violation for the shortest cycle in `dependencies` that can be found within
+    /// `budget`. The graph must store the reason for each edge.
+    pub(super) fn from_cycle(
+        indexed: &IndexedHistory<'_>,
+        dependencies: &DependencyGraph,
+        budget: &Budget,
+    ) -> Self {
+        // At these levels, a violation is a read that missed a visible write. Write-write edges do
+        // not imply visibility, so prefer a cycle without them.
+        if matches!(dependencies.layout.level.isolation, Isolation::ReadAtomic | Isolation::Causal)
+        {
+            let visible = weak_isolation::visibility_graph(indexed, dependencies);
+            let out = JaggedArray::new(visible.nodes as usize, visible.edges.iter().copied());
+            if topological_sort(&out, visible.nodes).len() < visible.nodes as usize {
+                return Self::from_graph(indexed, &visible, budget);
             }
         }
-        Self::from_graph(facts, links, budget)
+        Self::from_graph(indexed, dependencies, budget)
     }
 
-    fn from_graph(facts: &Facts<'_>, links: &DependencyGraph, budget: &Budget) -> Self {
-        if let Some(LostUpdate { version, txns: [one, other] }) = links.lost_update {
+    fn from_graph(
+        indexed: &IndexedHistory<'_>,
+        dependencies: &DependencyGraph,
+        budget: &Budget,
+    ) -> Self {
+        if let Some(LostUpdate { version, txns: [one, other] }) = dependencies.lost_update {
             let write = |txn: u32| {
-                let key = facts.key[version as usize];
-                let mut writes = facts.writes.row(txn).iter().copied();
-                writes.find(|version| facts.key[*version as usize] == key).unwrap_or(version)
+                let key = indexed.key[version as usize];
+                let mut writes = indexed.writes.row(txn).iter().copied();
+                writes.find(|version| indexed.key[*version as usize] == key).unwrap_or(version)
             };
-            let hops = [(one, other), (other, one)].map(|(from, to)| Hop {
+            let hops = [(one, other), (other, one)].map(|(from, to)| TxnDependency {
                 from,
                 to,
                 why: EdgeReason::AntiDependency { old: version, new: write(to) },
                 edge: 0,
             });
-            return Self::from_hops(facts, links, hops.to_vec());
+            return Self::from_dependencies(indexed, dependencies, hops.to_vec());
         }
-        Self::from_hops(facts, links, short_cycle(links, budget))
+        Self::from_dependencies(indexed, dependencies, find_short_cycle(dependencies, budget))
     }
 
-    fn from_hops(facts: &Facts<'_>, links: &DependencyGraph, mut cycle: Vec<Hop>) -> Self {
-        let history = facts.history;
-        let first = cycle.iter().enumerate().min_by_key(|(_, hop)| facts.call(hop.from));
+    fn from_dependencies(
+        indexed: &IndexedHistory<'_>,
+        dependencies: &DependencyGraph,
+        mut cycle: Vec<TxnDependency>,
+    ) -> Self {
+        let history = indexed.history;
+        let first = cycle.iter().enumerate().min_by_key(|(_, hop)| indexed.invoked_at(hop.from));
         let start = first.map_or(0, |(position, _)| position);
         cycle.rotate_left(start);
-        merge_order_hops(&mut cycle);
-        let orders = inferred_orders(facts, links, &cycle);
+        merge_transitive_steps(&mut cycle);
+        let orders = inferred_orders(indexed, dependencies, &cycle);
         let (mut txns, mut keys) = (Vec::new(), Vec::new());
         for hop in cycle.iter().chain(orders.iter().flat_map(|order| &order.hops)) {
             txns.extend([hop.from, hop.to]);
             match hop.why {
-                EdgeReason::Read(version) => keys.push(facts.key[version as usize]),
+                EdgeReason::Read(version) => keys.push(indexed.key[version as usize]),
                 EdgeReason::AntiDependency { old, .. } | EdgeReason::Overwrite { old, .. } => {
-                    keys.push(facts.key[old as usize]);
+                    keys.push(indexed.key[old as usize]);
                 }
-                EdgeReason::Within | EdgeReason::Session | EdgeReason::RealTime => {}
+                EdgeReason::SnapshotBeforeCommit | EdgeReason::Session | EdgeReason::RealTime => {}
             }
         }
         for order in &orders {
-            txns.push(facts.writer[order.old as usize]);
-            txns.extend(if let Proof::Reader(reader) = order.proof { Some(reader) } else { None });
+            txns.push(indexed.writer[order.old as usize]);
+            txns.extend(if let VersionOrderEvidence::Reader(reader) = order.proof {
+                Some(reader)
+            } else {
+                None
+            });
         }
-        let involved = Involved::new(
+        let involved = InvolvedTransactions::new(
             history,
-            txns.iter().map(|txn| facts.txns[*txn as usize]).collect(),
+            txns.iter().map(|txn| indexed.txns[*txn as usize]).collect(),
             keys,
         );
-        let step = |hop: &Hop| {
-            let position = |node: u32| involved.position(facts.txns[node as usize]);
+        let step = |hop: &TxnDependency| {
+            let position = |node: u32| involved.position(indexed.txns[node as usize]);
             let (from, to) = (position(hop.from), position(hop.to));
-            let (dependency, because) = describe_dependency(facts, from, to, hop.why);
+            let (dependency, because) = describe_dependency(indexed, from, to, hop.why);
             Step { from, to, dependency, because }
         };
         let orders = orders.iter().map(|order| Inference {
-            claim: order.claim(facts, &involved),
+            claim: order.describe_inference(indexed, &involved),
             steps: order.hops.iter().map(step).collect(),
         });
-        let isolation = links.layout.level.isolation;
-        // Without predicate reads the two levels are equivalent, and serializable is the
-        // better-known name.
+        let isolation = dependencies.layout.level.isolation;
+        // Report repeatable read as serializable. The two are equivalent without predicate reads,
+        // and serializable is the better-known name.
         let isolation = match isolation {
             Isolation::RepeatableRead => Isolation::Serializable,
             _ => isolation,
         };
         Violation {
-            anomaly: classify(isolation, &cycle, facts),
-            level: Level::new(isolation, links.layout.level.order),
+            anomaly: classify_cycle(isolation, &cycle, indexed),
+            level: Level::new(isolation, dependencies.layout.level.order),
             transactions: involved.participants(),
             steps: cycle.iter().map(step).collect(),
             sentence: None,
@@ -303,45 +326,51 @@ impl Violation {
     }
 }
 
-/// Limits on the edges followed in the search for the shortest cycle: a base, an allowance per
-/// edge, and a maximum.
+/// The search for the shortest cycle may follow `BASE_STEPS` edges, plus `STEPS_PER_EDGE` for each
+/// edge of the graph, but at most `MAX_STEPS`.
 const BASE_STEPS: usize = 1_000_000;
 const STEPS_PER_EDGE: usize = 50;
 const MAX_STEPS: usize = 50_000_000;
-/// A lower limit, used while only long cycles are found and a short one along sessions is
-/// available.
+/// A lower step limit for the shortest-cycle search. It applies while the best cycle found is too
+/// long to read, and a cycle through session order that prints short is available instead.
 const STEPS_FOR_LONG_CYCLES: usize = 200_000;
 /// Maximum number of transactions in a cycle that is still easy to read.
 const MAX_READABLE_CYCLE: usize = 8;
 
-/// Returns a cycle with few transactions.
-fn short_cycle(links: &DependencyGraph, budget: &Budget) -> Vec<Hop> {
-    let (layout, reasons) = (links.layout, links.reasons.as_deref().unwrap_or_default());
+/// Returns a dependency cycle with few transactions, so that the counterexample is easy to read.
+fn find_short_cycle(dependencies: &DependencyGraph, budget: &Budget) -> Vec<TxnDependency> {
+    let (layout, reasons) =
+        (dependencies.layout, dependencies.reasons.as_deref().unwrap_or_default());
     let weight = |edge: u32| {
-        let (from, to) = links.edges[edge as usize];
-        usize::from(layout.txn(to).is_some() && layout.txn(from) != layout.txn(to))
+        let (from, to) = dependencies.edges[edge as usize];
+        usize::from(layout.txn_of(to).is_some() && layout.txn_of(from) != layout.txn_of(to))
     };
     let hops_of = |mut cycle: Vec<u32>| {
-        let begin =
-            cycle.iter().position(|edge| layout.txn(links.edges[*edge as usize].0).is_some());
+        let begin = cycle
+            .iter()
+            .position(|edge| layout.txn_of(dependencies.edges[*edge as usize].0).is_some());
         cycle.rotate_left(begin.unwrap_or(0));
-        hops(links, &cycle)
+        path_to_dependencies(dependencies, &cycle)
     };
-    let printed_len = |hops: &[Hop]| {
+    let printed_len = |hops: &[TxnDependency]| {
         let mut hops = hops.to_vec();
-        merge_order_hops(&mut hops);
+        merge_transitive_steps(&mut hops);
         hops.len()
     };
-    // A read that is stale by thousands of transactions has only long cycles, and comparing them
-    // takes quadratic time. Consecutive steps of a session are printed as one, so a cycle that
-    // follows sessions prints short.
+    // A read that is stale by thousands of transactions lies only on long cycles, and finding the
+    // shortest takes quadratic time. So also look for a cycle that mostly follows session order:
+    // consecutive session steps are printed as one, which makes it short to read.
     let in_session =
         |edge: u32| if reasons[edge as usize] == EdgeReason::Session { 0 } else { weight(edge) };
     let along_sessions = (layout.level.order != Order::Free)
-        .then(|| hops_of(shortest_cycle(&links.edges, links.nodes, in_session, |_, _| true)))
+        .then(|| {
+            hops_of(shortest_cycle(&dependencies.edges, dependencies.nodes, in_session, |_, _| {
+                true
+            }))
+        })
         .filter(|hops| printed_len(hops) <= MAX_READABLE_CYCLE);
     let mut counted = 0;
-    let limit = (BASE_STEPS + STEPS_PER_EDGE * links.edges.len()).min(MAX_STEPS);
+    let limit = (BASE_STEPS + STEPS_PER_EDGE * dependencies.edges.len()).min(MAX_STEPS);
     let is_enough = |steps: usize, best: usize| {
         let has_better = best > MAX_READABLE_CYCLE && along_sessions.is_some();
         let max_steps = if has_better { STEPS_FOR_LONG_CYCLES } else { limit };
@@ -350,38 +379,40 @@ fn short_cycle(links: &DependencyGraph, budget: &Budget) -> Vec<Hop> {
             || steps > max_steps
             || budget.work(steps - std::mem::replace(&mut counted, steps)).is_err()
     };
-    let shortest = hops_of(shortest_cycle(&links.edges, links.nodes, weight, is_enough));
+    let shortest =
+        hops_of(shortest_cycle(&dependencies.edges, dependencies.nodes, weight, is_enough));
     along_sessions.filter(|_| printed_len(&shortest) > MAX_READABLE_CYCLE).unwrap_or(shortest)
 }
 
 /// A dependency between two transactions, possibly through auxiliary nodes.
 #[derive(Clone, Copy, Debug)]
-struct Hop {
+struct TxnDependency {
     from: u32,
     to: u32,
     why: EdgeReason,
-    /// The index of the last edge, which enters `to`.
+    /// The index of the last graph edge of this dependency, which ends at transaction `to`.
     edge: u32,
 }
 
-/// Converts a path of edges that starts at a transaction into hops. Each hop takes the reason of
-/// its last edge.
-fn hops(links: &DependencyGraph, path: &[u32]) -> Vec<Hop> {
-    let reasons = links.reasons.as_deref().unwrap_or_default();
+/// Converts a path of graph edges, which must start at a transaction, to dependencies between
+/// transactions. Edges through auxiliary nodes are merged, and take the reason of the last one.
+fn path_to_dependencies(dependencies: &DependencyGraph, path: &[u32]) -> Vec<TxnDependency> {
+    let reasons = dependencies.reasons.as_deref().unwrap_or_default();
     let mut hops = Vec::new();
     let mut from = NONE;
     for edge in path {
-        let (start, end) = links.edges[*edge as usize];
-        from = links.layout.txn(start).unwrap_or(from);
-        if let Some(to) = links.layout.txn(end).filter(|to| *to != from) {
-            hops.push(Hop { from, to, why: reasons[*edge as usize], edge: *edge });
+        let (start, end) = dependencies.edges[*edge as usize];
+        from = dependencies.layout.txn_of(start).unwrap_or(from);
+        if let Some(to) = dependencies.layout.txn_of(end).filter(|to| *to != from) {
+            hops.push(TxnDependency { from, to, why: reasons[*edge as usize], edge: *edge });
         }
     }
     hops
 }
 
-/// Merges consecutive session-order hops, and consecutive real-time hops.
-fn merge_order_hops(hops: &mut Vec<Hop>) {
+/// Merges consecutive session-order dependencies into one, and likewise consecutive real-time
+/// dependencies.
+fn merge_transitive_steps(hops: &mut Vec<TxnDependency>) {
     hops.dedup_by(|next, last| {
         let is_order =
             matches!(next.why, EdgeReason::Session | EdgeReason::RealTime) && next.why == last.why;
@@ -393,82 +424,99 @@ fn merge_order_hops(hops: &mut Vec<Hop>) {
 }
 
 /// An inferred order of two versions, with the path that proves it.
-struct Inferred {
+struct InferredWriteOrder {
     old: u32,
     new: u32,
-    proof: Proof,
-    hops: Vec<Hop>,
+    proof: VersionOrderEvidence,
+    hops: Vec<TxnDependency>,
 }
 
-/// Maximum number of inferred orders to explain; more would be unreadable.
+/// Maximum number of inferred write orders to explain in a violation; more would be unreadable.
 const MAX_INFERENCES: usize = 32;
 
 /// Returns the inferred version orders that `cycle` depends on, directly or transitively.
-fn inferred_orders(facts: &Facts<'_>, links: &DependencyGraph, cycle: &[Hop]) -> Vec<Inferred> {
-    let layout = links.layout;
-    let reasons = links.reasons.as_deref().unwrap_or_default();
+fn inferred_orders(
+    indexed: &IndexedHistory<'_>,
+    dependencies: &DependencyGraph,
+    cycle: &[TxnDependency],
+) -> Vec<InferredWriteOrder> {
+    let layout = dependencies.layout;
+    let reasons = dependencies.reasons.as_deref().unwrap_or_default();
     let is_causal = |edge: u32| {
         let is_write_order = matches!(reasons[edge as usize], EdgeReason::Overwrite { .. });
         layout.level.isolation > Isolation::Causal || !is_write_order
     };
-    let mut orders: Vec<Inferred> = Vec::new();
-    let mut pending: Vec<Hop> = cycle.to_vec();
+    let mut orders: Vec<InferredWriteOrder> = Vec::new();
+    let mut pending: Vec<TxnDependency> = cycle.to_vec();
     while let Some(hop) = pending.pop() {
-        if (hop.edge as usize) < links.certain || orders.len() == MAX_INFERENCES {
+        if (hop.edge as usize) < dependencies.certain || orders.len() == MAX_INFERENCES {
             continue;
         }
         let (old, new, proof) = match hop.why {
             EdgeReason::Overwrite { old, new, proof } => (old, new, proof),
-            EdgeReason::AntiDependency { old, new } if !facts.precedes(old, new) => {
-                (old, new, Proof::Seen)
+            EdgeReason::AntiDependency { old, new } if !indexed.precedes(old, new) => {
+                (old, new, VersionOrderEvidence::Observed)
             }
             _ => continue,
         };
         if orders.iter().any(|order| (order.old, order.new) == (old, new)) {
             continue;
         }
-        let (earlier, later) = (facts.writer[old as usize], facts.writer[new as usize]);
+        let (earlier, later) = (indexed.writer[old as usize], indexed.writer[new as usize]);
         let (from, to) = match proof {
-            Proof::Reader(reader) => (layout.end(earlier), layout.begin(reader)),
-            Proof::Seen if layout.sees_overwritten() => (layout.begin(earlier), layout.end(later)),
-            Proof::Seen => (layout.end(earlier), layout.end(later)),
-            Proof::Contradiction => {
-                orders.push(Inferred { old, new, proof, hops: Vec::new() });
+            VersionOrderEvidence::Reader(reader) => {
+                (layout.commit_event(earlier), layout.snapshot_event(reader))
+            }
+            VersionOrderEvidence::Observed if layout.snapshot_includes_overwritten() => {
+                (layout.snapshot_event(earlier), layout.commit_event(later))
+            }
+            VersionOrderEvidence::Observed => {
+                (layout.commit_event(earlier), layout.commit_event(later))
+            }
+            VersionOrderEvidence::Contradiction => {
+                orders.push(InferredWriteOrder { old, new, proof, hops: Vec::new() });
                 continue;
             }
         };
         // Prefer a path of direct dependencies, which is easier to follow than one with inferred
         // edges.
         let mut path = Vec::new();
-        for limit in [links.certain, hop.edge as usize] {
+        for limit in [dependencies.certain, hop.edge as usize] {
             if path.is_empty() {
-                let edges = &links.edges[..limit];
-                path = shortest_path(edges, links.nodes, from, to, is_causal);
+                let edges = &dependencies.edges[..limit];
+                path = shortest_path(edges, dependencies.nodes, from, to, is_causal);
             }
         }
-        let mut hops = hops(links, &path);
-        merge_order_hops(&mut hops);
+        let mut hops = path_to_dependencies(dependencies, &path);
+        merge_transitive_steps(&mut hops);
         pending.extend(&hops);
-        orders.push(Inferred { old, new, proof, hops });
+        orders.push(InferredWriteOrder { old, new, proof, hops });
     }
     orders
 }
 
-impl Inferred {
-    fn claim(&self, facts: &Facts<'_>, involved: &Involved<'_>) -> String {
-        let name = |node: u32| format!("T{}", involved.position(facts.txns[node as usize]) + 1);
-        let key = key_name(facts.history, facts.key[self.old as usize]);
-        let (first, second) = (last_write(facts, self.old), last_write(facts, self.new));
-        let earlier = name(facts.writer[self.old as usize]);
-        let later = name(facts.writer[self.new as usize]);
+impl InferredWriteOrder {
+    fn describe_inference(
+        &self,
+        indexed: &IndexedHistory<'_>,
+        involved: &InvolvedTransactions<'_>,
+    ) -> String {
+        let name = |node: u32| format!("T{}", involved.position(indexed.txns[node as usize]) + 1);
+        let key = key_name(indexed.history, indexed.key[self.old as usize]);
+        let (first, second) =
+            (last_written_value(indexed, self.old), last_written_value(indexed, self.new));
+        let earlier = name(indexed.writer[self.old as usize]);
+        let later = name(indexed.writer[self.new as usize]);
         let claim = format!("{earlier} wrote {first} to {key} before {later} wrote {second}");
         match self.proof {
-            Proof::Reader(reader) => {
+            VersionOrderEvidence::Reader(reader) => {
                 let reader = name(reader);
                 format!("{claim}: {reader} read {second}, and {earlier} came before {reader}")
             }
-            Proof::Seen => format!("{claim}: {earlier} came before {later}"),
-            Proof::Contradiction => format!("{claim}: the opposite order also leads to a cycle"),
+            VersionOrderEvidence::Observed => format!("{claim}: {earlier} came before {later}"),
+            VersionOrderEvidence::Contradiction => {
+                format!("{claim}: the opposite order also leads to a cycle")
+            }
         }
     }
 }
@@ -483,15 +531,15 @@ fn key_name(history: &History, key: u32) -> String {
 
 /// Returns the kind of a dependency, and a description of the values that prove it.
 fn describe_dependency(
-    facts: &Facts<'_>,
+    indexed: &IndexedHistory<'_>,
     from: usize,
     to: usize,
     why: EdgeReason,
 ) -> (Dependency, String) {
     let (from, to) = (format!("T{}", from + 1), format!("T{}", to + 1));
-    let key = |version: u32| key_name(facts.history, facts.key[version as usize]);
-    let read = |version: u32| abbreviate(&read_value(facts, version));
-    let written = |version: u32| last_write(facts, version).to_string();
+    let key = |version: u32| key_name(indexed.history, indexed.key[version as usize]);
+    let read = |version: u32| abbreviate_value(&read_value(indexed, version));
+    let written = |version: u32| last_written_value(indexed, version).to_string();
     match why {
         EdgeReason::Read(version) => {
             let (key, read) = (key(version), read(version));
@@ -509,7 +557,7 @@ fn describe_dependency(
                 format!("{from} read {key} = {read}, missing {to}'s write of {written}"),
             )
         }
-        EdgeReason::Session | EdgeReason::Within => {
+        EdgeReason::Session | EdgeReason::SnapshotBeforeCommit => {
             (Dependency::Session, format!("{from} came before {to} in one session"))
         }
         EdgeReason::RealTime => {
@@ -519,14 +567,14 @@ fn describe_dependency(
 }
 
 /// Returns the value that a read of `version` returns.
-fn read_value(facts: &Facts<'_>, version: u32) -> Value {
-    let history = facts.history;
-    let key = facts.key[version as usize];
-    if facts.writer[version as usize] == NONE {
+fn read_value(indexed: &IndexedHistory<'_>, version: u32) -> Value {
+    let history = indexed.history;
+    let key = indexed.key[version as usize];
+    if indexed.writer[version as usize] == NONE {
         return Value::Nil;
     }
     let list = &history.lists[key as usize].elements;
-    let last = last_write(facts, version);
+    let last = last_written_value(indexed, version);
     let datum = list.iter().position(|datum| history.data.value(*datum) == last);
     match datum {
         Some(position) => {
@@ -537,25 +585,33 @@ fn read_value(facts: &Facts<'_>, version: u32) -> Value {
 }
 
 /// Returns the last value that the writer of `version` wrote to its key.
-fn last_write(facts: &Facts<'_>, version: u32) -> Value {
-    let writer = facts.writer[version as usize];
+fn last_written_value(indexed: &IndexedHistory<'_>, version: u32) -> Value {
+    let writer = indexed.writer[version as usize];
     if writer == NONE {
         return Value::Nil;
     }
-    let ops = facts.history.ops_of(facts.txns[writer as usize]).iter();
-    let mut writes = ops.filter(|op| op.key == facts.key[version as usize] && op.kind.is_write());
-    writes.next_back().map_or(Value::Nil, |op| facts.history.data.value(op.datum))
+    let ops = indexed.history.ops_of(indexed.txns[writer as usize]).iter();
+    let mut writes = ops.filter(|op| op.key == indexed.key[version as usize] && op.kind.is_write());
+    writes.next_back().map_or(Value::Nil, |op| indexed.history.data.value(op.datum))
 }
 
-/// Classifies a cycle that violates `isolation` but no weaker level.
-fn classify(isolation: Isolation, hops: &[Hop], facts: &Facts<'_>) -> Anomaly {
-    let is_anti_dependency = |hop: &&Hop| matches!(hop.why, EdgeReason::AntiDependency { .. });
+/// Returns the name of the anomaly for a dependency cycle that violates `isolation` but no weaker
+/// level.
+fn classify_cycle(
+    isolation: Isolation,
+    hops: &[TxnDependency],
+    indexed: &IndexedHistory<'_>,
+) -> Anomaly {
+    let is_anti_dependency =
+        |hop: &&TxnDependency| matches!(hop.why, EdgeReason::AntiDependency { .. });
     let anti_dependencies = hops.iter().filter(is_anti_dependency).count();
-    let is_inferred =
-        |hop: &Hop| matches!(hop.why, EdgeReason::Overwrite { proof: Proof::Reader(_), .. });
-    let is_ordered = |hop: &Hop| matches!(hop.why, EdgeReason::Session | EdgeReason::RealTime);
-    let missed_key = |hop: &Hop| match hop.why {
-        EdgeReason::AntiDependency { old, .. } => facts.key[old as usize],
+    let is_inferred = |hop: &TxnDependency| {
+        matches!(hop.why, EdgeReason::Overwrite { proof: VersionOrderEvidence::Reader(_), .. })
+    };
+    let is_ordered =
+        |hop: &TxnDependency| matches!(hop.why, EdgeReason::Session | EdgeReason::RealTime);
+    let missed_key = |hop: &TxnDependency| match hop.why {
+        EdgeReason::AntiDependency { old, .. } => indexed.key[old as usize],
         _ => NONE,
     };
     match isolation {

@@ -3,30 +3,31 @@
 use rustc_hash::FxHashMap;
 
 use super::error::InvalidHistory;
-use super::history::{Datum, History, List, NEVER, Op, OpKind, Txn};
-use super::written::WriteIndex;
-use super::{predicate, sets, versions};
+use super::history::{Datum, History, LongestListRead, NEVER, Op, OpKind, Txn};
+use super::write_index::WriteIndex;
+use super::{predicate_reads, reported_versions, set_rewrite};
 use crate::history::{Outcome, Value};
 
 /// A history under construction.
 #[derive(Debug, Default)]
-pub(super) struct Recorder {
+pub(super) struct HistoryBuilder {
     pub(super) history: History,
-    /// The operations of the event being read.
+    /// The reads and writes of the invocation or completion that is being parsed.
     pub(super) ops: Vec<Op>,
-    sessions: Vec<Session>,
+    sessions: Vec<SessionState>,
     session_ids: FxHashMap<u64, u32>,
     events: u32,
     times: Vec<u64>,
     lacks_time: bool,
     is_out_of_order: bool,
-    /// Key IDs of small non-negative integer keys, indexed by the key.
+    /// Lookup table from small non-negative integer keys to their IDs, which is faster than
+    /// hashing.
     small_keys: Vec<u32>,
 }
 
-/// The state of one process.
+/// The state of one client process, including its pending invocation.
 #[derive(Debug, Default)]
-struct Session {
+struct SessionState {
     is_pending: bool,
     has_ended: bool,
     call: u32,
@@ -38,20 +39,20 @@ const NONE: u32 = u32::MAX;
 /// Integer keys from this value up are looked up in the hash table instead of `small_keys`.
 const SMALL_KEY_LIMIT: usize = 1 << 20;
 
-impl Recorder {
-    pub(super) fn key(&mut self, value: &Value) -> u32 {
-        let id = self.history.keys.id(value);
+impl HistoryBuilder {
+    pub(super) fn key_id(&mut self, value: &Value) -> u32 {
+        let id = self.history.keys.intern(value);
         if id as usize >= self.history.lists.len() {
-            self.history.lists.push(List::default());
+            self.history.lists.push(LongestListRead::default());
         }
         id
     }
 
     /// Returns the ID of an integer key, avoiding the hash table for small keys.
     #[inline]
-    pub(super) fn int_key(&mut self, key: i64) -> u32 {
+    pub(super) fn int_key_id(&mut self, key: i64) -> u32 {
         let small = usize::try_from(key).ok().filter(|small| *small < SMALL_KEY_LIMIT);
-        let Some(small) = small else { return self.key(&Value::Int(key)) };
+        let Some(small) = small else { return self.key_id(&Value::Int(key)) };
         if let Some(id) = self.small_keys.get(small)
             && *id != NONE
         {
@@ -60,32 +61,32 @@ impl Recorder {
         if self.small_keys.len() <= small {
             self.small_keys.resize(small + 1, NONE);
         }
-        let id = self.key(&Value::Int(key));
+        let id = self.key_id(&Value::Int(key));
         self.small_keys[small] = id;
         id
     }
 
-    pub(super) fn push(&mut self, key: u32, kind: OpKind, datum: Datum) {
+    pub(super) fn push_op(&mut self, key: u32, kind: OpKind, datum: Datum) {
         self.ops.push(Op { key, kind, datum });
     }
 
     /// Records the version number that the store reported for `value` of `key`.
-    pub(super) fn version(&mut self, key: &Value, value: &Value, version: i64) {
-        let of = (self.key(key), self.history.data.datum(value));
+    pub(super) fn record_version(&mut self, key: &Value, value: &Value, version: i64) {
+        let of = (self.key_id(key), self.history.data.datum(value));
         let known = self.history.versions.entry(of).or_insert(Some(version));
         if *known != Some(version) {
             *known = None;
         }
     }
 
-    /// Returns the number of appends to `key` so far in the transaction being read.
-    fn appended(&self, key: u32) -> usize {
+    /// Returns the number of appends to `key` so far in the transaction that is being parsed.
+    fn append_count(&self, key: u32) -> usize {
         self.ops.iter().filter(|op| op.key == key && op.kind == OpKind::Append).count()
     }
 
     /// Records a list read, given its parsed elements.
-    pub(super) fn push_list(&mut self, key: u32, elements: &[Datum]) {
-        let own = self.appended(key);
+    pub(super) fn push_list_read(&mut self, key: u32, elements: &[Datum]) {
+        let own = self.append_count(key);
         let base = elements.len().saturating_sub(own);
         let appends = self.ops.iter().filter(|op| op.key == key && op.kind == OpKind::Append);
         let sees_own = appends.map(|op| &op.datum).eq(&elements[base..]);
@@ -95,25 +96,26 @@ impl Recorder {
         if !sees_own || !is_prefix {
             let divergent_lists = self.history.divergent_lists.len() as Datum;
             self.history.divergent_lists.push(elements.into());
-            return self.push(key, OpKind::ReadDivergent, divergent_lists);
+            return self.push_op(key, OpKind::ReadDivergent, divergent_lists);
         }
         let known = list.elements.len();
         if base > known {
             list.elements.extend_from_slice(&elements[known..base]);
         }
-        self.push(key, OpKind::ReadList, base as Datum);
+        self.push_op(key, OpKind::ReadList, base as Datum);
     }
 
-    /// Records a list read, given its source text without brackets. Returns `None` if the text
-    /// cannot be matched against the longest read.
+    /// Records a list read without parsing all of it, by comparing its `text` (without brackets)
+    /// with the longest earlier read of `key`. Returns `None` if neither is a prefix of the other,
+    /// or the text is unsupported.
     #[inline]
-    pub(super) fn push_list_text(&mut self, key: u32, mut text: &[u8]) -> Option<()> {
+    pub(super) fn push_list_read_text(&mut self, key: u32, mut text: &[u8]) -> Option<()> {
         for position in (0..self.ops.len()).rev() {
             let op = self.ops[position];
             if op.key == key && op.kind == OpKind::Append {
                 let start =
                     text.iter().rposition(|byte| is_separator(*byte)).map_or(0, |at| at + 1);
-                if int(&text[start..])? != op.datum {
+                if parse_int(&text[start..])? != op.datum {
                     return None;
                 }
                 text = text[..start].trim_ascii_end();
@@ -129,18 +131,18 @@ impl Recorder {
             }
             list.ends.binary_search(&(text.len() as u32)).ok()? + 1
         } else {
-            list.extend(text)?;
+            list.extend_from_text(text)?;
             list.ends.len()
         };
-        self.push(key, OpKind::ReadList, length as Datum);
+        self.push_op(key, OpKind::ReadList, length as Datum);
         Some(())
     }
 
-    fn session(&mut self, process: u64) -> u32 {
+    fn session_id(&mut self, process: u64) -> u32 {
         let next = self.sessions.len() as u32;
         let id = *self.session_ids.entry(process).or_insert(next);
         if id == next {
-            self.sessions.push(Session::default());
+            self.sessions.push(SessionState::default());
         }
         id
     }
@@ -159,10 +161,16 @@ impl Recorder {
         event
     }
 
-    /// Records that `process` invoked the operations in `ops`. Returns `None` if the process has
-    /// already ended with an indeterminate transaction.
-    pub(super) fn invoke(&mut self, process: u64, time: Option<u64>, line: u32) -> Option<()> {
-        let id = self.session(process);
+    /// Records that `process` invoked a transaction with the operations in `ops`. Returns `None` if
+    /// an earlier transaction of the process completed as indeterminate, after which it may invoke
+    /// no more.
+    pub(super) fn record_invocation(
+        &mut self,
+        process: u64,
+        time: Option<u64>,
+        line: u32,
+    ) -> Option<()> {
+        let id = self.session_id(process);
         let call = self.next_event(time);
         if self.sessions[id as usize].is_pending {
             self.abandon_pending(id);
@@ -190,16 +198,16 @@ impl Recorder {
         self.ops = read;
     }
 
-    /// Records that `process` completed with the operations in `ops`. Returns `None` if it has no
-    /// pending invocation.
-    pub(super) fn complete(
+    /// Records that the pending transaction of `process` completed with the operations in `ops`.
+    /// Returns `None` if the process has no pending transaction.
+    pub(super) fn record_completion(
         &mut self,
         process: u64,
         outcome: Outcome,
         time: Option<u64>,
         line: u32,
     ) -> Option<Result<(), InvalidHistory>> {
-        let id = self.session(process);
+        let id = self.session_id(process);
         let event = self.next_event(time);
         let session = &mut self.sessions[id as usize];
         if !session.is_pending {
@@ -232,8 +240,8 @@ impl Recorder {
     }
 
     /// Records a complete transaction from a history without timestamps.
-    pub(super) fn untimed(&mut self, process: u64, outcome: Outcome, line: u32) {
-        let process = self.session(process);
+    pub(super) fn record_untimed(&mut self, process: u64, outcome: Outcome, line: u32) {
+        let process = self.session_id(process);
         let call = self.next_event(None);
         self.finish_txn(Txn { first: 0, process, call, ret: call, line, outcome });
     }
@@ -246,7 +254,7 @@ impl Recorder {
             }
         }
         if self.is_out_of_order && !self.lacks_time {
-            self.rank_by_time();
+            self.renumber_events_by_time();
         }
         let mut history = self.history;
         history.has_real_time = has_real_time;
@@ -256,16 +264,17 @@ impl Recorder {
         if history.is_empty() {
             return Err(InvalidHistory::Empty);
         }
-        sets::resolve(&mut history);
-        predicate::resolve(&mut history)?;
+        set_rewrite::rewrite_as_registers(&mut history);
+        predicate_reads::rewrite_as_key_operations(&mut history)?;
         history.written = WriteIndex::new(&history)?;
-        versions::discard_unreliable(&mut history);
+        reported_versions::discard_unreliable_versions(&mut history);
         Ok(history)
     }
 
-    /// Orders events by timestamp, because the lines of several recorders may be concatenated in
-    /// any order. At equal times invocations come first, so the transactions are concurrent.
-    fn rank_by_time(&mut self) {
+    /// Renumbers the events in timestamp order, because a file may be a concatenation of several
+    /// clients' logs. At equal times invocations come first, so that the transactions count as
+    /// concurrent.
+    fn renumber_events_by_time(&mut self) {
         let mut is_return = vec![false; self.times.len()];
         for txn in self.history.txns.iter().filter(|txn| txn.ret != NEVER) {
             is_return[txn.ret as usize] = true;
@@ -289,7 +298,7 @@ pub(super) fn is_separator(byte: u8) -> bool {
 
 /// Parses all of `text` as an integer of at most 18 digits, which always fits an `i64`.
 #[inline]
-pub(super) fn int(text: &[u8]) -> Option<i64> {
+pub(super) fn parse_int(text: &[u8]) -> Option<i64> {
     let (digits, sign) = match text {
         [b'-', digits @ ..] => (digits, -1),
         digits => (digits, 1),
@@ -304,9 +313,10 @@ pub(super) fn int(text: &[u8]) -> Option<i64> {
     Some(sign * value)
 }
 
-impl List {
-    /// Extends the list from `text`, which must start with the list's current text.
-    fn extend(&mut self, text: &[u8]) -> Option<()> {
+impl LongestListRead {
+    /// Parses and appends the new elements in `text`, the source text of a longer read. Returns
+    /// `None` unless `text` starts with the list's current text.
+    fn extend_from_text(&mut self, text: &[u8]) -> Option<()> {
         let known = self.text.len();
         let is_complete = self.ends.len() == self.elements.len();
         if !is_complete || !text.starts_with(&self.text) {
@@ -324,7 +334,7 @@ impl List {
             }
             let end = text[at..].iter().position(|byte| is_separator(*byte));
             let end = end.map_or(text.len(), |length| at + length);
-            new_elements.push((int(&text[at..end])?, end as u32));
+            new_elements.push((parse_int(&text[at..end])?, end as u32));
             at = end;
         }
         if new_elements.last().is_none_or(|(_, end)| *end as usize != text.len()) {

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use super::table::Table;
+use super::jagged_array::JaggedArray;
 
 /// Returns the nodes in topological order. Nodes on a cycle, or reachable from one, are omitted.
-pub(super) fn sort(out: &Table<u32>, nodes: u32) -> Vec<u32> {
+pub(super) fn topological_sort(out: &JaggedArray<u32>, nodes: u32) -> Vec<u32> {
     let mut in_degree = vec![0u32; nodes as usize];
     for node in 0..nodes {
         for next in out.row(node) {
@@ -27,14 +27,16 @@ pub(super) fn sort(out: &Table<u32>, nodes: u32) -> Vec<u32> {
     order
 }
 
-/// Returns all nodes of an acyclic graph in topological order, staying close to `preferred`: each
-/// node of `preferred` is emitted in turn, directly after any of its predecessors not yet emitted.
-pub(super) fn sort_near(
+/// Returns a topological order of an acyclic graph that stays close to the order `preferred`. The
+/// nodes of `preferred` are emitted in turn, each directly after those of its predecessors that
+/// have not been emitted yet.
+pub(super) fn topological_sort_near(
     edges: impl Iterator<Item = (u32, u32)> + Clone,
     nodes: u32,
     preferred: &[u32],
 ) -> Vec<u32> {
-    let predecessors: Table<u32> = Table::new(nodes as usize, edges.map(|(from, to)| (to, from)));
+    let predecessors: JaggedArray<u32> =
+        JaggedArray::new(nodes as usize, edges.map(|(from, to)| (to, from)));
     let mut is_visited = vec![false; nodes as usize];
     let mut order = Vec::with_capacity(nodes as usize);
     let mut path: Vec<(u32, usize)> = Vec::new();
@@ -57,26 +59,28 @@ pub(super) fn sort_near(
 }
 
 /// Returns the edge indexes of a cycle with minimum total `weight` (0 or 1 per edge), or an empty
-/// list if the graph is acyclic. Stops early with the best cycle so far when `is_enough`, called
-/// with the number of edges followed and that cycle's weight, returns true.
+/// list if the graph is acyclic.
+///
+/// `is_enough` receives the number of edges followed and the weight of the best cycle found so far.
+/// If it returns true, the search stops early and returns that cycle.
 pub(super) fn shortest_cycle(
     edges: &[(u32, u32)],
     nodes: u32,
     weight: impl Fn(u32) -> usize,
     mut is_enough: impl FnMut(usize, usize) -> bool,
 ) -> Vec<u32> {
-    let component = components(edges, nodes);
+    let component = strongly_connected_components(edges, nodes);
     let is_inside = |edge: &&(u32, (u32, u32))| {
         let (_, (from, to)) = **edge;
         component[from as usize] == component[to as usize]
     };
     let numbered: Vec<_> = (0..).zip(edges.iter().copied()).collect();
     let inside = numbered.iter().filter(is_inside);
-    let out: Table<(u32, u32)> =
-        Table::new(nodes as usize, inside.map(|(id, (from, to))| (*from, (*to, *id))));
+    let out: JaggedArray<(u32, u32)> =
+        JaggedArray::new(nodes as usize, inside.map(|(id, (from, to))| (*from, (*to, *id))));
     let mut best: (usize, Vec<u32>) = (usize::MAX, Vec::new());
-    // For each node: the start node of the search that reached it, its distance, and the incoming
-    // edge.
+    // For each node: the start of the last search that reached the node, the distance from that
+    // start, and the edge by which the node was reached.
     let mut reached = vec![(u32::MAX, usize::MAX, 0u32); nodes as usize];
     let mut queue = VecDeque::new();
     let mut steps = 0;
@@ -100,7 +104,8 @@ pub(super) fn shortest_cycle(
                     if closing.is_none_or(|(best_distance, _)| distance < best_distance) {
                         closing = Some((distance, *edge));
                     }
-                    // No shorter cycle can follow, except through zero-weight edges.
+                    // The cycle was closed at no extra weight, so this search cannot find a shorter
+                    // one.
                     if weight == 0 {
                         break 'search;
                     }
@@ -147,7 +152,7 @@ pub(super) fn shortest_path(
 ) -> Vec<u32> {
     let usable = (0..edges.len() as u32).filter(|edge| may_use(*edge));
     let usable = usable.map(|edge| (edges[edge as usize].0, edge));
-    let out = Table::new(nodes as usize, usable);
+    let out = JaggedArray::new(nodes as usize, usable);
     let mut reached = vec![u32::MAX; nodes as usize];
     let mut queue = VecDeque::from([from]);
     while let Some(node) = queue.pop_front() {
@@ -178,8 +183,8 @@ pub(super) fn shortest_path(
 }
 
 /// Returns the strongly connected component of each node (Tarjan 1972, without recursion).
-pub(super) fn components(edges: &[(u32, u32)], nodes: u32) -> Vec<u32> {
-    let out: Table<u32> = Table::new(nodes as usize, edges.iter().copied());
+pub(super) fn strongly_connected_components(edges: &[(u32, u32)], nodes: u32) -> Vec<u32> {
+    let out: JaggedArray<u32> = JaggedArray::new(nodes as usize, edges.iter().copied());
     const UNVISITED: u32 = u32::MAX;
     let mut index = vec![UNVISITED; nodes as usize];
     let mut low = vec![0u32; nodes as usize];

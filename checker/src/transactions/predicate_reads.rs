@@ -1,9 +1,10 @@
 //! Rewrites predicate reads, deletes and the initial state as plain reads and writes of keys.
 //!
 //! A predicate read also reveals which keys do not match or do not exist, so it counts as a read of
-//! every key (closed predicates, as in Elle). The version of a non-matching key is known only if
-//! exactly one version fits. If several fit, that part of the read is omitted: violations found
-//! without it are real, and levels that hold without it are reported as unknown.
+//! every key (closed predicates, as in Elle). For a key that did not match, the version that was
+//! read is known only if exactly one of its versions fails the predicate. Otherwise the read of
+//! that key is omitted. Violations found after such an omission are still real, but levels that
+//! seem to hold are reported as unknown.
 
 use rustc_hash::FxHashMap;
 
@@ -11,7 +12,7 @@ use super::error::InvalidHistory;
 use super::history::{Datum, History, Op, OpKind};
 use crate::history::{Outcome, Value};
 
-/// A predicate read.
+/// A read of all keys whose values match a predicate, like an SQL `WHERE` clause.
 #[derive(Clone, Debug)]
 pub(super) struct PredicateRead {
     pub(super) predicate: Value,
@@ -39,12 +40,13 @@ impl PredicateRead {
     }
 }
 
-/// Rewrites the predicate reads and deletes of `history`, and the reads of its initial state.
+/// Rewrites the predicate reads, deletes and initial-state reads of `history` as plain register
+/// operations.
 ///
 /// # Errors
 ///
 /// Returns [`InvalidHistory::UnknownPredicate`] for an unsupported predicate.
-pub(super) fn resolve(history: &mut History) -> Result<(), InvalidHistory> {
+pub(super) fn rewrite_as_key_operations(history: &mut History) -> Result<(), InvalidHistory> {
     let nil = history.data.datum(&Value::Nil);
     let needs_rewrite =
         |op: &Op| op.kind == OpKind::ReadPredicate || op.kind == OpKind::Write && op.datum == nil;
@@ -56,7 +58,7 @@ pub(super) fn resolve(history: &mut History) -> Result<(), InvalidHistory> {
             op.datum = history.data.fresh_datum(&Value::Nil);
         }
     }
-    let versions = Versions::new(history);
+    let versions = WritesByKey::new(history);
     let mut ops = Vec::with_capacity(history.ops.len());
     for txn in 0..history.txns.len() as u32 {
         let first = ops.len() as u32;
@@ -72,7 +74,7 @@ pub(super) fn resolve(history: &mut History) -> Result<(), InvalidHistory> {
                     for key in 0..history.keys.len() as u32 {
                         let found = matching.found.iter().find(|(found, _)| *found == key);
                         let own = own.get(&key).copied();
-                        versions.read(
+                        versions.push_key_read(
                             history,
                             &mut ops,
                             txn,
@@ -86,7 +88,7 @@ pub(super) fn resolve(history: &mut History) -> Result<(), InvalidHistory> {
                 OpKind::Read | OpKind::ReadInitial => {
                     let read = Some(op.datum).filter(|_| op.kind == OpKind::Read);
                     let own = own.get(&op.key).copied();
-                    versions.read(history, &mut ops, txn, op.key, own, read, |value| {
+                    versions.push_key_read(history, &mut ops, txn, op.key, own, read, |value| {
                         Some(!value.is_nil())
                     })?;
                 }
@@ -99,13 +101,13 @@ pub(super) fn resolve(history: &mut History) -> Result<(), InvalidHistory> {
     Ok(())
 }
 
-/// For each key, its writes as (value, transaction, whether it is the final write of a transaction
-/// that did not fail).
-struct Versions {
+/// The writes to each key, as (value, transaction, is installed). A write is installed if its
+/// transaction did not fail and did not write the key again.
+struct WritesByKey {
     written: Vec<Vec<(Datum, u32, bool)>>,
 }
 
-impl Versions {
+impl WritesByKey {
     fn new(history: &History) -> Self {
         let mut written: Vec<Vec<(Datum, u32, bool)>> = vec![Vec::new(); history.keys.len()];
         for txn in 0..history.txns.len() as u32 {
@@ -118,13 +120,13 @@ impl Versions {
                 versions.push((op.datum, txn, !has_failed));
             }
         }
-        Versions { written }
+        WritesByKey { written }
     }
 
-    /// Appends a read of `key` to `ops`. If `read` is `None`, the reader saw no matching value, and
-    /// the version is inferred from those that do not match.
+    /// Appends a plain read of `key` to `ops`. If `read` is `None`, the key did not match the
+    /// predicate, so the version that was read is inferred from the key's non-matching versions.
     #[expect(clippy::too_many_arguments, reason = "the arguments describe a single read")]
-    fn read(
+    fn push_key_read(
         &self,
         history: &mut History,
         ops: &mut Vec<Op>,
@@ -162,8 +164,8 @@ impl Versions {
             }
         }
         let is_initial = initial.map_or(Ok(true), does_not_match)?;
-        // Reading an aborted or intermediate write is an anomaly, so consider those only if nothing
-        // else fits.
+        // Reading an aborted or intermediate write is an anomaly, so assume such a write only if no
+        // other version explains the read.
         if is_initial || non_matching.iter().any(|(_, is_installed)| *is_installed) {
             non_matching.retain(|(_, is_installed)| *is_installed);
         }

@@ -1,23 +1,24 @@
-//! Fast scanner for EDN or JSON lines in the form that Jepsen and similar tools write.
+//! Fast parser for histories of transactions with one EDN or JSON event per line, as Jepsen writes
+//! them.
 //!
-//! Most of a large history is the text of lists that were read before, so the scanner compares that
+//! Most of a large history is list reads that repeat earlier reads, so this parser compares their
 //! text instead of parsing it. On any syntax that it does not support, it returns `None` instead of
-//! guessing, and the parsers in [`history`](crate::history) read the whole file.
+//! guessing, and the general parsers in [`history`](crate::history) read the whole file.
 
 use super::history::{Datum, OpKind};
-use super::recorder::{Recorder, int, is_separator};
+use super::history_builder::{HistoryBuilder, is_separator, parse_int};
 use crate::history::{Outcome, Value, needs_general_parser};
 
 /// Scans a history in chunks of complete lines.
 #[derive(Debug, Default)]
-pub(super) struct Scanner {
-    pub(super) recorder: Recorder,
+pub(super) struct FastParser {
+    pub(super) builder: HistoryBuilder,
     line: u32,
 }
 
-impl Scanner {
+impl FastParser {
     /// Scans complete `lines`. Returns `None` if one has unsupported syntax.
-    pub(super) fn take(&mut self, lines: &[u8]) -> Option<()> {
+    pub(super) fn parse_lines(&mut self, lines: &[u8]) -> Option<()> {
         let mut start = 0;
         while start < lines.len() {
             let newline = memchr::memchr(b'\n', &lines[start..]);
@@ -26,22 +27,23 @@ impl Scanner {
             let text = lines[start..end].trim_ascii();
             start = end + 1;
             if !text.is_empty() && text[0] != b';' {
-                Line { text: strip_list_syntax(text), at: 0 }
-                    .event(self.line, &mut self.recorder)?;
+                LineParser { text: strip_list_syntax(text), at: 0 }
+                    .parse_event(self.line, &mut self.builder)?;
             }
         }
         Some(())
     }
 }
 
-/// Strips the brackets and commas of an enclosing list from a line that holds one event.
+/// Strips a leading `[` and a trailing `]` or `,` from a line. They appear if the whole history is
+/// one list with an event on each line.
 fn strip_list_syntax(line: &[u8]) -> &[u8] {
     let line = line.strip_prefix(b"[").unwrap_or(line).trim_ascii_start();
     line.strip_suffix(b"]").or(line.strip_suffix(b",")).unwrap_or(line).trim_ascii_end()
 }
 
-/// A line and the current offset in it.
-struct Line<'a> {
+/// A line of input, and the parser's byte offset in it.
+struct LineParser<'a> {
     text: &'a [u8],
     at: usize,
 }
@@ -71,14 +73,14 @@ enum Token<'a> {
     Nil,
 }
 
-impl<'a> Line<'a> {
+impl<'a> LineParser<'a> {
     #[inline]
     fn peek(&self) -> Option<u8> {
         self.text.get(self.at).copied()
     }
 
     #[inline]
-    fn eat(&mut self, byte: u8) -> Option<()> {
+    fn expect_byte(&mut self, byte: u8) -> Option<()> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
@@ -91,12 +93,12 @@ impl<'a> Line<'a> {
 
     /// Parses a small integer, a keyword, a string without escapes, or `nil`.
     #[inline]
-    fn token(&mut self) -> Option<Token<'a>> {
+    fn parse_token(&mut self) -> Option<Token<'a>> {
         self.skip_separators();
         let start = self.at;
         let ends = |byte: &u8| is_separator(*byte) || matches!(byte, b']' | b')' | b'}' | b':');
         match self.peek()? {
-            b'0'..=b'9' => self.digits(),
+            b'0'..=b'9' => self.parse_digits(),
             b'"' => {
                 let length = memchr::memchr(b'"', &self.text[start + 1..])?;
                 let word = &self.text[start + 1..start + 1 + length];
@@ -121,14 +123,14 @@ impl<'a> Line<'a> {
             _ => {
                 let length = self.text[start..].iter().position(ends)?;
                 self.at = start + length;
-                int(&self.text[start..self.at]).map(Token::Int)
+                parse_int(&self.text[start..self.at]).map(Token::Int)
             }
         }
     }
 
     /// Parses an unsigned integer of at most 18 digits.
     #[inline]
-    fn digits(&mut self) -> Option<Token<'a>> {
+    fn parse_digits(&mut self) -> Option<Token<'a>> {
         let start = self.at;
         let mut value = 0i64;
         while let Some(digit @ b'0'..=b'9') = self.peek() {
@@ -140,35 +142,36 @@ impl<'a> Line<'a> {
     }
 
     /// Parses one EDN map or JSON object, and records it as an event.
-    fn event(mut self, line: u32, recorder: &mut Recorder) -> Option<()> {
-        self.eat(b'{')?;
+    fn parse_event(mut self, line: u32, builder: &mut HistoryBuilder) -> Option<()> {
+        self.expect_byte(b'{')?;
         let (mut kind, mut time, mut process, mut has_operations) = (None, None, None, false);
         let mut is_transaction = true;
-        recorder.ops.clear();
+        builder.ops.clear();
         loop {
             self.skip_separators();
             if self.peek()? == b'}' {
                 break;
             }
-            let Token::Word(name) = self.token()? else { return None };
+            let Token::Word(name) = self.parse_token()? else { return None };
             // JSON has a colon after the key; EDN does not.
             if self.text[self.at - 1] == b'"' {
-                self.eat(b':')?;
+                self.expect_byte(b':')?;
             }
             match name {
-                b"type" => kind = Some(self.token()?),
+                b"type" => kind = Some(self.parse_token()?),
                 b"index" => {
-                    self.token()?;
+                    self.parse_token()?;
                 }
-                b"time" => time = Some(self.token()?),
-                b"process" => process = Some(self.token()?),
+                b"time" => time = Some(self.parse_token()?),
+                b"process" => process = Some(self.parse_token()?),
                 b"f" => {
-                    is_transaction = matches!(self.token()?, Token::Nil | Token::Word(b"txn"));
+                    is_transaction =
+                        matches!(self.parse_token()?, Token::Nil | Token::Word(b"txn"));
                 }
                 b"value" => {
                     let Some(Token::Word(kind)) = kind else { return None };
                     let start = self.at;
-                    has_operations = self.operations(kind == b"ok", recorder).is_some();
+                    has_operations = self.parse_operations(kind == b"ok", builder).is_some();
                     if !has_operations {
                         self.at = start;
                         self.skip_value()?;
@@ -184,7 +187,8 @@ impl<'a> Line<'a> {
         }
         let process = match process? {
             Token::Int(process) => u64::try_from(process).ok()?,
-            // A named process, such as the nemesis. Ignore its events.
+            // Ignore the events of a process that has a name instead of a number, such as the
+            // nemesis.
             Token::Word(_) => return Some(()),
             Token::Nil => return None,
         };
@@ -197,60 +201,60 @@ impl<'a> Line<'a> {
             _ => None,
         };
         let outcome = match kind? {
-            Token::Word(b"invoke") => return recorder.invoke(process, time, line),
+            Token::Word(b"invoke") => return builder.record_invocation(process, time, line),
             Token::Word(b"ok") => Outcome::Ok,
             Token::Word(b"fail") => Outcome::Fail,
             Token::Word(b"info") => Outcome::Info,
             _ => return None,
         };
-        recorder.complete(process, outcome, time, line)?.ok()
+        builder.record_completion(process, outcome, time, line)?.ok()
     }
 
     /// Parses a list of `[f key value]`. Read results are kept only if the transaction committed.
-    fn operations(&mut self, is_ok: bool, recorder: &mut Recorder) -> Option<()> {
+    fn parse_operations(&mut self, is_ok: bool, builder: &mut HistoryBuilder) -> Option<()> {
         self.skip_separators();
-        let close = self.open()?;
+        let close = self.open_bracket()?;
         loop {
             self.skip_separators();
             if self.peek()? == close {
                 self.at += 1;
                 return Some(());
             }
-            let close = self.open()?;
-            let Token::Word(f) = self.token()? else { return None };
-            let key = match self.token()? {
-                Token::Int(key) => recorder.int_key(key),
-                Token::Word(name) => recorder.key(&text(name)),
+            let close = self.open_bracket()?;
+            let Token::Word(f) = self.parse_token()? else { return None };
+            let key = match self.parse_token()? {
+                Token::Int(key) => builder.int_key_id(key),
+                Token::Word(name) => builder.key_id(&text_value(name)),
                 Token::Nil => return None,
             };
             self.skip_separators();
             match f {
                 // Elle writes `[:r x]` for a read of nil.
                 b"r" if self.peek()? == close => {
-                    recorder.push(
+                    builder.push_op(
                         key,
                         if is_ok { OpKind::ReadInitial } else { OpKind::ReadUnknown },
                         0,
                     );
                 }
-                b"r" if self.peek()? == b'[' => self.list(key, is_ok, recorder)?,
+                b"r" if self.peek()? == b'[' => self.parse_list_read(key, is_ok, builder)?,
                 b"r" => {
-                    let (kind, datum) = match self.token()? {
+                    let (kind, datum) = match self.parse_token()? {
                         Token::Nil => (OpKind::ReadInitial, 0),
                         Token::Int(value) => (OpKind::Read, value),
                         Token::Word(value) => {
-                            (OpKind::Read, recorder.history.data.datum(&text(value)))
+                            (OpKind::Read, builder.history.data.datum(&text_value(value)))
                         }
                     };
-                    recorder.push(key, if is_ok { kind } else { OpKind::ReadUnknown }, datum);
+                    builder.push_op(key, if is_ok { kind } else { OpKind::ReadUnknown }, datum);
                 }
                 b"w" | b"append" => {
-                    let datum = match self.token()? {
+                    let datum = match self.parse_token()? {
                         Token::Int(value) => value,
-                        Token::Word(value) => recorder.history.data.datum(&text(value)),
+                        Token::Word(value) => builder.history.data.datum(&text_value(value)),
                         Token::Nil => return None,
                     };
-                    recorder.push(
+                    builder.push_op(
                         key,
                         if f == b"w" { OpKind::Write } else { OpKind::Append },
                         datum,
@@ -258,11 +262,11 @@ impl<'a> Line<'a> {
                 }
                 _ => return None,
             }
-            self.eat(close)?;
+            self.expect_byte(close)?;
         }
     }
 
-    fn open(&mut self) -> Option<u8> {
+    fn open_bracket(&mut self) -> Option<u8> {
         let close = match self.peek()? {
             b'[' => b']',
             b'(' => b')',
@@ -273,32 +277,37 @@ impl<'a> Line<'a> {
     }
 
     /// Parses the result of a list read.
-    fn list(&mut self, key: u32, is_ok: bool, recorder: &mut Recorder) -> Option<()> {
+    fn parse_list_read(
+        &mut self,
+        key: u32,
+        is_ok: bool,
+        builder: &mut HistoryBuilder,
+    ) -> Option<()> {
         let start = self.at + 1;
         let end = start + memchr::memchr(b']', &self.text[start..])?;
         self.at = end + 1;
         if !is_ok {
-            recorder.push(key, OpKind::ReadUnknown, 0);
+            builder.push_op(key, OpKind::ReadUnknown, 0);
             return Some(());
         }
-        if recorder.push_list_text(key, &self.text[start..end]).is_some() {
+        if builder.push_list_read_text(key, &self.text[start..end]).is_some() {
             return Some(());
         }
-        let mut items = Line { text: &self.text[start..=end], at: 0 };
+        let mut items = LineParser { text: &self.text[start..=end], at: 0 };
         let mut elements: Vec<Datum> = Vec::new();
         loop {
             items.skip_separators();
             if items.peek()? == b']' {
                 break;
             }
-            let datum = match items.token()? {
+            let datum = match items.parse_token()? {
                 Token::Int(value) => value,
-                Token::Word(value) => recorder.history.data.datum(&text(value)),
+                Token::Word(value) => builder.history.data.datum(&text_value(value)),
                 Token::Nil => return None,
             };
             elements.push(datum);
         }
-        recorder.push_list(key, &elements);
+        builder.push_list_read(key, &elements);
         Some(())
     }
 
@@ -338,6 +347,6 @@ impl<'a> Line<'a> {
     }
 }
 
-fn text(word: &[u8]) -> Value {
+fn text_value(word: &[u8]) -> Value {
     Value::text(String::from_utf8_lossy(word))
 }

@@ -2,12 +2,12 @@
 
 /// Rows of items, stored contiguously (compressed sparse row layout).
 #[derive(Clone, Debug, Default)]
-pub(super) struct Table<T> {
+pub(super) struct JaggedArray<T> {
     starts: Vec<u32>,
     items: Vec<T>,
 }
 
-impl<T: Copy + Default> Table<T> {
+impl<T: Copy + Default> JaggedArray<T> {
     /// Builds a table with `rows` rows from (row, item) pairs, preserving the order within each
     /// row.
     pub(super) fn new(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Self {
@@ -25,7 +25,7 @@ impl<T: Copy + Default> Table<T> {
             *next += 1;
         }
         starts.pop();
-        Table { starts, items }
+        JaggedArray { starts, items }
     }
 
     #[inline]

@@ -2,42 +2,43 @@
 
 use super::error::InvalidHistory;
 use super::history::{Datum, History, OpKind};
-use super::table::Table;
+use super::jagged_array::JaggedArray;
 use crate::history::Outcome;
 
 /// A write of one value, and its transaction.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Write {
+pub(super) struct IndexedWrite {
     pub(super) datum: Datum,
     pub(super) txn: u32,
-    /// Number of earlier writes to this key in the same transaction, plus the two flag bits.
+    /// Number of earlier writes to this key in the same transaction. The top two bits hold the
+    /// flags [`FINAL_WRITE_FLAG`] and [`ABORTED_FLAG`].
     ordinal: u32,
 }
 
-const IS_LAST: u32 = 1 << 31;
-const HAS_FAILED: u32 = 1 << 30;
+const FINAL_WRITE_FLAG: u32 = 1 << 31;
+const ABORTED_FLAG: u32 = 1 << 30;
 
-impl Write {
-    /// Returns whether this is its transaction's last write to the key.
-    pub(super) fn is_last(&self) -> bool {
-        self.ordinal & IS_LAST != 0
+impl IndexedWrite {
+    /// Returns whether this is the last write to the key within its transaction.
+    pub(super) fn is_final_write(&self) -> bool {
+        self.ordinal & FINAL_WRITE_FLAG != 0
     }
 
     /// Returns whether the transaction aborted.
     pub(super) fn has_failed(&self) -> bool {
-        self.ordinal & HAS_FAILED != 0
+        self.ordinal & ABORTED_FLAG != 0
     }
 
     /// Returns the number of earlier writes to the key in the same transaction.
     pub(super) fn ordinal(&self) -> u32 {
-        self.ordinal & !(IS_LAST | HAS_FAILED)
+        self.ordinal & !(FINAL_WRITE_FLAG | ABORTED_FLAG)
     }
 }
 
 /// All writes, grouped by key and sorted by value.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WriteIndex {
-    writes: Table<Write>,
+    writes: JaggedArray<IndexedWrite>,
 }
 
 impl WriteIndex {
@@ -48,7 +49,7 @@ impl WriteIndex {
     /// Returns [`InvalidHistory::WrittenTwice`] if a value does not identify a unique write.
     pub(super) fn new(history: &History) -> Result<Self, InvalidHistory> {
         let keys = history.keys.len();
-        let mut found: Vec<(u32, Write)> = Vec::new();
+        let mut found: Vec<(u32, IndexedWrite)> = Vec::new();
         // For each key, the index in `found` of its last write, which may be from an earlier
         // transaction.
         let mut latest = vec![u32::MAX; keys];
@@ -59,21 +60,21 @@ impl WriteIndex {
                 if let Some((_, before)) = found.get_mut(latest[op.key as usize] as usize)
                     && before.txn == txn
                 {
-                    before.ordinal &= !IS_LAST;
+                    before.ordinal &= !FINAL_WRITE_FLAG;
                     ordinal = before.ordinal() + 1;
                 }
                 latest[op.key as usize] = found.len() as u32;
-                let ordinal = ordinal | IS_LAST | if failed { HAS_FAILED } else { 0 };
-                found.push((op.key, Write { datum: op.datum, txn, ordinal }));
+                let ordinal = ordinal | FINAL_WRITE_FLAG | if failed { ABORTED_FLAG } else { 0 };
+                found.push((op.key, IndexedWrite { datum: op.datum, txn, ordinal }));
             }
         }
-        let mut writes = Table::new(keys, found.iter().copied());
+        let mut writes = JaggedArray::new(keys, found.iter().copied());
         drop(found);
         for key in 0..keys as u32 {
             let row = writes.row_mut(key);
             // If a failed transaction wrote the same value, sort it last, so that reads resolve to
             // the other write.
-            let order = |write: &Write| {
+            let order = |write: &IndexedWrite| {
                 (write.datum, write.has_failed(), std::cmp::Reverse(write.ordinal()))
             };
             if !row.is_sorted_by_key(order) {
@@ -100,12 +101,12 @@ impl WriteIndex {
     }
 
     /// Returns the writes to `key`, sorted by value.
-    pub(super) fn of_key(&self, key: u32) -> &[Write] {
+    pub(super) fn of_key(&self, key: u32) -> &[IndexedWrite] {
         self.writes.row(key)
     }
 
     /// Returns the position of the first write to `key` among all writes.
-    pub(super) fn start(&self, key: u32) -> u32 {
+    pub(super) fn first_index_of(&self, key: u32) -> u32 {
         self.writes.start(key)
     }
 
@@ -132,7 +133,7 @@ impl WriteIndex {
     }
 }
 
-fn is_append(history: &History, key: u32, write: &Write) -> bool {
+fn is_append(history: &History, key: u32, write: &IndexedWrite) -> bool {
     let is_write = |op: &&super::history::Op| op.key == key && op.datum == write.datum;
     history.ops_of(write.txn).iter().find(is_write).is_some_and(|op| op.kind == OpKind::Append)
 }

@@ -1,24 +1,25 @@
-//! Uses version numbers reported by the store to order register writes that no read orders.
+//! Orders the writes to a register by the version numbers that the store reported.
 //!
-//! Some databases return a version with each response, such as etcd's revisions. The versions of a
-//! key are trusted only if they order all of its writes that took effect.
+//! Some databases return a version number with each response, such as etcd's revisions. The numbers
+//! for a key are trusted only if they order all of its writes that took effect.
 
 use std::cmp::Reverse;
 
 use rustc_hash::FxHashSet;
 
 use super::history::{History, Op, OpKind};
-use super::written::Write;
+use super::write_index::IndexedWrite;
 use crate::history::{Outcome, Value};
 
-/// Discards the versions of keys whose writes they do not fully order. The history is then marked
-/// ambiguous, because it might be valid only without those versions.
-pub(super) fn discard_unreliable(history: &mut History) {
+/// Discards the reported version numbers of each key whose writes they do not fully order. The
+/// history is then marked ambiguous, because the discarded numbers might have revealed a violation.
+pub(super) fn discard_unreliable_versions(history: &mut History) {
     let keys: FxHashSet<u32> = history.versions.keys().map(|(key, _)| *key).collect();
     if keys.is_empty() {
         return;
     }
-    // The transactions that were read from. An indeterminate transaction among them took effect.
+    // The transactions whose writes were read. Such a transaction took effect even if it is
+    // indeterminate.
     let seen = |op: &Op| match op.kind {
         OpKind::Read => Some(
             history.written.of_key(op.key)[history.written.find(op.key, op.datum)? as usize].txn,
@@ -27,26 +28,29 @@ pub(super) fn discard_unreliable(history: &mut History) {
     };
     let seen: FxHashSet<u32> = history.ops.iter().filter_map(seen).collect();
     let is_unclear = |key: &u32| {
-        let lacks_version = |write: &Write| {
+        let lacks_version = |write: &IndexedWrite| {
             let outcome = history.txns[write.txn as usize].outcome;
             let took_effect =
                 outcome == Outcome::Ok || outcome == Outcome::Info && seen.contains(&write.txn);
-            took_effect && write.is_last() && !history.versions.contains_key(&(*key, write.datum))
+            took_effect
+                && write.is_final_write()
+                && !history.versions.contains_key(&(*key, write.datum))
         };
-        history.written.of_key(*key).iter().any(lacks_version) || order(history, *key).is_none()
+        history.written.of_key(*key).iter().any(lacks_version)
+            || writes_in_version_order(history, *key).is_none()
     };
     let unclear: FxHashSet<u32> = keys.into_iter().filter(is_unclear).collect();
     history.versions.retain(|(key, _), _| !unclear.contains(key));
     history.is_ambiguous |= !unclear.is_empty();
 }
 
-/// Returns the positions of the writes to `key`, sorted by version, or `None` if the versions
-/// conflict.
-pub(super) fn order(history: &History, key: u32) -> Option<Vec<u32>> {
+/// Returns the indexes of the writes to `key`, sorted by the version numbers that the store
+/// reported, or `None` if those numbers conflict.
+pub(super) fn writes_in_version_order(history: &History, key: u32) -> Option<Vec<u32>> {
     if history.versions.is_empty() {
         return Some(Vec::new());
     }
-    let mut writes: Vec<(u32, &Write)> = (0..).zip(history.written.of_key(key)).collect();
+    let mut writes: Vec<(u32, &IndexedWrite)> = (0..).zip(history.written.of_key(key)).collect();
     writes.retain(|(_, write)| history.txns[write.txn as usize].outcome != Outcome::Fail);
     // Only a transaction's last write needs a version, because its earlier writes are never
     // visible.
@@ -70,8 +74,8 @@ pub(super) fn order(history: &History, key: u32) -> Option<Vec<u32>> {
 
 impl History {
     /// Returns the version that the store reported for `value` of `key`.
-    pub(super) fn version(&self, key: &Value, value: &Value) -> Option<i64> {
-        let datum = self.data.find(value)?;
+    pub(super) fn reported_version(&self, key: &Value, value: &Value) -> Option<i64> {
+        let datum = self.data.find_datum(value)?;
         self.versions.get(&(self.keys.find_id(key)?, datum)).copied().flatten()
     }
 }

@@ -7,15 +7,15 @@
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::history::{Datum, History, List, Op, OpKind};
+use super::history::{Datum, History, LongestListRead, Op, OpKind};
 use crate::history::Value;
 
-/// The elements of a set, each with the key of its register.
-type Elements = IndexMap<Datum, u32, FxBuildHasher>;
+/// Maps each element of a set to the key of the register that represents the element.
+type RegisterByElement = IndexMap<Datum, u32, FxBuildHasher>;
 
-/// Rewrites all set additions and set reads in `history`.
-pub(super) fn resolve(history: &mut History) {
-    let mut sets: FxHashMap<u32, Elements> = FxHashMap::default();
+/// Rewrites all set additions and set reads in `history` as operations on one register per element.
+pub(super) fn rewrite_as_registers(history: &mut History) {
+    let mut sets: FxHashMap<u32, RegisterByElement> = FxHashMap::default();
     for op in history.ops.iter().filter(|op| op.kind == OpKind::Add) {
         sets.entry(op.key).or_default().entry(op.datum).or_insert(0);
     }
@@ -24,7 +24,7 @@ pub(super) fn resolve(history: &mut History) {
     }
     for (key, elements) in &mut sets {
         for (element, register) in elements {
-            *register = element_key(history, *key, *element);
+            *register = register_for_element(history, *key, *element);
         }
     }
     let present = history.data.datum(&Value::Bool(true));
@@ -60,7 +60,7 @@ pub(super) fn resolve(history: &mut History) {
             ops.extend(known);
             for element in found.into_iter().filter(|element| !elements.contains_key(element)) {
                 ops.push(Op {
-                    key: element_key(history, op.key, element),
+                    key: register_for_element(history, op.key, element),
                     kind: OpKind::Read,
                     datum: present,
                 });
@@ -70,14 +70,15 @@ pub(super) fn resolve(history: &mut History) {
     }
     history.ops = ops;
     for key in sets.into_keys() {
-        history.lists[key as usize] = List::default();
+        history.lists[key as usize] = LongestListRead::default();
     }
 }
 
-/// Returns the key of the register for `element`, which is displayed as `3 in x`.
-fn element_key(history: &mut History, set: u32, element: Datum) -> u32 {
+/// Returns the key of the register that represents `element` of `set`. Its name has the form `3 in
+/// x`.
+fn register_for_element(history: &mut History, set: u32, element: Datum) -> u32 {
     let (set, element) = (history.keys.get(set).name(), history.data.value(element));
-    let key = history.keys.id(&Value::text(format!("{} in {set}", element.name())));
-    history.lists.resize(history.keys.len().max(history.lists.len()), List::default());
+    let key = history.keys.intern(&Value::text(format!("{} in {set}", element.name())));
+    history.lists.resize(history.keys.len().max(history.lists.len()), LongestListRead::default());
     key
 }
