@@ -8,22 +8,22 @@
 
 use std::borrow::Cow;
 
-use super::objects::{Kind, Object, Objects, Read};
-use super::{Finding, Tally, Violation};
+use super::objects::{DataType, Object, ObjectsByKey, Read};
+use super::{Finding, FindingAccumulator, Violation};
 use crate::history::{OpId, ValueId};
 
-pub(super) fn check(objects: &Objects<'_>) -> Finding {
+pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
     if !objects.has_final_reads {
-        return no_final_reads();
+        return unknown_without_final_reads();
     }
-    let mut tally = Tally::default();
+    let mut tally = FindingAccumulator::default();
     for object in &objects.all {
         let reads = object.final_reads();
         if reads.len() < 2 {
             continue;
         }
         if let Some(why) = object.unsupported_reason() {
-            tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
+            tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
             continue;
         }
         tally.tested += reads.len() as u64;
@@ -37,21 +37,22 @@ pub(super) fn check(objects: &Objects<'_>) -> Finding {
     tally.finish()
 }
 
-/// Returns the finding for a guarantee that needs final reads when the history has none.
-pub(super) fn no_final_reads() -> Finding {
+/// Returns the unknown result for a history without final reads (reads made after all faults are
+/// healed and writes have stopped).
+pub(super) fn unknown_without_final_reads() -> Finding {
     let mark = super::FINAL_READS;
-    Finding::Unknown { why: format!("the history has no final reads: no event `{mark}`") }
+    Finding::Unknown { why: format!("the history has no final reads: it lacks a `{mark}` event") }
 }
 
 fn find_divergence(
-    objects: &Objects<'_>,
+    objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     reads: &[&Read<'_>],
 ) -> Option<Violation> {
     // Each distinct result, with the reads that returned it.
     let mut results: Vec<(ReadResult<'_>, Vec<&Read<'_>>)> = Vec::new();
     for read in reads {
-        let result = normalise(object, read);
+        let result = normalise_read(object, read);
         match results.iter_mut().find(|(known, _)| *known == result) {
             Some((_, nodes)) => nodes.push(read),
             None => results.push((result, vec![read])),
@@ -61,36 +62,37 @@ fn find_divergence(
         return None;
     }
     let proof: Vec<OpId> = results.iter().map(|(_, reads)| reads[0].span.id).collect();
-    if object.kind == (Kind::Collection { is_ordered: false }) {
-        let prefix = objects.prefix(object);
+    if object.kind == (DataType::Collection { is_ordered: false }) {
+        let prefix = objects.key_prefix(object);
         return Some(Violation::new(
-            format!("{prefix}{}", describe_difference(objects, &results)),
+            format!("{prefix}{}", describe_set_difference(objects, &results)),
             proof,
         ));
     }
     let clauses = results.iter().map(|(_, reads)| {
-        let nodes: Vec<String> = reads.iter().map(|read| source(objects, read)).collect();
+        let nodes: Vec<String> = reads.iter().map(|read| node_name(objects, read)).collect();
         let operation = objects.history.operation(reads[0].span.id);
         let place = operation.return_place().unwrap_or(operation.call_place());
         format!("{} returned {} ({place})", nodes.join(", "), operation.output())
     });
     let clauses = clauses.collect::<Vec<_>>().join(", but ");
     Some(Violation::new(
-        format!("{}the final reads disagree: {clauses}", objects.prefix(object)),
+        format!("{}the final reads disagree: {clauses}", objects.key_prefix(object)),
         proof,
     ))
 }
 
 /// Returns the name of the node that served `read`, or of its client if the history does not record
 /// the node.
-fn source(objects: &Objects<'_>, read: &Read<'_>) -> String {
+fn node_name(objects: &ObjectsByKey<'_>, read: &Read<'_>) -> String {
     let client = || objects.history.operation(read.span.id).client();
     read.node.map_or_else(client, crate::text::one_line)
 }
 
-/// Describes one element on which the nodes disagree, because whole sets are too long to print.
-fn describe_difference(
-    objects: &Objects<'_>,
+/// Describes one set element that some nodes returned and others did not. The whole sets would be
+/// too long to print.
+fn describe_set_difference(
+    objects: &ObjectsByKey<'_>,
     results: &[(ReadResult<'_>, Vec<&Read<'_>>)],
 ) -> String {
     let (one, other) = (&results[0].0.0, &results[1].0.0);
@@ -107,12 +109,12 @@ fn describe_difference(
         let clauses = reads.map(|read| {
             let operation = objects.history.operation(read.span.id);
             let place = operation.return_place().unwrap_or(operation.call_place());
-            format!("{} ({place})", source(objects, read))
+            format!("{} ({place})", node_name(objects, read))
         });
         clauses.collect::<Vec<_>>().join(", ")
     });
     let [have, lack] = sides;
-    let value = objects.value(element);
+    let value = objects.format_value(element);
     match lack.is_empty() {
         true => {
             format!("the final reads disagree on how many times {value} occurs: {have}")
@@ -124,9 +126,9 @@ fn describe_difference(
 /// The result of a read, normalised for comparison: sets and siblings are sorted.
 type ReadResult<'a> = (Cow<'a, [ValueId]>, i128);
 
-fn normalise<'a>(object: &Object<'_>, read: &'a Read<'_>) -> ReadResult<'a> {
+fn normalise_read<'a>(object: &Object<'_>, read: &'a Read<'_>) -> ReadResult<'a> {
     let mut seen = Cow::Borrowed(&*read.seen);
-    if let Kind::Siblings | Kind::Collection { is_ordered: false } = object.kind {
+    if let DataType::Siblings | DataType::Collection { is_ordered: false } = object.kind {
         seen.to_mut().sort_unstable();
     }
     (seen, read.number)

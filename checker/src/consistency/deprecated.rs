@@ -3,7 +3,8 @@
 use super::{Guarantee, Options, Row};
 use crate::History;
 
-// A type alias could warn, but would break `use Promise::*`.
+// A plain re-export: a deprecated type alias would give callers a warning, but would break `use
+// Promise::*`.
 pub use super::Guarantee as Promise;
 
 #[doc(hidden)]

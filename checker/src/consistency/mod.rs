@@ -10,9 +10,9 @@
 //! | module | contents |
 //! |---|---|
 //! | `objects` | the writes, reads and final reads of each key |
-//! | `versions` | the known part of a register's version order |
-//! | `causality` | the causal order of the siblings of a key |
-//! | `convergence`, `provenance`, `loss`, `sessions`, `concurrency` | the individual guarantees |
+//! | `version_graph` | the known part of a register's version order |
+//! | `sibling_causality` | the causal order of the siblings of a key |
+//! | `convergence`, `thin_air_reads`, `lost_writes`, `sessions`, `false_concurrency` | the individual guarantees |
 //! | `hierarchy` | sequential, causal, PRAM, coherence, regular and safe registers |
 //! | [`mod@staleness`], [`atomicity`] | staleness of reads; k-atomicity and Δ-atomicity |
 //!
@@ -20,18 +20,18 @@
 //! checks treat the store as a black box, with one exception: the caller must state whether it
 //! orders writes by clocks, and the maximum skew of those clocks ([`Options::clocks`]).
 
-mod causality;
-mod concurrency;
 mod convergence;
 mod deprecated;
+mod false_concurrency;
 mod hierarchy;
-mod loss;
+mod lost_writes;
 mod objects;
-mod provenance;
-mod registers;
+mod register_sessions;
 mod sessions;
+mod sibling_causality;
 pub mod staleness;
-mod versions;
+mod thin_air_reads;
+mod version_graph;
 
 use std::cell::OnceCell;
 use std::fmt;
@@ -43,8 +43,8 @@ use serde::{Deserialize, Serialize};
 use crate::history::{History, OpId, Value, ValueId};
 use crate::linearizability::{Budget, Resource};
 use crate::model::{Model, NilRead};
-use hierarchy::{ConsistencyModel, Hierarchy, regular};
-use objects::Objects;
+use hierarchy::{ConsistencyModel, HierarchyChecker, regular};
+use objects::ObjectsByKey;
 
 #[doc(hidden)]
 pub use deprecated::*;
@@ -103,7 +103,8 @@ pub enum Guarantee {
     NoFalseConcurrency,
 }
 
-/// Number of consistency models at the start of [`Guarantee::ALL`].
+/// Number of entries at the start of [`Guarantee::ALL`] that are consistency models, from
+/// sequential consistency down to safe registers.
 const MODEL_COUNT: usize = 8;
 
 impl Guarantee {
@@ -129,12 +130,14 @@ impl Guarantee {
         Guarantee::NoFalseConcurrency,
     ];
 
-    /// Returns the consistency models of the hierarchy, strongest first.
+    /// Returns the guarantees that are consistency models (sequential, causal, PRAM and so on),
+    /// strongest first.
     pub fn hierarchy() -> &'static [Guarantee] {
         &Self::ALL[..MODEL_COUNT]
     }
 
-    /// Returns the guarantees that are not part of the hierarchy.
+    /// Returns the guarantees that are not consistency models, such as convergence and the session
+    /// guarantees.
     pub fn outside_hierarchy() -> &'static [Guarantee] {
         &Self::ALL[MODEL_COUNT..]
     }
@@ -154,7 +157,8 @@ impl Guarantee {
         )
     }
 
-    /// Returns the guarantee that is equivalent to the collection property called `name`, if any.
+    /// Returns the guarantee that corresponds to a property of a set, queue or log checker, if any.
+    /// For example, `no-lost-messages` maps to `no-lost-writes`.
     pub(crate) fn of_property(name: &str) -> Option<Guarantee> {
         match name {
             "no-lost-elements" | "no-lost-messages" => Some(Guarantee::NoLostWrites),
@@ -212,8 +216,8 @@ impl FromStr for Guarantee {
     }
 }
 
-/// The clocks by which a store orders the writes to a key. They determine when one write is
-/// certainly older than another.
+/// Assumptions about the clocks that a store uses to order the writes to a key, as in
+/// last-write-wins. They determine when one write is certainly older than another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clocks {
     /// Clocks with at most this skew. A write is older than any write invoked more than this long
@@ -258,8 +262,8 @@ impl Options {
             Model::Register { initial, nil } | Model::CasRegister { initial, nil } => {
                 Options { clocks, initial: initial.clone(), nil: *nil }
             }
-            // A counter that was never incremented looks like a register, so it needs the initial
-            // value 0.
+            // A counter that is only read looks like a register, so give registers the counter's
+            // initial value, 0.
             Model::Counter => Options { clocks, initial: Value::Int(0), ..Options::default() },
             _ => Options { clocks, ..Options::default() },
         }
@@ -284,10 +288,11 @@ pub enum Finding {
     },
 }
 
-/// The reason for an unknown result when no key has a final read, so lost writes cannot be checked.
-/// A final read of any one key removes this reason.
+/// The message of an unknown result when lost writes cannot be checked, because no key was read at
+/// the end of the test. One final read of any key is enough to avoid it.
 pub const NOT_READ: &str = "no key was read in the end";
-/// The reason for an unknown convergence result when no key has final reads at two nodes.
+/// The message of an unknown result when convergence cannot be checked, because no key was read
+/// from two different nodes at the end of the test.
 pub const NOT_READ_TWICE: &str = "no key was read at two nodes in the end";
 
 /// A violation of a guarantee.
@@ -315,7 +320,7 @@ pub struct Edge {
     pub to: OpId,
     /// The reason why `from` precedes `to`.
     pub reason: Reason,
-    /// The read that forces this order, if any.
+    /// If this constraint is inferred, the read whose result implies it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<OpId>,
 }
@@ -345,30 +350,37 @@ pub(crate) fn check_within(
     if guarantees.is_empty() {
         return Vec::new();
     }
-    let objects = Objects::of(history, options);
+    let objects = ObjectsByKey::new(history, options);
     let initial = history.values().find(&options.initial);
-    let checker = Checker { objects: &objects, options, initial, hierarchy: OnceCell::new() };
-    let find = |guarantee| checker.find(guarantee, &budget.for_object(PASSES * history.len()));
+    let checker =
+        GuaranteeChecker { objects: &objects, options, initial, hierarchy: OnceCell::new() };
+    let find = |guarantee| {
+        checker.check_guarantee(guarantee, &budget.for_object(GRACE_WORK_FACTOR * history.len()))
+    };
     guarantees.iter().map(|&promise| Row { promise, finding: find(promise) }).collect()
 }
 
-/// Scales the work that each guarantee may do after the deadline, to cover one block of vector clocks.
-const PASSES: usize = 4;
+/// After the deadline, the check of each guarantee may still do work proportional to the size of
+/// the history. This factor makes that allowance large enough to compute vector clocks for one
+/// batch of sessions.
+const GRACE_WORK_FACTOR: usize = 4;
 
 /// A history, with state that the checks of several guarantees share.
-struct Checker<'a, 'h> {
-    objects: &'a Objects<'h>,
+struct GuaranteeChecker<'a, 'h> {
+    objects: &'a ObjectsByKey<'h>,
     options: &'a Options,
     /// The initial value of registers, if that value occurs in the history.
     initial: Option<ValueId>,
-    hierarchy: OnceCell<Hierarchy<'a, 'h>>,
+    hierarchy: OnceCell<HierarchyChecker<'a, 'h>>,
 }
 
-impl Checker<'_, '_> {
-    fn find(&self, guarantee: Guarantee, budget: &Budget) -> Finding {
-        let &Checker { objects, options, initial, .. } = self;
+impl GuaranteeChecker<'_, '_> {
+    fn check_guarantee(&self, guarantee: Guarantee, budget: &Budget) -> Finding {
+        let &GuaranteeChecker { objects, options, initial, .. } = self;
         let check_model = |model| {
-            self.hierarchy.get_or_init(|| Hierarchy::new(objects, initial)).check(model, budget)
+            self.hierarchy
+                .get_or_init(|| HierarchyChecker::new(objects, initial))
+                .check(model, budget)
         };
         match guarantee {
             Guarantee::Sequential => check_model(ConsistencyModel::Sequential),
@@ -377,14 +389,18 @@ impl Checker<'_, '_> {
             Guarantee::Causal => check_model(ConsistencyModel::Causal),
             Guarantee::Pram => check_model(ConsistencyModel::Pram),
             Guarantee::Coherence => check_model(ConsistencyModel::Coherence),
-            Guarantee::Regular => regular::check(objects, initial, regular::Semantics::Regular),
-            Guarantee::Safe => regular::check(objects, initial, regular::Semantics::Safe),
-            Guarantee::Convergence => convergence::check(objects),
-            Guarantee::NoLostWrites => loss::check(objects, loss::Target::Writes, options, budget),
-            Guarantee::NoResurrection => {
-                loss::check(objects, loss::Target::Deletes, options, budget)
+            Guarantee::Regular => {
+                regular::check(objects, initial, regular::RegisterSemantics::Regular)
             }
-            Guarantee::NoValuesFromNowhere => provenance::check(objects),
+            Guarantee::Safe => regular::check(objects, initial, regular::RegisterSemantics::Safe),
+            Guarantee::Convergence => convergence::check(objects),
+            Guarantee::NoLostWrites => {
+                lost_writes::check(objects, lost_writes::LostWriteKind::Writes, options, budget)
+            }
+            Guarantee::NoResurrection => {
+                lost_writes::check(objects, lost_writes::LostWriteKind::Deletes, options, budget)
+            }
+            Guarantee::NoValuesFromNowhere => thin_air_reads::check(objects),
             Guarantee::ReadYourWrites => sessions::check(
                 objects,
                 sessions::SessionGuarantee::ReadYourWrites,
@@ -409,20 +425,20 @@ impl Checker<'_, '_> {
                 options,
                 budget,
             ),
-            Guarantee::NoFalseConcurrency => concurrency::check(objects, budget),
+            Guarantee::NoFalseConcurrency => false_concurrency::check(objects, budget),
         }
     }
 }
 
-/// Combines the results of several objects that have no violation. The result is unknown if any
-/// object could not be checked.
+/// Accumulates the result for one guarantee over the keys that have no violation. The result is
+/// unknown if any key could not be checked.
 #[derive(Debug, Default)]
-struct Tally {
+struct FindingAccumulator {
     tested: u64,
     unknown: Option<String>,
 }
 
-impl Tally {
+impl FindingAccumulator {
     fn finish(self) -> Finding {
         match self.unknown {
             Some(why) => Finding::Unknown { why },
@@ -430,8 +446,12 @@ impl Tally {
         }
     }
 
-    /// Returns the violation of one object, if any, and records a limit that was reached.
-    fn within(&mut self, result: Result<Option<Violation>, Resource>) -> Option<Violation> {
+    /// Returns the violation in `result`, if any. If the check hit a resource limit instead, marks
+    /// the guarantee as unknown.
+    fn violation_or_unknown(
+        &mut self,
+        result: Result<Option<Violation>, Resource>,
+    ) -> Option<Violation> {
         result.map_err(|limit| self.mark_unknown(|| limit.undecided())).ok().flatten()
     }
 

@@ -1,8 +1,10 @@
-//! Groups a history by key into writes, reads and final reads.
+//! Groups a history by key into writes, reads and final reads. An *object* is the data under one
+//! key.
 //!
-//! Final reads are the reads invoked after a [`FINAL_READS`] event of a named process. With that
-//! event, the producer of the history declares that all faults are healed and all clients have
-//! finished. Jepsen has no such event, and instead flags each final read with `:final? true`.
+//! Final reads are the reads invoked after a [`FINAL_READS`] event of a non-client process, such as
+//! the nemesis. With that event, the producer of the history declares that all faults are healed
+//! and all clients have finished. Jepsen has no such event, and instead flags each final read with
+//! `:final? true`.
 
 use std::borrow::Cow;
 
@@ -13,16 +15,18 @@ use super::Options;
 use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 use crate::model::NilRead;
 
-/// The `f` of the event that starts the final reads. A named process records it.
+/// The `f` field of the event that announces the final reads, which follow once all faults are
+/// healed and all clients have finished. A non-client process, such as the nemesis, records this
+/// event.
 pub const FINAL_READS: &str = crate::history::FINAL_READS;
 
 /// Prefix of the error of a compare-and-set that found an unexpected value. The actual value
 /// follows the prefix, and counts as observed by the client.
 pub const MISMATCH: &str = "mismatch: the value was ";
 
-/// All objects of a history, in the order of their first operation.
+/// The operations of a history grouped by key, with the keys in order of first use.
 #[derive(Debug)]
-pub(super) struct Objects<'h> {
+pub(super) struct ObjectsByKey<'h> {
     pub(super) history: &'h History,
     pub(super) all: Vec<Object<'h>>,
     /// Whether the history marks any final reads.
@@ -31,43 +35,46 @@ pub(super) struct Objects<'h> {
 
 /// The data type of a key, inferred from its operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum DataType {
     /// A single value that each write overwrites.
     Register,
-    /// Concurrent writes are kept as siblings, and a read returns a list of them.
+    /// A multi-value register, as in Dynamo: concurrent writes are kept as siblings, and a read
+    /// returns a list of them.
     Siblings,
     /// A grow-only collection. If `is_ordered`, all nodes must agree on the order of its elements.
     Collection { is_ordered: bool },
     /// A number that supports addition.
     Counter,
-    /// An unsupported type, with the reason.
-    Other(String),
+    /// A data type that these checks do not support, with a message that explains why.
+    Unsupported(String),
 }
 
 /// The operations on one key.
 #[derive(Debug)]
 pub(super) struct Object<'h> {
     pub(super) key: Option<Value>,
-    pub(super) kind: Kind,
+    pub(super) kind: DataType,
     /// Successful and indeterminate writes, in invocation order.
     pub(super) writes: Vec<Write<'h>>,
     /// Writes that definitely had no effect.
     pub(super) failed: Vec<Write<'h>>,
     /// Successful reads, in invocation order.
     pub(super) reads: Vec<Read<'h>>,
-    /// Values observed by failed compare-and-sets.
+    /// The failed compare-and-sets, with the values that they observed.
     pub(super) failed_cas: Vec<FailedCas>,
     /// For each value, the indexes of its writes in `writes`.
     writers: FxHashMap<ValueId, Vec<usize>>,
 }
 
-/// The identity, process, and invocation and completion ranks of an operation.
+/// The ID and process of an operation, and the positions of its invocation and completion in the
+/// history.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
+pub(super) struct OperationSpan {
     pub(super) id: OpId,
     pub(super) process: u64,
     pub(super) call: u32,
-    /// Completion rank, or [`NEVER`](crate::history::NEVER) for an indeterminate operation.
+    /// Position of the completion in the history, or [`NEVER`](crate::history::NEVER) for an
+    /// indeterminate operation.
     pub(super) ret: u32,
     pub(super) is_acknowledged: bool,
 }
@@ -75,7 +82,7 @@ pub(super) struct Span {
 /// An operation that modifies a key.
 #[derive(Clone, Debug)]
 pub(super) struct Write<'h> {
-    pub(super) span: Span,
+    pub(super) span: OperationSpan,
     /// The value or element written; `NIL` for a delete.
     pub(super) value: ValueId,
     /// The expected value of a compare-and-set.
@@ -96,7 +103,7 @@ impl Write<'_> {
 /// A failed compare-and-set, which may have revealed the current value to its client.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FailedCas {
-    pub(super) span: Span,
+    pub(super) span: OperationSpan,
     /// The observed value (`NIL` if the key was absent), or `None` if the history does not record
     /// it.
     pub(super) seen: Option<ValueId>,
@@ -105,15 +112,15 @@ pub(super) struct FailedCas {
 /// A successful read.
 #[derive(Clone, Debug)]
 pub(super) struct Read<'h> {
-    pub(super) span: Span,
+    pub(super) span: OperationSpan,
     /// The values returned; at most one for a register.
     pub(super) seen: Cow<'h, [ValueId]>,
     /// The value returned, for a counter.
     pub(super) number: i128,
     pub(super) node: Option<&'h str>,
     pub(super) is_final: bool,
-    /// Whether the process identifies the node. Jepsen binds each client to a node, but does not
-    /// record which.
+    /// Whether to assume that each process reads from a different node. This applies to Jepsen's
+    /// final reads: Jepsen binds each client to one node, but does not record which.
     process_identifies_node: bool,
 }
 
@@ -124,8 +131,8 @@ impl Read<'_> {
     }
 }
 
-impl<'h> Objects<'h> {
-    pub(super) fn of(history: &'h History, options: &Options) -> Self {
+impl<'h> ObjectsByKey<'h> {
+    pub(super) fn new(history: &'h History, options: &Options) -> Self {
         let end = history.named_events().iter().find(|event| &*event.f == FINAL_READS);
         let mut keys: IndexMap<Option<ValueId>, Vec<Operation<'h>>, FxBuildHasher> =
             IndexMap::default();
@@ -134,8 +141,8 @@ impl<'h> Objects<'h> {
         }
         let object = |(key, operations): (Option<ValueId>, Vec<Operation<'h>>)| {
             let key = key.map(|key| history.values().get(key));
-            // Unlike the event, a `:final?` flag does not imply that the other clients have
-            // finished.
+            // Jepsen's `:final?` flag does not imply that the other clients have finished, so a
+            // flagged read counts as final only if it follows the last write to its key.
             let changes = operations.iter().filter(|it| !is_read(it.f()));
             let last_change = changes
                 .map(|it| if it.outcome() == Outcome::Ok { it.ret() } else { it.call() })
@@ -144,12 +151,12 @@ impl<'h> Objects<'h> {
                 Some(end) => operation.follows(end),
                 None => operation.is_flagged_final() && last_change < Some(operation.call()),
             };
-            Object::of(history, key, &operations, options, is_final)
+            Object::new(history, key, &operations, options, is_final)
         };
         let all = keys.into_iter().map(object).collect();
         let has_final_reads =
             end.is_some() || history.operations().any(Operation::is_flagged_final);
-        Objects { history, all, has_final_reads }
+        ObjectsByKey { history, all, has_final_reads }
     }
 
     /// Describes an operation, such as `process 3 wrote 5 (line 12)`.
@@ -177,8 +184,9 @@ impl<'h> Objects<'h> {
         format!("{action} ({place})")
     }
 
-    /// Returns the message prefix `key x: `, or an empty string if the object has no key.
-    pub(super) fn prefix(&self, object: &Object<'_>) -> String {
+    /// Returns the message prefix `key x: ` for `object`, or an empty string if the history has no
+    /// keys.
+    pub(super) fn key_prefix(&self, object: &Object<'_>) -> String {
         object
             .key
             .as_ref()
@@ -186,7 +194,7 @@ impl<'h> Objects<'h> {
     }
 
     /// Formats a register value for a message. `NIL` is printed as `nothing`.
-    pub(super) fn value(&self, value: ValueId) -> String {
+    pub(super) fn format_value(&self, value: ValueId) -> String {
         match value {
             ValueId::NIL => "nothing".to_owned(),
             value => self.history.values().get(value).to_string(),
@@ -195,14 +203,14 @@ impl<'h> Objects<'h> {
 }
 
 impl<'h> Object<'h> {
-    fn of(
+    fn new(
         history: &'h History,
         key: Option<Value>,
         operations: &[Operation<'h>],
         options: &Options,
         is_final: impl Fn(Operation<'_>) -> bool,
     ) -> Self {
-        let kind = kind(history, operations);
+        let kind = infer_data_type(history, operations);
         let mut object = Object {
             key,
             kind,
@@ -212,7 +220,7 @@ impl<'h> Object<'h> {
             failed_cas: Vec::new(),
             writers: FxHashMap::default(),
         };
-        if !matches!(object.kind, Kind::Other(_)) {
+        if !matches!(object.kind, DataType::Unsupported(_)) {
             for &operation in operations {
                 object.add_operation(history, operation, options, is_final(operation));
             }
@@ -233,7 +241,7 @@ impl<'h> Object<'h> {
         options: &Options,
         is_final: bool,
     ) {
-        let span = Span {
+        let span = OperationSpan {
             id: operation.id(),
             process: operation.process(),
             call: operation.call(),
@@ -247,7 +255,8 @@ impl<'h> Object<'h> {
             if operation.outcome() != Outcome::Ok || is_uninformative {
                 return;
             }
-            let returns_list = matches!(self.kind, Kind::Siblings | Kind::Collection { .. });
+            let returns_list =
+                matches!(self.kind, DataType::Siblings | DataType::Collection { .. });
             let seen = match values.items(output) {
                 Some(items) if returns_list => Cow::Borrowed(items),
                 _ if output == ValueId::NIL => Cow::Borrowed(&[][..]),
@@ -260,7 +269,7 @@ impl<'h> Object<'h> {
             return;
         }
         let input = operation.input_id();
-        let amount = amount(operation);
+        let amount = counter_delta(operation);
         let node = operation.answered_by().filter(|_| span.is_acknowledged);
         let mut write = Write { span, value: input, found: None, amount, node };
         match (operation.f(), values.items(input)) {
@@ -274,16 +283,17 @@ impl<'h> Object<'h> {
             return;
         }
         if write.found.is_some() {
-            self.failed_cas.push(FailedCas { span, seen: found_instead(history, operation) });
+            self.failed_cas
+                .push(FailedCas { span, seen: value_found_by_failed_cas(history, operation) });
         }
         self.failed.push(write);
     }
 
-    /// Treats reads of the initial value as reads of an absent key, unless some write stores that
-    /// value too.
+    /// Rewrites reads of the initial value as reads of an absent key, unless some write also stores
+    /// the initial value.
     fn normalise_initial_reads(&mut self, history: &History, options: &Options) {
         let Some(initial) = history.values().find(&options.initial) else { return };
-        if self.kind != Kind::Register
+        if self.kind != DataType::Register
             || initial == ValueId::NIL
             || self.writers.contains_key(&initial)
         {
@@ -299,13 +309,15 @@ impl<'h> Object<'h> {
         self.writers.get(&value).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the indexes of the writes of `value` that were invoked before `rank`.
-    pub(super) fn writers_before(&self, value: ValueId, rank: u32) -> &[usize] {
+    /// Returns the indexes of the writes of `value` that were invoked before the history's event at
+    /// `position`.
+    pub(super) fn writers_before(&self, value: ValueId, position: u32) -> &[usize] {
         let writers = self.writers(value);
-        &writers[..writers.partition_point(|write| self.writes[*write].span.call < rank)]
+        &writers[..writers.partition_point(|write| self.writes[*write].span.call < position)]
     }
 
-    /// Returns the last final read at each node.
+    /// Returns, for each node of the cluster, the last of its final reads (the reads made after all
+    /// faults are healed).
     pub(super) fn final_reads(&self) -> Vec<&Read<'h>> {
         let mut last: IndexMap<_, &Read<'h>, FxBuildHasher> = IndexMap::default();
         for read in self.reads.iter().filter(|read| read.is_final) {
@@ -320,7 +332,7 @@ impl<'h> Object<'h> {
     /// Returns the reason why this object cannot be checked, if its type is unsupported.
     pub(super) fn unsupported_reason(&self) -> Option<String> {
         match &self.kind {
-            Kind::Other(why) => Some(why.clone()),
+            DataType::Unsupported(why) => Some(why.clone()),
             _ => None,
         }
     }
@@ -331,7 +343,7 @@ pub(super) fn is_read(f: &str) -> bool {
 }
 
 /// Returns the value that a failed compare-and-set found, if its error reports one.
-fn found_instead(history: &History, operation: Operation<'_>) -> Option<ValueId> {
+fn value_found_by_failed_cas(history: &History, operation: Operation<'_>) -> Option<ValueId> {
     let error = operation.error()?;
     match error.as_text()?.strip_prefix(MISMATCH)? {
         "null" | "nil" => Some(ValueId::NIL),
@@ -339,7 +351,7 @@ fn found_instead(history: &History, operation: Operation<'_>) -> Option<ValueId>
     }
 }
 
-fn amount(operation: Operation<'_>) -> i128 {
+fn counter_delta(operation: Operation<'_>) -> i128 {
     let given = operation.input().as_int().map_or(1, i128::from);
     match operation.f() {
         "add" | "increment" => given,
@@ -349,11 +361,11 @@ fn amount(operation: Operation<'_>) -> i128 {
 }
 
 /// Infers the data type of a key from its operations and the results of its reads.
-fn kind(history: &History, operations: &[Operation<'_>]) -> Kind {
+fn infer_data_type(history: &History, operations: &[Operation<'_>]) -> DataType {
     let values = history.values();
-    let mut usage = Usage::default();
-    // A key that is only read takes its type from the other keys: among counters, it is a counter
-    // that reads as 0.
+    let mut usage = OperationUsage::default();
+    // A key that is only read gives no hint of its type. If the history increments or decrements
+    // other keys, assume that this key is a counter too.
     if operations.iter().all(|it| is_read(it.f())) {
         usage.counts = history.functions().any(|f| matches!(f, "increment" | "decrement"));
     }
@@ -374,46 +386,49 @@ fn kind(history: &History, operations: &[Operation<'_>]) -> Kind {
             "add" => usage.adds = true,
             "increment" | "decrement" => usage.counts = true,
             f => {
-                return Kind::Other(format!(
-                    "these guarantees do not apply to the operation `{f}`"
+                return DataType::Unsupported(format!(
+                    "this guarantee cannot be checked for the operation `{f}`"
                 ));
             }
         }
     }
     match usage {
-        Usage { appends: true, writes: false, adds: false, counts: false, .. }
+        OperationUsage { appends: true, writes: false, adds: false, counts: false, .. }
             if usage.numbers || usage.text =>
         {
-            Kind::Other("`append` builds a string here; these guarantees need a list".to_owned())
+            DataType::Unsupported(
+                "this guarantee can be checked only for `append` to a list, not to a string"
+                    .to_owned(),
+            )
         }
-        Usage { appends: true, writes: false, adds: false, counts: false, .. } => {
-            Kind::Collection { is_ordered: true }
+        OperationUsage { appends: true, writes: false, adds: false, counts: false, .. } => {
+            DataType::Collection { is_ordered: true }
         }
-        Usage { appends: false, writes: false, adds, counts, .. }
+        OperationUsage { appends: false, writes: false, adds, counts, .. }
             if counts || (adds && usage.numbers) =>
         {
-            Kind::Counter
+            DataType::Counter
         }
-        Usage { adds: true, appends: false, writes: false, .. } => {
-            Kind::Collection { is_ordered: false }
+        OperationUsage { adds: true, appends: false, writes: false, .. } => {
+            DataType::Collection { is_ordered: false }
         }
-        Usage {
+        OperationUsage {
             appends: false,
             adds: false,
             counts: false,
             list_reads: true,
             list_writes: false,
             ..
-        } => Kind::Siblings,
-        Usage { appends: false, adds: false, counts: false, .. } => Kind::Register,
-        _ => Kind::Other(
+        } => DataType::Siblings,
+        OperationUsage { appends: false, adds: false, counts: false, .. } => DataType::Register,
+        _ => DataType::Unsupported(
             "the key mixes operations of different data types, such as write and add".to_owned(),
         ),
     }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Usage {
+struct OperationUsage {
     writes: bool,
     appends: bool,
     adds: bool,

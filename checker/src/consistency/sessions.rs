@@ -1,15 +1,16 @@
-//! Session guarantees: properties that one process can rely on regardless of other processes.
+//! Checks the session guarantees: read your writes, monotonic reads, monotonic writes, and writes
+//! follow reads.
 //!
 //! Follows Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994),
 //! with one session per process. For registers, the guarantees constrain the version order
-//! ([`registers`]). For siblings, a value must stay visible until it is replaced. For collections,
-//! elements must stay visible.
+//! ([`register_sessions`]). For keys with siblings (concurrent values, as in Dynamo), a value must
+//! stay visible until it is replaced. For collections, elements must stay visible.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::causality::Causality;
-use super::objects::{Kind, Object, Objects, Read};
-use super::{Finding, Options, Tally, Violation, registers};
+use super::objects::{DataType, Object, ObjectsByKey, Read};
+use super::sibling_causality::PossibleReplacements;
+use super::{Finding, FindingAccumulator, Options, Violation, register_sessions};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
@@ -23,34 +24,46 @@ pub(super) enum SessionGuarantee {
 }
 
 pub(super) fn check(
-    objects: &Objects<'_>,
+    objects: &ObjectsByKey<'_>,
     guarantee: SessionGuarantee,
     options: &Options,
     budget: &Budget,
 ) -> Finding {
-    let mut tally = Tally::default();
+    let mut tally = FindingAccumulator::default();
     for object in &objects.all {
         let violation = match object.kind {
-            Kind::Register => {
-                registers::check(objects, object, guarantee, options.clocks, &mut tally)
+            DataType::Register => {
+                register_sessions::check(objects, object, guarantee, options.clocks, &mut tally)
             }
-            Kind::Siblings | Kind::Collection { .. } => match guarantee {
+            DataType::Siblings | DataType::Collection { .. } => match guarantee {
                 SessionGuarantee::ReadYourWrites => {
-                    let missed =
-                        check_visibility(objects, object, Seen::Written, &mut tally, budget);
-                    tally.within(missed)
+                    let missed = check_visibility(
+                        objects,
+                        object,
+                        MustStayVisible::Written,
+                        &mut tally,
+                        budget,
+                    );
+                    tally.violation_or_unknown(missed)
                 }
                 SessionGuarantee::MonotonicReads => {
-                    let missed = check_visibility(objects, object, Seen::Read, &mut tally, budget);
-                    tally.within(missed)
+                    let missed = check_visibility(
+                        objects,
+                        object,
+                        MustStayVisible::Read,
+                        &mut tally,
+                        budget,
+                    );
+                    tally.violation_or_unknown(missed)
                 }
-                // The order of a session's writes is not observable when all values are kept.
+                // Keys with siblings and collections keep all values, so reads do not show which
+                // write won.
                 SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => None,
             },
             // A counter's value does not reveal which additions it includes.
-            Kind::Counter => None,
-            Kind::Other(ref why) => {
-                tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
+            DataType::Counter => None,
+            DataType::Unsupported(ref why) => {
+                tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
                 None
             }
         };
@@ -63,33 +76,34 @@ pub(super) fn check(
 
 /// The writes and the latest read of one process so far.
 #[derive(Debug, Default)]
-struct Session {
+struct SessionState {
     wrote: Vec<usize>,
     last_read: Option<usize>,
 }
 
-/// The values that must stay visible to a session: those it wrote, or those it read.
+/// Selects which values must stay visible to a session: the values that it wrote, or the values
+/// that it read.
 #[derive(Clone, Copy, Debug)]
-enum Seen {
+enum MustStayVisible {
     Written,
     Read,
 }
 
-/// Checks that each sibling or element that a session wrote or read is visible in its later reads,
-/// unless it may have been replaced.
+/// Checks that each sibling value or collection element that a session wrote or read also appears
+/// in the session's later reads, unless it may have been replaced.
 fn check_visibility(
-    objects: &Objects<'_>,
+    objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
-    by: Seen,
-    tally: &mut Tally,
+    by: MustStayVisible,
+    tally: &mut FindingAccumulator,
     budget: &Budget,
 ) -> Result<Option<Violation>, Resource> {
-    let visibility = Visibility::of(object, budget)?;
+    let visibility = VisibilityRule::new(object, budget)?;
     let writes = object.writes.iter().enumerate().map(|(at, it)| (it.span.call, true, at));
     let reads = object.reads.iter().enumerate().map(|(at, it)| (it.span.call, false, at));
     let mut accesses: Vec<(u32, bool, usize)> = writes.chain(reads).collect();
     accesses.sort_unstable();
-    let mut sessions: FxHashMap<u64, Session> = FxHashMap::default();
+    let mut sessions: FxHashMap<u64, SessionState> = FxHashMap::default();
     for (_, is_write, at) in accesses {
         if is_write {
             let write = &object.writes[at];
@@ -101,30 +115,31 @@ fn check_visibility(
         let read = &object.reads[at];
         let session = sessions.entry(read.span.process).or_default();
         let missed = match by {
-            Seen::Written => {
+            MustStayVisible::Written => {
                 tally.tested += u64::from(!session.wrote.is_empty());
-                // A sibling that covers the last write of a session covers the earlier ones too.
+                // A session's last write supersedes its earlier writes. So if the read reflects the
+                // last write, the earlier ones need no check.
                 let last = session.wrote.last().copied().into_iter();
-                let is_covered = object.kind == Kind::Siblings
-                    && visibility.missed(object, read, last).is_none();
+                let is_covered = object.kind == DataType::Siblings
+                    && visibility.first_missed_write(object, read, last).is_none();
                 let wrote = if is_covered { &[][..] } else { &session.wrote };
-                let missed = visibility.missed(object, read, wrote.iter().copied());
+                let missed = visibility.first_missed_write(object, read, wrote.iter().copied());
                 missed.map(|write| (object.writes[write].span.id, write))
             }
-            Seen::Read => {
+            MustStayVisible::Read => {
                 tally.tested += u64::from(session.last_read.is_some());
                 session.last_read.and_then(|last| {
                     let last = &object.reads[last];
                     let seen = last.seen.iter();
                     let seen = seen.filter_map(|it| object.writers(*it).first().copied());
-                    Some((last.span.id, visibility.missed(object, read, seen)?))
+                    Some((last.span.id, visibility.first_missed_write(object, read, seen)?))
                 })
             }
         };
         if let Some((first, write)) = missed {
-            return Ok(Some(violation(objects, object, first, write, read)));
+            return Ok(Some(missed_value_violation(objects, object, first, write, read)));
         }
-        if object.kind == Kind::Siblings {
+        if object.kind == DataType::Siblings {
             budget.work((1 + read.seen.len()).pow(2))?;
         }
         session.last_read = Some(at);
@@ -133,42 +148,44 @@ fn check_visibility(
 }
 
 /// The rule that decides whether a write is visible to a read.
-enum Visibility {
-    /// The read must contain the element.
+enum VisibilityRule {
+    /// For a collection: the read must contain the element that was written.
     Elements,
-    /// The read must contain the value, or a value that may have replaced it.
-    Values(Causality),
+    /// For a key with siblings: the read must contain the written value, or a value that may have
+    /// replaced it.
+    Values(PossibleReplacements),
 }
 
-impl Visibility {
-    fn of(object: &Object<'_>, budget: &Budget) -> Result<Self, Resource> {
+impl VisibilityRule {
+    fn new(object: &Object<'_>, budget: &Budget) -> Result<Self, Resource> {
         match object.kind {
-            Kind::Siblings => Causality::of(object, budget).map(Visibility::Values),
-            _ => Ok(Visibility::Elements),
+            DataType::Siblings => {
+                PossibleReplacements::new(object, budget).map(VisibilityRule::Values)
+            }
+            _ => Ok(VisibilityRule::Elements),
         }
     }
 
     /// Returns the first of `writes` that is not visible to `read`.
-    fn missed(
+    fn first_missed_write(
         &self,
         object: &Object<'_>,
         read: &Read<'_>,
         mut writes: impl Iterator<Item = usize>,
     ) -> Option<usize> {
         match self {
-            Visibility::Elements => {
+            VisibilityRule::Elements => {
                 let seen: FxHashSet<ValueId> = read.seen.iter().copied().collect();
                 writes.find(|write| !seen.contains(&object.writes[*write].value))
             }
-            Visibility::Values(causality) => {
-                writes.find(|write| !causality.covers(object, &read.seen, read.span.ret, *write))
-            }
+            VisibilityRule::Values(causality) => writes
+                .find(|write| !causality.accounts_for(object, &read.seen, read.span.ret, *write)),
         }
     }
 }
 
-fn violation(
-    objects: &Objects<'_>,
+fn missed_value_violation(
+    objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     first: OpId,
     write: usize,
@@ -176,15 +193,15 @@ fn violation(
 ) -> Violation {
     let write = &object.writes[write];
     let replaced = match object.kind {
-        Kind::Siblings => " or any value that could have replaced it",
+        DataType::Siblings => " or any value that could have replaced it",
         _ => "",
     };
     let sentence = format!(
         "{}{} and then {}, which does not contain {}{replaced}",
-        objects.prefix(object),
+        objects.key_prefix(object),
         objects.describe(first),
         objects.describe_action(read.span.id),
-        objects.value(write.value),
+        objects.format_value(write.value),
     );
     Violation::new(sentence, vec![first, write.span.id, read.span.id])
 }

@@ -13,7 +13,7 @@
 use serde::Serialize;
 
 use super::Options;
-use super::objects::{Kind, Object, Objects, Read, is_read};
+use super::objects::{DataType, Object, ObjectsByKey, Read, is_read};
 use crate::history::{History, OpId, Outcome, ValueId};
 
 /// The staleness of the reads in a history.
@@ -43,10 +43,10 @@ pub struct Stale {
 /// Measures the staleness of all register reads. A read of an absent key is attributed to the
 /// newest delete that it could have observed, if there is one.
 pub fn staleness(history: &History, options: &Options) -> Staleness {
-    let objects = Objects::of(history, options);
+    let objects = ObjectsByKey::new(history, options);
     let mut all = Staleness { reads: 0, stale: Vec::new(), unjudged: 0 };
-    for object in objects.all.iter().filter(|object| object.kind == Kind::Register) {
-        measure(history, object, &mut all);
+    for object in objects.all.iter().filter(|object| object.kind == DataType::Register) {
+        measure_key(history, object, &mut all);
     }
     crate::sort::by_key(&mut all.stale, |stale| history.operation(stale.op).call());
     let successful =
@@ -78,8 +78,8 @@ impl Staleness {
     }
 }
 
-fn measure(history: &History, object: &Object<'_>, all: &mut Staleness) {
-    let acknowledged = AcknowledgedWrites::of(object);
+fn measure_key(history: &History, object: &Object<'_>, all: &mut Staleness) {
+    let acknowledged = AcknowledgedWrites::new(object);
     let mut completed = FenwickTree::new(acknowledged.calls.len());
     let mut by_end: Vec<(u32, usize)> =
         acknowledged.ends.iter().enumerate().map(|(position, end)| (*end, position)).collect();
@@ -106,8 +106,8 @@ fn measure(history: &History, object: &Object<'_>, all: &mut Staleness) {
     }
 }
 
-/// Returns the completion rank of the write that `read` observed: 0 for the initial value, and
-/// `None` if the write cannot be identified.
+/// Returns the position in the history at which the write that `read` returned completed. Returns 0
+/// for the initial value, and `None` if the write cannot be identified.
 fn source_completion(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
     let writers = object.writers(read.value()).iter().map(|write| object.writes[*write].span);
     let ends = writers.filter(|span| span.call < read.span.ret).map(|span| span.ret);
@@ -118,18 +118,19 @@ fn source_completion(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
     }
 }
 
-/// The acknowledged writes of an object, in invocation order.
+/// The acknowledged writes to one key, in invocation order.
 struct AcknowledgedWrites {
-    /// Their indexes in the object's `writes`.
+    /// The index of each acknowledged write in [`Object::writes`].
     writes: Vec<usize>,
     calls: Vec<u32>,
     ends: Vec<u32>,
-    /// For each position, the write that completed first among those at or after it.
+    /// For each index `i`, the index of the write that completed first among the writes from `i`
+    /// onwards.
     first_end: Vec<usize>,
 }
 
 impl AcknowledgedWrites {
-    fn of(object: &Object<'_>) -> Self {
+    fn new(object: &Object<'_>) -> Self {
         let positions =
             (0..object.writes.len()).filter(|at| object.writes[*at].span.is_acknowledged);
         let writes: Vec<usize> = positions.collect();
@@ -147,7 +148,8 @@ impl AcknowledgedWrites {
     }
 }
 
-/// A binary indexed tree that counts the occupied positions at or after a given one.
+/// A binary indexed tree over a set of positions, which counts how many of them are at or after a
+/// given position.
 pub(super) struct FenwickTree {
     sums: Vec<u32>,
     all: u32,

@@ -20,10 +20,10 @@ use std::collections::BinaryHeap;
 use serde::Serialize;
 
 use super::super::Options;
-use super::super::objects::Objects;
+use super::super::objects::ObjectsByKey;
 use super::super::staleness::FenwickTree;
-use super::atomic::{ENDLESS, Interval, intervals, is_linearizable};
-use super::trace::{Access, Ambiguous, Node, Source, Trace};
+use super::linearizable::{NEVER_COMPLETES, TimedOperation, is_linearizable, operations_by_key};
+use super::reads_from::{Access, AmbiguousReads, OperationNode, ReadSource, ReadsFromHistory};
 use crate::history::{History, NEVER};
 use crate::linearizability::{Budget, Limit};
 
@@ -50,44 +50,55 @@ pub struct Bounds<T> {
 
 /// Measures the k-atomicity and Δ-atomicity of the registers in `history`.
 pub fn atomicity(history: &History, options: &Options) -> Atomicity {
-    let objects = Objects::of(history, options);
-    let trace = Trace::of(&objects, history.values().find(&options.initial), Ambiguous::Omitted);
-    let is_complete =
-        trace.ambiguous_read.is_none() && trace.unsupported.is_none() && trace.thin_air.is_none();
-    // The register algorithm does not search, so it needs no step limit.
+    let objects = ObjectsByKey::new(history, options);
+    let reads_from = ReadsFromHistory::new(
+        &objects,
+        history.values().find(&options.initial),
+        AmbiguousReads::Omitted,
+    );
+    let is_complete = reads_from.ambiguous_read.is_none()
+        && reads_from.unsupported.is_none()
+        && reads_from.thin_air.is_none();
+    // Linearizability of a register with unique values is decided without searching, so no step
+    // limit is needed.
     let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-    let keys = intervals(&trace);
+    let keys = operations_by_key(&reads_from);
     let (mut k, mut delta) = (Bounds { at_least: 1, at_most: Some(1) }, Some(0));
     for (object, key) in keys.iter().enumerate() {
         if is_linearizable(key, &budget) == Some(true) {
             continue;
         }
-        let key_bounds = Versions::of(&trace, object as u32).bounds();
+        let key_bounds = KeyOperations::new(&reads_from, object as u32).k_bounds();
         k.at_least = k.at_least.max(key_bounds.at_least);
         k.at_most = k.at_most.zip(key_bounds.at_most).map(|(k, key_bounds)| k.max(key_bounds));
-        delta = delta.and_then(|delta| min_delta(history, &trace, key, delta, &budget));
+        delta = delta.and_then(|delta| min_delta(history, &reads_from, key, delta, &budget));
     }
     k.at_most = k.at_most.filter(|_| is_complete);
     Atomicity { k, delta_ns: delta.filter(|_| is_complete) }
 }
 
-/// Returns the smallest Δ of at least `from` that makes `key` linearizable, if there is one.
+/// Returns the smallest Δ, no lower than `from`, such that the operations in `key` become
+/// linearizable if each read is invoked Δ earlier. Returns `None` if there is none.
 fn min_delta(
     history: &History,
-    trace: &Trace,
-    key: &[Interval],
+    reads_from: &ReadsFromHistory,
+    key: &[TimedOperation],
     from: u64,
     budget: &Budget,
 ) -> Option<u64> {
-    let with_timestamps = |interval: &Interval| {
-        let operation = history.operation(trace.node(interval.node).id);
-        let ret = if interval.ret == ENDLESS { ENDLESS } else { operation.return_time()? };
-        Some(interval.at(operation.call_time()?, ret))
+    let with_timestamps = |interval: &TimedOperation| {
+        let operation = history.operation(reads_from.node(interval.node).id);
+        let ret = if interval.ret == NEVER_COMPLETES {
+            NEVER_COMPLETES
+        } else {
+            operation.return_time()?
+        };
+        Some(interval.with_times(operation.call_time()?, ret))
     };
-    let key: Vec<Interval> = key.iter().map(with_timestamps).collect::<Option<_>>()?;
+    let key: Vec<TimedOperation> = key.iter().map(with_timestamps).collect::<Option<_>>()?;
     let is_enough = |delta: u64| {
-        let earlier = |interval: &Interval| match interval.is_read() {
-            true => interval.at(interval.call.saturating_sub(delta), interval.ret),
+        let earlier = |interval: &TimedOperation| match interval.is_read() {
+            true => interval.with_times(interval.call.saturating_sub(delta), interval.ret),
             false => *interval,
         };
         is_linearizable(&key.iter().map(earlier).collect::<Vec<_>>(), budget)
@@ -111,45 +122,49 @@ fn min_delta(
     Some(high)
 }
 
-/// The writes and reads of one key, as node indexes in the trace.
-struct Versions<'a> {
-    trace: &'a Trace,
+/// The writes and reads of one key, as indexes into [`ReadsFromHistory::nodes`].
+struct KeyOperations<'a> {
+    reads_from: &'a ReadsFromHistory,
     writes: Vec<u32>,
-    /// Sorted by invocation.
+    /// The reads of the key, in invocation order.
     reads: Vec<u32>,
     has_cas: bool,
 }
 
-impl<'a> Versions<'a> {
-    fn of(trace: &'a Trace, object: u32) -> Self {
-        let own = (0..trace.len() as u32).filter(|node| trace.node(*node).object == object);
-        let (writes, mut reads): (Vec<u32>, Vec<u32>) = own.partition(|it| trace.is_write(*it));
-        let has_cas = reads.iter().any(|read| trace.cas_write(*read).is_some());
-        reads.sort_unstable_by_key(|read| trace.node(*read).call);
-        Versions { trace, writes, reads, has_cas }
+impl<'a> KeyOperations<'a> {
+    fn new(reads_from: &'a ReadsFromHistory, object: u32) -> Self {
+        let own =
+            (0..reads_from.len() as u32).filter(|node| reads_from.node(*node).object == object);
+        let (writes, mut reads): (Vec<u32>, Vec<u32>) =
+            own.partition(|it| reads_from.is_write(*it));
+        let has_cas = reads.iter().any(|read| reads_from.cas_write(*read).is_some());
+        reads.sort_unstable_by_key(|read| reads_from.node(*read).call);
+        KeyOperations { reads_from, writes, reads, has_cas }
     }
 
-    fn node(&self, node: u32) -> &Node {
-        self.trace.node(node)
+    fn node(&self, node: u32) -> &OperationNode {
+        self.reads_from.node(node)
     }
 
-    /// Returns the bounds on k for a key that is not linearizable.
-    fn bounds(&self) -> Bounds<u32> {
-        // A compare-and-set must observe the latest write, so no k is known to suffice.
+    /// Returns bounds on the smallest k for which this key is k-atomic. The key must not be
+    /// linearizable, so k is at least 2.
+    fn k_bounds(&self) -> Bounds<u32> {
+        // A compare-and-set must observe the latest write, so allowing stale reads may not help:
+        // there is no upper bound on k.
         if self.has_cas {
             return Bounds { at_least: self.lower_bound().max(2), at_most: None };
         }
         let by_call = self.upper_bound(&|write| self.node(write).call);
         let by_first_evidence = self.upper_bound(&|write| {
-            let seen = self.trace.readers(write).iter().map(|read| self.node(*read).ret);
+            let seen = self.reads_from.readers(write).iter().map(|read| self.node(*read).ret);
             seen.min().unwrap_or(NEVER).min(self.node(write).ret)
         });
         let at_most = [by_call, by_first_evidence].into_iter().flatten().min();
         Bounds { at_least: self.lower_bound().max(2), at_most }
     }
 
-    /// Returns a lower bound on k, from the number of writes that lie entirely between a read and
-    /// the write it observed.
+    /// Returns a lower bound on the k of k-atomicity, from the number of writes that lie entirely
+    /// between a read and the write that it returned.
     fn lower_bound(&self) -> u32 {
         let mut ends: Vec<(u32, u32)> =
             self.writes.iter().map(|it| (self.node(*it).ret, self.node(*it).call)).collect();
@@ -167,7 +182,7 @@ impl<'a> Versions<'a> {
                 next += 1;
             }
             let newer = match read.access {
-                Access::Read(Source::Of(write)) => {
+                Access::Read(ReadSource::Write(write)) => {
                     let end = self.node(write).ret;
                     calls.partition_point(|call| *call < end)
                 }
@@ -178,21 +193,23 @@ impl<'a> Versions<'a> {
         lower_bound
     }
 
-    /// Returns the k that suffices when the writes are sorted by `order`, or `None` if the reads
-    /// cannot be placed in that order. `order` is consistent with real time whenever some k exists.
+    /// Returns an upper bound on the k of k-atomicity, by assuming that the writes took effect in
+    /// ascending `order`. Returns `None` if that order contradicts real time or cannot explain the
+    /// reads.
     fn upper_bound(&self, order: &dyn Fn(u32) -> u32) -> Option<u32> {
         let mut sorted = self.writes.clone();
         sorted.sort_by_key(|write| (order(*write), self.node(*write).call));
-        let mut positions = vec![0; self.trace.len()];
+        let mut positions = vec![0; self.reads_from.len()];
         for (position, write) in (1u32..).zip(&sorted) {
             positions[*write as usize] = position;
         }
-        // Completion rank and position of each write. A read must be placed no earlier than any
-        // write or read that completed before its invocation.
+        // For each write: when it completed (as a position in the history), and its index in the
+        // assumed write order. A read cannot take effect before any write or read that completed
+        // before its invocation.
         let mut ended: Vec<(u32, u32)> =
             sorted.iter().map(|it| (self.node(*it).ret, positions[*it as usize])).collect();
         ended.sort_unstable();
-        let first_later = FirstWriteAfter::of(self, &sorted, &positions)?;
+        let first_later = FirstWriteAfter::new(self, &sorted, &positions)?;
         let mut reads = BinaryHeap::new();
         let (mut next, mut least, mut upper_bound) = (0, 0, 1);
         for &read in &self.reads {
@@ -208,9 +225,10 @@ impl<'a> Versions<'a> {
                 least = least.max(position);
                 reads.pop();
             }
-            let source = self.trace.source(read).map_or(0, |write| positions[write as usize]);
+            let source =
+                self.reads_from.write_read_by(read).map_or(0, |write| positions[write as usize]);
             let position = least.max(source);
-            if position >= first_later.after(node.ret) {
+            if position >= first_later.lowest_position_after(node.ret) {
                 return None;
             }
             reads.push(Reverse((node.ret, position)));
@@ -220,7 +238,8 @@ impl<'a> Versions<'a> {
     }
 }
 
-/// Index for finding the lowest position among the writes invoked after a given rank.
+/// For any point in the history, finds which of the writes invoked after that point comes first in
+/// an assumed write order.
 struct FirstWriteAfter {
     calls: Vec<u32>,
     positions: Vec<u32>,
@@ -228,7 +247,7 @@ struct FirstWriteAfter {
 
 impl FirstWriteAfter {
     /// Builds the index. Returns `None` if the write order contradicts real time.
-    fn of(versions: &Versions<'_>, sorted: &[u32], positions: &[u32]) -> Option<Self> {
+    fn new(versions: &KeyOperations<'_>, sorted: &[u32], positions: &[u32]) -> Option<Self> {
         let mut by_call: Vec<(u32, u32)> =
             sorted.iter().map(|it| (versions.node(*it).call, positions[*it as usize])).collect();
         by_call.sort_unstable();
@@ -239,12 +258,12 @@ impl FirstWriteAfter {
         }
         let first = FirstWriteAfter { calls, positions };
         let mut numbered = (1u32..).zip(sorted);
-        let respects_real_time =
-            numbered.all(|(position, it)| position < first.after(versions.node(*it).ret));
+        let respects_real_time = numbered
+            .all(|(position, it)| position < first.lowest_position_after(versions.node(*it).ret));
         respects_real_time.then_some(first)
     }
 
-    fn after(&self, instant: u32) -> u32 {
+    fn lowest_position_after(&self, instant: u32) -> u32 {
         let next = self.calls.partition_point(|call| *call <= instant);
         self.positions.get(next).copied().unwrap_or(u32::MAX)
     }

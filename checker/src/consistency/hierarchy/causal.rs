@@ -11,30 +11,32 @@
 //! the session's other writes precede that one. This takes O(n·k) time for n operations in k
 //! sessions (Liu et al., AWDIT, PLDI 2025).
 
-use super::clocks::{self, Clocks};
-use super::order::{Forced, Order};
-use super::trace::{Access, Source, Trace};
+use super::clocks::{self, VectorClocks};
+use super::constraint_graph::{ConstraintGraph, InferredEdge};
+use super::reads_from::{Access, ReadSource, ReadsFromHistory};
 use super::{Anomaly, Counterexample};
 use crate::linearizability::{Budget, Resource};
 
-/// The causal order of a trace, and the result of checking it.
+/// The causal order of a history's reads and writes, and the result of checking causal consistency.
 #[derive(Debug)]
-pub(super) struct Causal {
-    order: Order,
-    /// The nodes in topological order; empty if the causal order has a cycle.
+pub(super) struct CausalOrder {
+    order: ConstraintGraph,
+    /// The reads and writes in a topological order of the causal order; empty if that has a cycle.
     pub(super) sorted: Vec<u32>,
     /// The violation of causal consistency, if any.
     pub(super) counterexample: Option<Counterexample>,
-    /// Edges of the conflict order that the causal order does not imply.
-    pub(super) conflicts: Vec<Forced>,
-    /// The limit that left some sessions unchecked. A violation found before the limit is still
-    /// valid.
+    /// Write orders that reads imply but causality does not: a read causally follows one write, but
+    /// returned a concurrent one, which must therefore be newer.
+    pub(super) conflicts: Vec<InferredEdge>,
+    /// The time or memory limit that was reached before all sessions were checked, if any. A
+    /// violation found before the limit is still valid.
     pub(super) limit: Option<Resource>,
 }
 
-/// A read that missed a causally preceding write. The earliest such read is reported.
+/// A read that missed a causally preceding write. Sorts by the read's invocation, so that the
+/// earliest one can be reported.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Missed {
+struct StaleRead {
     call: u32,
     read: u32,
     newer: u32,
@@ -42,14 +44,14 @@ struct Missed {
     older: Option<u32>,
 }
 
-impl Causal {
-    pub(super) fn of(trace: &Trace, budget: &Budget) -> Self {
-        let order = Order::of(trace, |_| true, |_| true, &[]);
-        let Some(sorted) = order.sorted() else {
+impl CausalOrder {
+    pub(super) fn new(reads_from: &ReadsFromHistory, budget: &Budget) -> Self {
+        let order = ConstraintGraph::new(reads_from, |_| true, |_| true, &[]);
+        let Some(sorted) = order.topological_order() else {
             let counterexample = order
-                .cycle()
-                .map(|cycle| Counterexample::cycle(&order, cycle, Some(Anomaly::CyclicCO)));
-            return Causal {
+                .shortest_cycle()
+                .map(|cycle| Counterexample::from_cycle(&order, cycle, Some(Anomaly::CyclicCO)));
+            return CausalOrder {
                 order,
                 sorted: Vec::new(),
                 counterexample,
@@ -57,76 +59,87 @@ impl Causal {
                 limit: None,
             };
         };
-        let (mut missed, mut conflicts): (Option<Missed>, _) = (None, Vec::new());
-        let visited = clocks::visit(trace, &sorted, &[], budget, |clocks| {
-            for read in 0..trace.len() as u32 {
-                let Some(found) = check_read(trace, clocks, read, &mut conflicts) else { continue };
+        let (mut missed, mut conflicts): (Option<StaleRead>, _) = (None, Vec::new());
+        let visited = clocks::for_each_session_batch(reads_from, &sorted, &[], budget, |clocks| {
+            for read in 0..reads_from.len() as u32 {
+                let Some(found) = check_read(reads_from, clocks, read, &mut conflicts) else {
+                    continue;
+                };
                 missed = Some(missed.map_or(found, |missed| missed.min(found)));
             }
             size_of_val(conflicts.as_slice())
         });
-        let counterexample = missed.map(|missed| missed_write(&order, missed));
-        Causal { order, sorted, counterexample, conflicts, limit: visited.err() }
+        let counterexample = missed.map(|missed| stale_read_counterexample(&order, missed));
+        CausalOrder { order, sorted, counterexample, conflicts, limit: visited.err() }
     }
 
-    /// Returns the violation of causal convergence, if any. The trace must be causally consistent.
+    /// Returns the violation of causal convergence, if any. The history must be causally
+    /// consistent.
     pub(super) fn convergence(&self) -> Option<Counterexample> {
         if self.conflicts.is_empty() {
             return None;
         }
         let mut order = self.order.clone();
-        order.force(&self.conflicts);
-        if order.sorted().is_some() {
+        order.add_inferred_edges(&self.conflicts);
+        if order.topological_order().is_some() {
             return None;
         }
-        let cycle = order.cycle()?;
-        Some(Counterexample::cycle(&order, cycle, Some(Anomaly::CyclicCF)))
+        let cycle = order.shortest_cycle()?;
+        Some(Counterexample::from_cycle(&order, cycle, Some(Anomaly::CyclicCF)))
     }
 }
 
-/// Checks whether `read` missed a newer write that causally precedes it, in the sessions that
-/// `clocks` covers. Appends the conflict edges of `read` to `conflicts`.
+/// Checks whether `read` missed a newer write that causally precedes it, considering only writes of
+/// the sessions in `clocks`. If such a write is concurrent with the write that `read` returned,
+/// appends an edge between the two to `conflicts`.
 fn check_read(
-    trace: &Trace,
-    clocks: &Clocks,
+    reads_from: &ReadsFromHistory,
+    clocks: &VectorClocks,
     read: u32,
-    conflicts: &mut Vec<Forced>,
-) -> Option<Missed> {
-    let node = trace.node(read);
+    conflicts: &mut Vec<InferredEdge>,
+) -> Option<StaleRead> {
+    let node = reads_from.node(read);
     let Access::Read(source) = node.access else { return None };
     let mut missed = None;
-    for (session, writes) in trace.writers_in(node.object, &clocks.sessions) {
-        let known = clocks.seen(read, *session as usize);
-        let before = writes.partition_point(|write| trace.node(*write).position < known);
+    for (session, writes) in reads_from.writers_in(node.object, &clocks.sessions) {
+        let known = clocks.count_before(read, *session as usize);
+        let before = writes.partition_point(|write| reads_from.node(*write).position < known);
         let Some(newer) = before.checked_sub(1).map(|last| writes[last]) else { continue };
-        let position = trace.node(newer).position;
+        let position = reads_from.node(newer).position;
         let older = match source {
-            Source::Initial => None,
-            Source::Of(seen) if seen == newer => continue,
-            Source::Of(seen) if clocks.next(seen, *session as usize) <= position => Some(seen),
-            Source::Of(seen) => {
-                if clocks.seen(seen, *session as usize) <= position {
-                    conflicts.push(Forced::by_read(newer, seen, read, 1));
+            ReadSource::Initial => None,
+            ReadSource::Write(seen) if seen == newer => continue,
+            ReadSource::Write(seen) if clocks.first_after(seen, *session as usize) <= position => {
+                Some(seen)
+            }
+            ReadSource::Write(seen) => {
+                if clocks.count_before(seen, *session as usize) <= position {
+                    conflicts.push(InferredEdge::by_read(newer, seen, read, 1));
                 }
                 continue;
             }
         };
-        let found = Missed { call: node.call, read, newer, older };
-        missed = Some(missed.map_or(found, |missed: Missed| missed.min(found)));
+        let found = StaleRead { call: node.call, read, newer, older };
+        missed = Some(missed.map_or(found, |missed: StaleRead| missed.min(found)));
     }
     missed
 }
 
-fn missed_write(order: &Order, missed: Missed) -> Counterexample {
-    let Missed { read, newer, older, .. } = missed;
-    let path = order.path(newer, read, u32::MAX).unwrap_or_default();
+fn stale_read_counterexample(order: &ConstraintGraph, missed: StaleRead) -> Counterexample {
+    let StaleRead { read, newer, older, .. } = missed;
+    let path = order.shortest_path(newer, read, u32::MAX).unwrap_or_default();
     match older {
-        None => {
-            Counterexample::missed(order, None, read, newer, path, Some(Anomaly::WriteCOInitRead))
-        }
+        None => Counterexample::from_stale_read(
+            order,
+            None,
+            read,
+            newer,
+            path,
+            Some(Anomaly::WriteCOInitRead),
+        ),
         Some(older) => {
-            let older = (older, order.path(older, newer, u32::MAX).unwrap_or_default());
-            Counterexample::missed(
+            let older = (older, order.shortest_path(older, newer, u32::MAX).unwrap_or_default());
+            Counterexample::from_stale_read(
                 order,
                 Some(older),
                 read,

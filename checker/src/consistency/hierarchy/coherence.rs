@@ -8,32 +8,34 @@
 use rustc_hash::FxHashMap;
 
 use super::Counterexample;
-use super::order::{Forced, Order};
-use super::trace::{Access, Source, Trace};
+use super::constraint_graph::{ConstraintGraph, InferredEdge};
+use super::reads_from::{Access, ReadSource, ReadsFromHistory};
 
-pub(super) fn check(trace: &Trace) -> Option<Counterexample> {
-    let mut forced = Vec::new();
+pub(super) fn check(reads_from: &ReadsFromHistory) -> Option<Counterexample> {
+    let mut inferred = Vec::new();
     let mut session_edges = Vec::new();
     let mut stale_initial_read: Option<(u32, u32, u32)> = None;
-    for session in 0..trace.sessions() {
-        // For each object, the session's last node and the write that this node performed or
-        // observed.
+    for session in 0..reads_from.session_count() {
+        // For each key, the session's last operation on it, and the write that this operation
+        // performed or read.
         let mut last: FxHashMap<u32, (u32, Option<u32>)> = FxHashMap::default();
-        for node in trace.session(session) {
-            let own = trace.node(node);
+        for node in reads_from.session(session) {
+            let own = reads_from.node(node);
             let seen = match own.access {
                 Access::Write => Some(node),
-                Access::Read(Source::Initial) => None,
-                Access::Read(Source::Of(write)) => Some(write),
+                Access::Read(ReadSource::Initial) => None,
+                Access::Read(ReadSource::Write(write)) => Some(write),
             };
             let before = last.insert(own.object, (node, seen));
             let Some((before, older)) = before else { continue };
             session_edges.push((before, node));
             match (older, own.access, seen) {
-                (Some(older), Access::Read(Source::Of(_)), Some(newer)) if older != newer => {
-                    forced.push(Forced::by_read(older, newer, node, 1));
+                (Some(older), Access::Read(ReadSource::Write(_)), Some(newer))
+                    if older != newer =>
+                {
+                    inferred.push(InferredEdge::by_read(older, newer, node, 1));
                 }
-                (Some(older), Access::Read(Source::Initial), _) => {
+                (Some(older), Access::Read(ReadSource::Initial), _) => {
                     let found = (own.call, node, older);
                     stale_initial_read = Some(
                         stale_initial_read
@@ -44,15 +46,15 @@ pub(super) fn check(trace: &Trace) -> Option<Counterexample> {
             }
         }
     }
-    let mut order = Order::without_sessions(trace, |_| true, &forced);
-    session_edges.into_iter().for_each(|(before, node)| order.follow(before, node));
+    let mut order = ConstraintGraph::without_session_order(reads_from, |_| true, &inferred);
+    session_edges.into_iter().for_each(|(before, node)| order.add_session_edge(before, node));
     if let Some((_, read, older)) = stale_initial_read {
-        let path = order.path(older, read, 1).unwrap_or_default();
-        return Some(Counterexample::missed(&order, None, read, older, path, None));
+        let path = order.shortest_path(older, read, 1).unwrap_or_default();
+        return Some(Counterexample::from_stale_read(&order, None, read, older, path, None));
     }
-    if order.sorted().is_some() {
+    if order.topological_order().is_some() {
         return None;
     }
-    let cycle = order.cycle()?;
-    Some(Counterexample::cycle(&order, cycle, None))
+    let cycle = order.shortest_cycle()?;
+    Some(Counterexample::from_cycle(&order, cycle, None))
 }

@@ -1,22 +1,25 @@
 //! Describes operations and cycles for violation messages.
 
 use super::super::Edge;
-use super::super::objects::{Object, Objects};
+use super::super::objects::{Object, ObjectsByKey};
 use super::{Anomaly, Reason};
 use crate::history::{OpId, Operation};
 
 /// Maximum number of steps of a cycle or path to print.
 const MAX_STEPS_SHOWN: usize = 8;
 
-/// Describes operations, naming their keys if the history has more than one.
-pub(super) struct Describer<'a, 'h> {
-    objects: &'a Objects<'h>,
+/// Formats operations for violation messages. Keys are named only if the history has more than one.
+pub(super) struct ViolationFormatter<'a, 'h> {
+    objects: &'a ObjectsByKey<'h>,
     has_keys: bool,
 }
 
-impl<'a, 'h> Describer<'a, 'h> {
-    pub(super) fn new(objects: &'a Objects<'h>) -> Self {
-        Describer { objects, has_keys: objects.all.len() > 1 || objects.history.is_share() }
+impl<'a, 'h> ViolationFormatter<'a, 'h> {
+    pub(super) fn new(objects: &'a ObjectsByKey<'h>) -> Self {
+        ViolationFormatter {
+            objects,
+            has_keys: objects.all.len() > 1 || objects.history.is_share(),
+        }
     }
 
     fn operation(&self, id: OpId) -> Operation<'h> {
@@ -57,7 +60,7 @@ impl<'a, 'h> Describer<'a, 'h> {
         format!("{action} ({place})")
     }
 
-    /// Returns the value that a write stored, or `the delete`.
+    /// Formats the value that a write stored. A delete is formatted as `the delete`.
     fn written_value(&self, id: OpId) -> String {
         let operation = self.operation(id);
         let input = operation.input();
@@ -81,13 +84,14 @@ impl<'a, 'h> Describer<'a, 'h> {
         }
     }
 
-    pub(super) fn thin_air(&self, read: OpId) -> String {
+    pub(super) fn describe_thin_air_read(&self, read: OpId) -> String {
         format!("{}, but the value it observed was never written", self.describe(read))
     }
 
-    /// Describes a `read` that missed the write `newer`, although `path` leads from `newer` to the
-    /// read. `older` is the write that the read observed, or `None` for the initial value.
-    pub(super) fn missed(
+    /// Describes a stale `read` that missed the write `newer`. `path` holds the ordering
+    /// constraints that put `newer` before the read. `older` is the write that the read returned,
+    /// or `None` for the initial value.
+    pub(super) fn describe_stale_read(
         &self,
         read: OpId,
         newer: OpId,
@@ -101,25 +105,25 @@ impl<'a, 'h> Describer<'a, 'h> {
         let (reader, newer) = (self.describe(read), self.write_name(newer));
         format!(
             "{reader}, but {stale} was overwritten by {newer}, which happens before this read: {}",
-            self.steps(path)
+            self.describe_steps(path)
         )
     }
 
     /// Describes a cycle of ordering constraints.
-    pub(super) fn cycle(&self, cycle: &[Edge]) -> String {
-        format!("these ordering constraints form a cycle: {}", self.steps(cycle))
+    pub(super) fn describe_cycle(&self, cycle: &[Edge]) -> String {
+        format!("these ordering constraints form a cycle: {}", self.describe_steps(cycle))
     }
 
-    fn steps(&self, steps: &[Edge]) -> String {
+    fn describe_steps(&self, steps: &[Edge]) -> String {
         let mut clauses: Vec<String> =
-            steps.iter().take(MAX_STEPS_SHOWN).map(|edge| self.step(edge)).collect();
+            steps.iter().take(MAX_STEPS_SHOWN).map(|edge| self.describe_step(edge)).collect();
         if steps.len() > MAX_STEPS_SHOWN {
             clauses.push(format!("and {} more steps", steps.len() - MAX_STEPS_SHOWN));
         }
         clauses.join("; ")
     }
 
-    fn step(&self, edge: &Edge) -> String {
+    fn describe_step(&self, edge: &Edge) -> String {
         let Edge { from, to, reason, by } = *edge;
         match (reason, by) {
             (Reason::SessionOrder, _) => {
@@ -148,22 +152,23 @@ impl<'a, 'h> Describer<'a, 'h> {
 }
 
 impl Object<'_> {
-    /// Returns the message that explains why register models do not apply to this object.
-    pub(super) fn not_a_register(&self, objects: &Objects<'_>) -> String {
-        use super::super::objects::Kind;
-        let prefix = objects.prefix(self);
+    /// Returns a message that says that the consistency model applies only to registers, which this
+    /// key is not.
+    pub(super) fn not_a_register_message(&self, objects: &ObjectsByKey<'_>) -> String {
+        use super::super::objects::DataType;
+        let prefix = objects.key_prefix(self);
         match &self.kind {
-            Kind::Register => prefix,
-            Kind::Siblings => {
+            DataType::Register => prefix,
+            DataType::Siblings => {
                 format!("{prefix}this model applies only to registers, not to siblings")
             }
-            Kind::Collection { .. } => {
+            DataType::Collection { .. } => {
                 format!("{prefix}this model applies only to registers, not to collections")
             }
-            Kind::Counter => {
+            DataType::Counter => {
                 format!("{prefix}this model applies only to registers, not to counters")
             }
-            Kind::Other(why) => format!("{prefix}{why}"),
+            DataType::Unsupported(why) => format!("{prefix}{why}"),
         }
     }
 }

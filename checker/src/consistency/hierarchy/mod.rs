@@ -15,48 +15,49 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `trace` | a history as sessions of reads and writes, with the reads-from relation |
-//! | `order`, `clocks` | ordering constraints, as a graph and as vector clocks |
-//! | `atomic` | linearizability, which implies all the other models |
+//! | `reads_from` | a history as sessions of reads and writes, with the reads-from relation |
+//! | `constraint_graph`, `clocks` | ordering constraints, as a graph and as vector clocks |
+//! | `linearizable` | linearizability, which implies all the other models |
 //! | [`atomicity`] | k-atomicity and Δ-atomicity |
-//! | `saturation`, `search` | sequential |
+//! | `sequential_inference`, `sequential_search` | sequential |
 //! | `causal` | causal, causal-convergence |
-//! | `views` | causal-memory, pram |
+//! | `session_views` | causal-memory, pram |
 //! | `coherence`, `regular` | coherence; regular, safe |
 //! | `describe` | descriptions of operations and cycles |
 
-mod atomic;
 pub mod atomicity;
 mod causal;
 mod clocks;
 mod coherence;
+mod constraint_graph;
 mod describe;
-mod order;
+mod linearizable;
 pub(super) mod regular;
-mod saturation;
-mod search;
+mod sequential_inference;
+mod sequential_search;
 
-mod trace;
-mod views;
+mod reads_from;
+mod session_views;
 
 use std::cell::OnceCell;
 
 use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
-use super::objects::Objects;
+use super::objects::ObjectsByKey;
 use super::{Edge, Finding, Violation};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Limit, Resource};
-use causal::Causal;
-use describe::Describer;
-use order::{EdgeLabel, Order, Step};
-use search::SearchResult;
-use trace::{Ambiguous, Trace};
+use causal::CausalOrder;
+use constraint_graph::{ConstraintGraph, EdgeLabel, PathStep};
+use describe::ViolationFormatter;
+use reads_from::{AmbiguousReads, ReadsFromHistory};
+use sequential_search::SearchResult;
 
-pub use order::Reason;
+pub use constraint_graph::Reason;
 
-/// The bad patterns of Bouajjani et al. (POPL 2017, section 5), named as in the paper.
+/// The anomalies that violate causal consistency and its variants, named as the "bad patterns" of
+/// Bouajjani et al. (POPL 2017, section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CausalAnomaly"))]
 pub enum Anomaly {
@@ -78,7 +79,7 @@ pub enum Anomaly {
     CyclicHB,
 }
 
-/// A consistency model that is checked using the reads-from relation.
+/// A consistency model whose check needs each read to be matched with the write that it returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConsistencyModel {
     Sequential,
@@ -89,21 +90,22 @@ pub(super) enum ConsistencyModel {
     Coherence,
 }
 
-/// A violation of a consistency model, in terms of trace nodes.
+/// A violation of a consistency model, with operations given as indexes into
+/// [`ReadsFromHistory::nodes`].
 #[derive(Clone, Debug)]
 struct Counterexample {
-    cycle: Vec<Step>,
+    cycle: Vec<PathStep>,
     proof: Vec<u32>,
     anomaly: Option<Anomaly>,
-    shape: Shape,
+    shape: CounterexampleKind,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Shape {
+enum CounterexampleKind {
     Cycle,
     /// A read missed a write that precedes it. The first step of the cycle goes from that read to
     /// the write.
-    Missed {
+    StaleRead {
         older: Option<u32>,
     },
     /// An exhaustive search found no valid order.
@@ -111,33 +113,34 @@ enum Shape {
 }
 
 impl Counterexample {
-    fn cycle(order: &Order, cycle: Vec<Step>, anomaly: Option<Anomaly>) -> Self {
-        let proof = order.proof(&cycle);
-        Counterexample { cycle, proof, anomaly, shape: Shape::Cycle }
+    fn from_cycle(order: &ConstraintGraph, cycle: Vec<PathStep>, anomaly: Option<Anomaly>) -> Self {
+        let proof = order.proof_nodes(&cycle);
+        Counterexample { cycle, proof, anomaly, shape: CounterexampleKind::Cycle }
     }
 
-    /// Builds the counterexample for a `read` that returned `older` (or the initial value, if
-    /// `None`) although `newer` had overwritten it. `path` leads from `newer` to `read`.
-    fn missed(
-        order: &Order,
-        older: Option<(u32, Vec<Step>)>,
+    /// Builds the counterexample for a `read` that returned the write `older` (or the initial
+    /// value, if `None`) although the write `newer` had overwritten it. `path` holds the ordering
+    /// constraints that put `newer` before `read`.
+    fn from_stale_read(
+        order: &ConstraintGraph,
+        older: Option<(u32, Vec<PathStep>)>,
         read: u32,
         newer: u32,
-        path: Vec<Step>,
+        path: Vec<PathStep>,
         anomaly: Option<Anomaly>,
     ) -> Self {
-        let mut proof = order.proof(&path);
-        let mut cycle = vec![Step { from: read, to: newer, label: EdgeLabel::missed() }];
+        let mut proof = order.proof_nodes(&path);
+        let mut cycle = vec![PathStep { from: read, to: newer, label: EdgeLabel::stale_read() }];
         cycle.extend(path);
         let older = older.map(|(older, path)| {
-            proof.extend(order.proof(&path));
+            proof.extend(order.proof_nodes(&path));
             older
         });
-        Counterexample { cycle, proof, anomaly, shape: Shape::Missed { older } }
+        Counterexample { cycle, proof, anomaly, shape: CounterexampleKind::StaleRead { older } }
     }
 }
 
-/// The result of checking one model on a trace.
+/// The result of checking one consistency model.
 #[derive(Clone, Debug)]
 enum CheckResult {
     Holds,
@@ -146,101 +149,122 @@ enum CheckResult {
 }
 
 impl CheckResult {
-    fn of(counterexample: Option<Counterexample>) -> Self {
+    fn from_counterexample(counterexample: Option<Counterexample>) -> Self {
         counterexample.map_or(CheckResult::Holds, |counterexample| {
             CheckResult::Violated(Box::new(counterexample))
         })
     }
 
-    /// Returns the result of a check that may have stopped at `limit`. A violation takes priority.
-    fn within(counterexample: Option<Counterexample>, limit: Option<Resource>) -> Self {
+    /// Returns the result of a check that may have stopped early at `limit`. A violation found
+    /// before the limit takes priority over an unknown result.
+    fn from_limited_check(counterexample: Option<Counterexample>, limit: Option<Resource>) -> Self {
         match (counterexample, limit) {
             (None, Some(limit)) => CheckResult::Unknown(limit.undecided()),
-            (counterexample, _) => CheckResult::of(counterexample),
+            (counterexample, _) => CheckResult::from_counterexample(counterexample),
         }
     }
 }
 
-/// Checks a history against the models of the hierarchy.
+/// Checks a register history against the consistency models weaker than linearizability, such as
+/// sequential and causal consistency.
 #[derive(Debug)]
-pub(super) struct Hierarchy<'a, 'h> {
-    objects: &'a Objects<'h>,
+pub(super) struct HierarchyChecker<'a, 'h> {
+    objects: &'a ObjectsByKey<'h>,
     initial: Option<ValueId>,
-    /// The trace without the reads that have several possible sources.
-    certain: TraceChecker,
-    /// The trace in which each such read is assigned its most likely source.
-    guessed: OnceCell<TraceChecker>,
+    /// Checks the history without the reads whose value was written more than once. A violation
+    /// that it finds is real.
+    certain: ModelChecks,
+    /// Checks the history with each ambiguous read matched to its most likely write. A model that
+    /// holds here really holds.
+    guessed: OnceCell<ModelChecks>,
 }
 
-/// A trace, with cached results that several models share.
+/// Checks consistency models on one matching of reads to writes, and caches the results that
+/// several models need.
 #[derive(Debug)]
-struct TraceChecker {
-    trace: Trace,
+struct ModelChecks {
+    reads_from: ReadsFromHistory,
     linearizable: OnceCell<bool>,
-    causality: OnceCell<Causal>,
+    causality: OnceCell<CausalOrder>,
     convergence: OnceCell<CheckResult>,
     memory: OnceCell<CheckResult>,
 }
 
 /// Maximum number of steps in the search for a sequential order.
-const MAX_STEPS: usize = 2_000_000;
-/// Limits for shrinking a counterexample: the maximum number of operations, and the search steps
-/// per attempt.
+const MAX_SEARCH_STEPS: usize = 2_000_000;
+/// Limits for minimising a counterexample: the largest history to minimise, in operations, and the
+/// search steps allowed for each attempt to remove an operation.
 const SHRINK_LIMITS: (usize, usize) = (256, 20_000);
 
-impl<'a, 'h> Hierarchy<'a, 'h> {
-    pub(super) fn new(objects: &'a Objects<'h>, initial: Option<ValueId>) -> Self {
-        let certain = TraceChecker::of(Trace::of(objects, initial, Ambiguous::Omitted));
-        Hierarchy { objects, initial, certain, guessed: OnceCell::new() }
+impl<'a, 'h> HierarchyChecker<'a, 'h> {
+    pub(super) fn new(objects: &'a ObjectsByKey<'h>, initial: Option<ValueId>) -> Self {
+        let certain =
+            ModelChecks::new(ReadsFromHistory::new(objects, initial, AmbiguousReads::Omitted));
+        HierarchyChecker { objects, initial, certain, guessed: OnceCell::new() }
     }
 
     pub(super) fn check(&self, model: ConsistencyModel, budget: &Budget) -> Finding {
-        let trace = &self.certain.trace;
-        if let Some(read) = trace.thin_air {
-            let sentence =
-                with_anomaly(&Describer::new(self.objects).thin_air(read), Anomaly::ThinAirRead);
+        let reads_from = &self.certain.reads_from;
+        if let Some(read) = reads_from.thin_air {
+            let sentence = append_anomaly_name(
+                &ViolationFormatter::new(self.objects).describe_thin_air_read(read),
+                Anomaly::ThinAirRead,
+            );
             let anomaly = Some(Anomaly::ThinAirRead);
-            let proof = trace.with_observers([read]);
+            let proof = reads_from.with_observers([read]);
             return Finding::Violated(Violation { anomaly, ..Violation::new(sentence, proof) });
         }
-        match (self.certain.check(model, budget), &trace.unsupported, &trace.ambiguous_read) {
+        match (
+            self.certain.check(model, budget),
+            &reads_from.unsupported,
+            &reads_from.ambiguous_read,
+        ) {
             (CheckResult::Violated(counterexample), ..) => {
                 Finding::Violated(self.to_violation(&counterexample))
             }
             (_, Some(why), _) => Finding::Unknown { why: why.clone() },
             (CheckResult::Unknown(why), None, _) => Finding::Unknown { why },
-            (CheckResult::Holds, None, None) => Finding::Held { tested: trace.reads },
-            (CheckResult::Holds, None, Some(why)) => match self.guessed().check(model, budget) {
-                CheckResult::Holds => Finding::Held { tested: self.guessed().trace.reads },
-                _ => Finding::Unknown { why: why.clone() },
-            },
+            (CheckResult::Holds, None, None) => Finding::Held { tested: reads_from.reads },
+            (CheckResult::Holds, None, Some(why)) => {
+                match self.with_guessed_reads().check(model, budget) {
+                    CheckResult::Holds => {
+                        Finding::Held { tested: self.with_guessed_reads().reads_from.reads }
+                    }
+                    _ => Finding::Unknown { why: why.clone() },
+                }
+            }
         }
     }
 
-    fn guessed(&self) -> &TraceChecker {
+    fn with_guessed_reads(&self) -> &ModelChecks {
         self.guessed.get_or_init(|| {
-            TraceChecker::of(Trace::of(self.objects, self.initial, Ambiguous::Guessed))
+            ModelChecks::new(ReadsFromHistory::new(
+                self.objects,
+                self.initial,
+                AmbiguousReads::Guessed,
+            ))
         })
     }
 
     fn to_violation(&self, counterexample: &Counterexample) -> Violation {
-        let trace = &self.certain.trace;
-        let id = |node: u32| trace.node(node).id;
-        let edge = |step: &Step| Edge {
+        let reads_from = &self.certain.reads_from;
+        let id = |node: u32| reads_from.node(node).id;
+        let edge = |step: &PathStep| Edge {
             from: id(step.from),
             to: id(step.to),
             reason: step.label.reason,
             by: step.label.by.map(id),
         };
-        // Drop the edge between the two nodes of a compare-and-set.
+        // A compare-and-set is one operation but two graph nodes, so drop the edge from its read to
+        // its write.
         let edges: Vec<Edge> =
             counterexample.cycle.iter().map(edge).filter(|edge| edge.from != edge.to).collect();
-        let describer = Describer::new(self.objects);
+        let formatter = ViolationFormatter::new(self.objects);
         let sentence = match (counterexample.shape, edges.as_slice()) {
-            (Shape::Missed { older }, [missed, path @ ..]) => {
-                describer.missed(missed.from, missed.to, path, older.map(id))
+            (CounterexampleKind::StaleRead { older }, [missed, path @ ..]) => {
+                formatter.describe_stale_read(missed.from, missed.to, path, older.map(id))
             }
-            (Shape::NoOrder, _) => {
+            (CounterexampleKind::NoOrder, _) => {
                 let count =
                     counterexample.proof.iter().map(|node| id(*node)).collect::<FxHashSet<_>>();
                 format!(
@@ -248,22 +272,22 @@ impl<'a, 'h> Hierarchy<'a, 'h> {
                     count.len()
                 )
             }
-            (_, edges) => describer.cycle(edges),
+            (_, edges) => formatter.describe_cycle(edges),
         };
         let sentence = match counterexample.anomaly {
-            Some(anomaly) => with_anomaly(&sentence, anomaly),
+            Some(anomaly) => append_anomaly_name(&sentence, anomaly),
             None => sentence,
         };
-        let proof = trace.with_observers(counterexample.proof.iter().map(|node| id(*node)));
+        let proof = reads_from.with_observers(counterexample.proof.iter().map(|node| id(*node)));
         let violation = Violation::new(sentence, proof);
         Violation { anomaly: counterexample.anomaly, cycle: edges, ..violation }
     }
 }
 
-impl TraceChecker {
-    fn of(trace: Trace) -> Self {
-        TraceChecker {
-            trace,
+impl ModelChecks {
+    fn new(reads_from: ReadsFromHistory) -> Self {
+        ModelChecks {
+            reads_from,
             linearizable: OnceCell::new(),
             causality: OnceCell::new(),
             convergence: OnceCell::new(),
@@ -278,111 +302,142 @@ impl TraceChecker {
     fn check_model(&self, model: ConsistencyModel, budget: &Budget) -> CheckResult {
         match model {
             ConsistencyModel::Causal => {
-                let causal = self.causality(budget);
-                CheckResult::within(causal.counterexample.clone(), causal.limit)
+                let causal = self.causal_order(budget);
+                CheckResult::from_limited_check(causal.counterexample.clone(), causal.limit)
             }
-            ConsistencyModel::CausalConvergence => self.convergence(budget).clone(),
-            ConsistencyModel::CausalMemory => self.memory(budget).clone(),
-            ConsistencyModel::Pram => views::check(&self.trace, views::BaseOrder::Session, budget),
-            ConsistencyModel::Coherence => CheckResult::of(coherence::check(&self.trace)),
-            ConsistencyModel::Sequential => match (self.convergence(budget), self.memory(budget)) {
-                (CheckResult::Holds, CheckResult::Holds) => self.sequential(budget),
-                (CheckResult::Holds, memory)
-                | (CheckResult::Unknown(_), memory @ CheckResult::Violated(_)) => memory.clone(),
-                (convergence, _) => convergence.clone(),
-            },
+            ConsistencyModel::CausalConvergence => self.causal_convergence_result(budget).clone(),
+            ConsistencyModel::CausalMemory => self.causal_memory_result(budget).clone(),
+            ConsistencyModel::Pram => {
+                session_views::check(&self.reads_from, session_views::BaseOrder::Session, budget)
+            }
+            ConsistencyModel::Coherence => {
+                CheckResult::from_counterexample(coherence::check(&self.reads_from))
+            }
+            ConsistencyModel::Sequential => {
+                match (self.causal_convergence_result(budget), self.causal_memory_result(budget)) {
+                    (CheckResult::Holds, CheckResult::Holds) => self.check_sequential(budget),
+                    (CheckResult::Holds, memory)
+                    | (CheckResult::Unknown(_), memory @ CheckResult::Violated(_)) => {
+                        memory.clone()
+                    }
+                    (convergence, _) => convergence.clone(),
+                }
+            }
         }
     }
 
     /// Returns whether all keys are linearizable, which implies every weaker model.
     fn is_linearizable(&self) -> bool {
         *self.linearizable.get_or_init(|| {
-            // The register algorithm does not search, so it needs no step limit.
+            // Linearizability of a register with unique values is decided without searching, so no
+            // step limit is needed.
             let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-            let mut keys = atomic::intervals(&self.trace).into_iter();
-            keys.all(|key| atomic::is_linearizable(&key, &budget) == Some(true))
+            let mut keys = linearizable::operations_by_key(&self.reads_from).into_iter();
+            keys.all(|key| linearizable::is_linearizable(&key, &budget) == Some(true))
         })
     }
 
-    fn causality(&self, budget: &Budget) -> &Causal {
-        self.causality.get_or_init(|| Causal::of(&self.trace, budget))
+    fn causal_order(&self, budget: &Budget) -> &CausalOrder {
+        self.causality.get_or_init(|| CausalOrder::new(&self.reads_from, budget))
     }
 
-    fn convergence(&self, budget: &Budget) -> &CheckResult {
+    fn causal_convergence_result(&self, budget: &Budget) -> &CheckResult {
         self.convergence.get_or_init(|| {
-            let causal = self.causality(budget);
+            let causal = self.causal_order(budget);
             match &causal.counterexample {
-                Some(counterexample) => CheckResult::of(Some(counterexample.clone())),
-                None => CheckResult::within(causal.convergence(), causal.limit),
+                Some(counterexample) => {
+                    CheckResult::from_counterexample(Some(counterexample.clone()))
+                }
+                None => CheckResult::from_limited_check(causal.convergence(), causal.limit),
             }
         })
     }
 
-    fn memory(&self, budget: &Budget) -> &CheckResult {
-        let causal = self.causality(budget);
+    fn causal_memory_result(&self, budget: &Budget) -> &CheckResult {
+        let causal = self.causal_order(budget);
         self.memory.get_or_init(|| match &causal.counterexample {
-            Some(counterexample) => CheckResult::of(Some(counterexample.clone())),
-            None => match views::check(
-                &self.trace,
-                views::BaseOrder::Causal,
-                &budget.for_object(super::PASSES * self.trace.len()),
+            Some(counterexample) => CheckResult::from_counterexample(Some(counterexample.clone())),
+            None => match session_views::check(
+                &self.reads_from,
+                session_views::BaseOrder::Causal,
+                &budget.for_object(super::GRACE_WORK_FACTOR * self.reads_from.len()),
             ) {
-                CheckResult::Holds => CheckResult::within(None, causal.limit),
+                CheckResult::Holds => CheckResult::from_limited_check(None, causal.limit),
                 result => result,
             },
         })
     }
 
     /// Checks sequential consistency, given that all weaker models hold.
-    fn sequential(&self, budget: &Budget) -> CheckResult {
-        let trace = &self.trace;
-        // If an order exists, a short search usually finds it.
-        let conflicts = &self.causality(budget).conflicts;
-        if search::search(trace, conflicts, 2 * trace.len(), budget) == SearchResult::Order {
+    fn check_sequential(&self, budget: &Budget) -> CheckResult {
+        let reads_from = &self.reads_from;
+        // Try a short search first: if a sequential order exists, this usually finds it.
+        let conflicts = &self.causal_order(budget).conflicts;
+        if sequential_search::find_sequential_order(
+            reads_from,
+            conflicts,
+            2 * reads_from.len(),
+            budget,
+        ) == SearchResult::OrderFound
+        {
             return CheckResult::Holds;
         }
-        let forced = match saturation::saturate(trace, &self.causality(budget).sorted, budget) {
-            Ok(forced) => forced,
+        let inferred = match sequential_inference::infer_constraints(
+            reads_from,
+            &self.causal_order(budget).sorted,
+            budget,
+        ) {
+            Ok(inferred) => inferred,
             Err(result) => return result,
         };
-        match search::search(trace, &forced, MAX_STEPS, budget) {
+        match sequential_search::find_sequential_order(
+            reads_from,
+            &inferred,
+            MAX_SEARCH_STEPS,
+            budget,
+        ) {
             SearchResult::Stopped(limit) => CheckResult::Unknown(limit.undecided()),
-            SearchResult::Order => CheckResult::Holds,
+            SearchResult::OrderFound => CheckResult::Holds,
             SearchResult::StepLimit => CheckResult::Unknown(format!(
-                "the search for a sequential order was undecided after {MAX_STEPS} steps"
+                "the search for a sequential order was undecided after {MAX_SEARCH_STEPS} steps"
             )),
             SearchResult::NoOrder => CheckResult::Violated(Box::new(Counterexample {
                 cycle: Vec::new(),
-                proof: self.shrink(budget),
+                proof: self.minimise_counterexample(budget),
                 anomaly: None,
-                shape: Shape::NoOrder,
+                shape: CounterexampleKind::NoOrder,
             })),
         }
     }
 
-    /// Returns the nodes of a set of operations that has no sequential order. For short histories,
-    /// operations that the violation does not need are removed.
-    fn shrink(&self, budget: &Budget) -> Vec<u32> {
-        let trace = &self.trace;
-        let mut ids: Vec<OpId> = trace.nodes.iter().map(|node| node.id).collect();
+    /// Returns a subset of the operations that still has no sequential order. Only short histories
+    /// are minimised; for longer ones, all operations are returned.
+    fn minimise_counterexample(&self, budget: &Budget) -> Vec<u32> {
+        let reads_from = &self.reads_from;
+        let mut ids: Vec<OpId> = reads_from.nodes.iter().map(|node| node.id).collect();
         ids.dedup();
         let mut removed: FxHashSet<OpId> = FxHashSet::default();
         if ids.len() <= SHRINK_LIMITS.0 {
             for id in ids {
                 let mut candidate = removed.clone();
-                trace.remove_with_readers(id, &mut candidate);
-                match search::search(&trace.without(&candidate), &[], SHRINK_LIMITS.1, budget) {
+                reads_from.remove_with_readers(id, &mut candidate);
+                match sequential_search::find_sequential_order(
+                    &reads_from.without_operations(&candidate),
+                    &[],
+                    SHRINK_LIMITS.1,
+                    budget,
+                ) {
                     SearchResult::NoOrder => removed = candidate,
                     SearchResult::Stopped(_) => break,
-                    SearchResult::Order | SearchResult::StepLimit => {}
+                    SearchResult::OrderFound | SearchResult::StepLimit => {}
                 }
             }
         }
-        let nodes = 0..trace.len() as u32;
-        nodes.filter(|node| !removed.contains(&trace.node(*node).id)).collect()
+        let nodes = 0..reads_from.len() as u32;
+        nodes.filter(|node| !removed.contains(&reads_from.node(*node).id)).collect()
     }
 }
 
-fn with_anomaly(sentence: &str, anomaly: Anomaly) -> String {
+fn append_anomaly_name(sentence: &str, anomaly: Anomaly) -> String {
     format!("{sentence} ({})", anomaly.as_str())
 }

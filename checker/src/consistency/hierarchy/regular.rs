@@ -12,41 +12,42 @@
 
 use rustc_hash::FxHashMap;
 
-use super::super::objects::{Kind, Object, Objects, Span};
-use super::super::{Edge, Finding, Tally, Violation};
-use super::describe::Describer;
+use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan};
+use super::super::{Edge, Finding, FindingAccumulator, Violation};
+use super::describe::ViolationFormatter;
 use super::{Anomaly, Reason};
 use crate::history::ValueId;
 
 /// The register semantics to check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::consistency) enum Semantics {
-    /// Every read must be valid.
+pub(in crate::consistency) enum RegisterSemantics {
+    /// Every read must return the latest write or a concurrent one.
     Regular,
-    /// Only reads that overlap no write must be valid.
+    /// A read must return the latest write, unless it overlaps a write; then it may return
+    /// anything.
     Safe,
 }
 
-/// Checks every register in `objects`.
+/// Checks that every register in `objects` is regular or safe, as `semantics` selects.
 pub(in crate::consistency) fn check(
-    objects: &Objects<'_>,
+    objects: &ObjectsByKey<'_>,
     initial: Option<ValueId>,
-    semantics: Semantics,
+    semantics: RegisterSemantics,
 ) -> Finding {
-    let mut tally = Tally::default();
+    let mut tally = FindingAccumulator::default();
     for object in &objects.all {
-        if object.kind != Kind::Register {
-            tally.mark_unknown(|| object.not_a_register(objects));
+        if object.kind != DataType::Register {
+            tally.mark_unknown(|| object.not_a_register_message(objects));
             continue;
         }
-        let register = Register::of(object, initial);
-        for observation in observations(object) {
-            if semantics == Semantics::Safe && register.overlaps_write(&observation) {
+        let register = RegisterIndex::new(object, initial);
+        for observation in collect_observations(object) {
+            if semantics == RegisterSemantics::Safe && register.overlaps_write(&observation) {
                 continue;
             }
             tally.tested += 1;
-            if let Some(error) = register.find_error(&observation) {
-                return Finding::Violated(violation(objects, object, &observation, error));
+            if let Some(error) = register.find_read_error(&observation) {
+                return Finding::Violated(read_violation(objects, object, &observation, error));
             }
         }
     }
@@ -55,13 +56,13 @@ pub(in crate::consistency) fn check(
 
 /// A value observed by a read or a compare-and-set.
 struct Observation {
-    span: Span,
+    span: OperationSpan,
     value: ValueId,
-    /// For a compare-and-set, the index of its own write.
+    /// For a compare-and-set, its own index in the key's list of writes.
     own: Option<usize>,
 }
 
-fn observations(object: &Object<'_>) -> Vec<Observation> {
+fn collect_observations(object: &Object<'_>) -> Vec<Observation> {
     let read =
         object.reads.iter().map(|it| Observation { span: it.span, value: it.value(), own: None });
     let mut observations: Vec<Observation> = read.collect();
@@ -75,7 +76,8 @@ fn observations(object: &Object<'_>) -> Vec<Observation> {
     observations
 }
 
-/// The reason why an observation is invalid. Writes are identified by index.
+/// The reason why a read's result is invalid. Writes are identified by their index in the key's
+/// list of writes.
 #[derive(Clone, Copy)]
 enum ReadError {
     Overwritten { by: usize },
@@ -83,19 +85,19 @@ enum ReadError {
     ThinAir,
 }
 
-struct Register<'a, 'h> {
+struct RegisterIndex<'a, 'h> {
     object: &'a Object<'h>,
     initial: Option<ValueId>,
-    /// For each write, the latest completion rank among it and the earlier writes of the same
-    /// value.
+    /// For each write, the latest completion (as a position in the history) of that write and all
+    /// earlier-invoked writes of the same value.
     latest: Vec<u32>,
-    /// Completion ranks of the acknowledged writes, ascending, each with the last-invoked write
-    /// among those completed by then.
+    /// One entry per acknowledged write, in completion order: the position of its completion in the
+    /// history, and the last-invoked write among those completed by then.
     ended: Vec<(u32, usize)>,
 }
 
-impl<'a, 'h> Register<'a, 'h> {
-    fn of(object: &'a Object<'h>, initial: Option<ValueId>) -> Self {
+impl<'a, 'h> RegisterIndex<'a, 'h> {
+    fn new(object: &'a Object<'h>, initial: Option<ValueId>) -> Self {
         let mut ends: FxHashMap<ValueId, u32> = FxHashMap::default();
         let latest = object.writes.iter().map(|write| {
             let end = ends.entry(write.value).or_default();
@@ -109,11 +111,11 @@ impl<'a, 'h> Register<'a, 'h> {
         ended.sort_unstable();
         let mut last = 0;
         for (_, at) in &mut ended {
-            // Writes are sorted by invocation.
+            // Writes are sorted by invocation, so the highest index is the write invoked last.
             last = last.max(*at);
             *at = last;
         }
-        Register { object, initial, latest, ended }
+        RegisterIndex { object, initial, latest, ended }
     }
 
     /// Returns whether a write by another operation overlaps `observation`.
@@ -123,13 +125,13 @@ impl<'a, 'h> Register<'a, 'h> {
         invoked > completed + usize::from(observation.own.is_some())
     }
 
-    fn find_error(&self, observation: &Observation) -> Option<ReadError> {
+    fn find_read_error(&self, observation: &Observation) -> Option<ReadError> {
         let completed = self.ended.partition_point(|(end, _)| *end < observation.span.call);
         let newest = completed.checked_sub(1).map(|last| self.ended[last].1);
         let Some(newest) = newest else {
-            return self.latest_end(observation).err();
+            return self.latest_source_completion(observation).err();
         };
-        match self.latest_end(observation) {
+        match self.latest_source_completion(observation) {
             Ok(end) if end < Some(self.object.writes[newest].span.call) => {
                 Some(ReadError::Overwritten { by: newest })
             }
@@ -138,9 +140,12 @@ impl<'a, 'h> Register<'a, 'h> {
         }
     }
 
-    /// Returns the latest completion rank among the writes that may have produced the observed
-    /// value, or `None` if it is the initial value.
-    fn latest_end(&self, observation: &Observation) -> Result<Option<u32>, ReadError> {
+    /// Finds the writes that may have produced the observed value, and returns the history position
+    /// at which the last of them completed. Returns `None` for a read of the initial value.
+    fn latest_source_completion(
+        &self,
+        observation: &Observation,
+    ) -> Result<Option<u32>, ReadError> {
         let all = self.object.writers(observation.value);
         let invoked =
             all.partition_point(|it| self.object.writes[*it].span.call < observation.span.ret);
@@ -166,13 +171,13 @@ impl<'a, 'h> Register<'a, 'h> {
     }
 }
 
-fn violation(
-    objects: &Objects<'_>,
+fn read_violation(
+    objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     observation: &Observation,
     error: ReadError,
 ) -> Violation {
-    let describer = Describer::new(objects);
+    let formatter = ViolationFormatter::new(objects);
     let read = observation.span.id;
     let edge = |from, to, reason| Edge { from, to, reason, by: None };
     match error {
@@ -181,8 +186,8 @@ fn violation(
             let sentence = format!(
                 "{}, but the value it observed was stale: {}, and this newer write completed \
                  before the read was invoked",
-                describer.describe(read),
-                describer.describe(newer),
+                formatter.describe(read),
+                formatter.describe(newer),
             );
             let older =
                 object.writers(observation.value).iter().map(|it| object.writes[*it].span.id);
@@ -195,15 +200,15 @@ fn violation(
             let write = object.writes[write].span.id;
             let sentence = format!(
                 "{}, but the value it observed was only written later: {}",
-                describer.describe(read),
-                describer.describe(write)
+                formatter.describe(read),
+                formatter.describe(write)
             );
             let cycle =
                 vec![edge(write, read, Reason::ReadFrom), edge(read, write, Reason::RealTime)];
             Violation { cycle, ..Violation::new(sentence, vec![read, write]) }
         }
         ReadError::ThinAir => {
-            let sentence = describer.thin_air(read);
+            let sentence = formatter.describe_thin_air_read(read);
             let anomaly = Some(Anomaly::ThinAirRead);
             Violation { anomaly, ..Violation::new(sentence, vec![read]) }
         }

@@ -1,15 +1,16 @@
-//! The causal order of the writes to one key with siblings, as vector clocks (Fidge 1988, Mattern
-//! 1989) over the processes that used the key.
+//! Determines which writes to a key may have replaced which, in a store that keeps concurrent
+//! values as siblings (like Dynamo or Riak). Uses vector clocks (Fidge 1988, Mattern 1989) over the
+//! processes that used the key.
 //!
-//! In a store with siblings, a write replaces exactly the values that its writer had seen (Dynamo,
-//! section 4.4). The client's context records those values, but a history does not contain
-//! contexts, so this module computes two bounds:
+//! In such a store, a write replaces exactly the values that its writer had seen (Dynamo, section
+//! 4.4). The client's causal context records those values, but a history does not contain contexts,
+//! so this module computes two bounds:
 //!
-//! - [`Causality`] is the upper bound. A context can only cover values that reached the client
-//!   through its earlier operations on the key, so it is contained in the transitive closure of
-//!   session order, reads-from, and the values that failed compare-and-sets observed.
-//! - [`Contexts`] is the lower bound. A write has certainly seen the values that the latest read of
-//!   its process returned.
+//! - [`PossibleReplacements`] is the upper bound. A context can only cover values that reached the
+//!   client through its earlier operations on the key, so it is contained in the transitive closure
+//!   of session order, reads-from, and the values that failed compare-and-sets observed.
+//! - [`CertainReplacements`] is the lower bound. A write has certainly seen the values that the
+//!   latest read of its process returned.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -18,42 +19,45 @@ use crate::history::ValueId;
 use crate::linearizability::{Budget, Resource};
 
 /// An operation that advances a session's vector clock.
-enum Step<'a> {
+enum SessionEvent<'a> {
     Write(usize),
     Read(&'a Read<'a>),
     FailedCas(FailedCas),
 }
 
-/// Upper bound on the writes that each write may have seen.
+/// For each write to a key with siblings, the earlier writes that its client may have seen, and
+/// that it may therefore have replaced.
 #[derive(Debug)]
-pub(super) struct Causality {
-    /// Vector clock of each write: the number of writes it covers in each session, including
-    /// itself.
+pub(super) struct PossibleReplacements {
+    /// Vector clock of each write: for each session, the number of writes that it may have seen,
+    /// including itself.
     clocks: Vec<Vec<u32>>,
     /// Session of each write, and its 1-based position among that session's writes.
     positions: Vec<(usize, u32)>,
-    /// Operations that leave no trace of the values they remove, in invocation order: deletes, and
-    /// compare-and-sets, which replace the current value whether or not the client has read it.
-    /// Each entry holds the invocation rank and the joined clock of all removals up to that one.
+    /// The deletes and compare-and-sets, in invocation order. These can remove a value without
+    /// leaving a successor that has seen it. Each entry holds the position of the invocation in the
+    /// history, and a vector clock of all writes that may have been removed up to that entry.
     removals: Vec<(u32, Vec<u32>)>,
 }
 
-impl Causality {
-    pub(super) fn of(object: &Object<'_>, budget: &Budget) -> Result<Self, Resource> {
+impl PossibleReplacements {
+    pub(super) fn new(object: &Object<'_>, budget: &Budget) -> Result<Self, Resource> {
         let mut sessions = FxHashMap::default();
-        for process in processes(object) {
+        for process in operation_processes(object) {
             let number = sessions.len();
             sessions.entry(process).or_insert(number);
         }
-        // Writes are ordered by invocation and reads by completion, so every operation comes after
-        // its dependencies. The exception is a read of a future write, which another guarantee
-        // checks.
-        let writes =
-            (0..object.writes.len()).map(|at| (object.writes[at].span.call, Step::Write(at)));
-        let reads = object.reads.iter().map(|read| (read.span.ret, Step::Read(read)));
-        let failed_cas = object.failed_cas.iter().map(|it| (it.span.ret, Step::FailedCas(*it)));
-        let mut steps: Vec<(u32, Step<'_>)> = writes.chain(reads).chain(failed_cas).collect();
-        steps.sort_unstable_by_key(|(rank, _)| *rank);
+        // Sort writes by invocation and reads by completion, so that every read comes after the
+        // write that it returned. The exception is a read of a value that was only written later,
+        // which the `no-values-from-nowhere` check reports.
+        let writes = (0..object.writes.len())
+            .map(|at| (object.writes[at].span.call, SessionEvent::Write(at)));
+        let reads = object.reads.iter().map(|read| (read.span.ret, SessionEvent::Read(read)));
+        let failed_cas =
+            object.failed_cas.iter().map(|it| (it.span.ret, SessionEvent::FailedCas(*it)));
+        let mut steps: Vec<(u32, SessionEvent<'_>)> =
+            writes.chain(reads).chain(failed_cas).collect();
+        steps.sort_unstable_by_key(|(position, _)| *position);
         let width = sessions.len();
         budget.fits((width + 2 * object.writes.len()) * width * size_of::<u32>())?;
         let mut current = vec![vec![0; width]; width];
@@ -63,7 +67,7 @@ impl Causality {
         for (_, step) in steps {
             budget.work(width)?;
             let (process, seen) = match &step {
-                Step::Write(at) => {
+                SessionEvent::Write(at) => {
                     let session = sessions[&object.writes[*at].span.process];
                     current[session][session] += 1;
                     positions[*at] = (session, current[session][session]);
@@ -71,17 +75,17 @@ impl Causality {
                     everything[session] = current[session][session];
                     continue;
                 }
-                Step::Read(read) => (read.span.process, &*read.seen),
-                Step::FailedCas(FailedCas { span, seen }) => {
+                SessionEvent::Read(read) => (read.span.process, &*read.seen),
+                SessionEvent::FailedCas(FailedCas { span, seen }) => {
                     (span.process, seen.as_ref().map_or(&[][..], std::slice::from_ref))
                 }
             };
             let known = &mut current[sessions[&process]];
-            if matches!(step, Step::FailedCas(FailedCas { seen: None, .. })) {
-                join(known, &everything);
+            if matches!(step, SessionEvent::FailedCas(FailedCas { seen: None, .. })) {
+                merge_clock(known, &everything);
             }
             for writer in seen.iter().flat_map(|value| object.writers(*value)) {
-                join(known, &clocks[*writer]);
+                merge_clock(known, &clocks[*writer]);
             }
         }
         let mut removals = Vec::new();
@@ -92,16 +96,17 @@ impl Causality {
             let found = found.map_or(&[][..], |found| object.writers(found));
             if own.is_some() || !found.is_empty() {
                 let removed = own.into_iter().chain(found);
-                removed.for_each(|removed| join(&mut covered, &clocks[*removed]));
+                removed.for_each(|removed| merge_clock(&mut covered, &clocks[*removed]));
                 removals.push((write.span.call, covered.clone()));
             }
         }
-        Ok(Causality { clocks, positions, removals })
+        Ok(PossibleReplacements { clocks, positions, removals })
     }
 
-    /// Returns whether `write` is in `seen`, or may have been replaced by a value in `seen` or by a
-    /// removal invoked before rank `before`.
-    pub(super) fn covers(
+    /// Returns whether a read that returned the values `seen` accounts for `write`. It does if
+    /// `write` is among them, or may have been replaced by one of them, or may have been removed by
+    /// a delete or compare-and-set invoked before history position `before`.
+    pub(super) fn accounts_for(
         &self,
         object: &Object<'_>,
         seen: &[ValueId],
@@ -118,31 +123,31 @@ impl Causality {
 }
 
 /// Returns the process of each operation on `object`.
-fn processes(object: &Object<'_>) -> impl Iterator<Item = u64> {
+fn operation_processes(object: &Object<'_>) -> impl Iterator<Item = u64> {
     let writes = object.writes.iter().map(|write| write.span.process);
     let reads = object.reads.iter().map(|read| read.span.process);
     writes.chain(reads).chain(object.failed_cas.iter().map(|cas| cas.span.process))
 }
 
-fn join(into: &mut [u32], other: &[u32]) {
+fn merge_clock(into: &mut [u32], other: &[u32]) {
     for (mine, theirs) in into.iter_mut().zip(other) {
         *mine = (*mine).max(*theirs);
     }
 }
 
-/// Lower bound on the writes that each write has seen.
+/// For each write to a key with siblings, the earlier writes that it has certainly replaced.
 ///
-/// Clients send the context of their latest read of the key with each write. A write therefore
-/// replaces at least the values that this read returned and, transitively, the values that those
-/// replaced. A compare-and-set replaces only its expected value.
+/// With each write, a client sends the causal context of its latest read of the key. A write
+/// therefore replaces at least the values that this read returned and, transitively, the values
+/// that those replaced. A compare-and-set replaces only its expected value.
 #[derive(Debug)]
-pub(super) struct Contexts {
+pub(super) struct CertainReplacements {
     /// For each write, the writes that it is known to have replaced directly.
     direct: Vec<Vec<usize>>,
 }
 
-impl Contexts {
-    pub(super) fn of(object: &Object<'_>) -> Self {
+impl CertainReplacements {
+    pub(super) fn new(object: &Object<'_>) -> Self {
         let mut reads: FxHashMap<u64, Vec<usize>> = FxHashMap::default();
         for (at, read) in object.reads.iter().enumerate() {
             reads.entry(read.span.process).or_default().push(at);
@@ -150,22 +155,25 @@ impl Contexts {
         let direct = object.writes.iter().map(|write| {
             if let Some(found) = write.found {
                 let found = Some(found).filter(|found| *found != ValueId::NIL);
-                return found.and_then(|found| unique(object, found)).into_iter().collect();
+                return found
+                    .and_then(|found| unique_write_of(object, found))
+                    .into_iter()
+                    .collect();
             }
             let own = reads.get(&write.span.process).map_or(&[][..], Vec::as_slice);
             let before = own.partition_point(|at| object.reads[*at].span.call < write.span.call);
             let Some(last) = before.checked_sub(1) else { return Vec::new() };
             let last = &object.reads[own[last]];
-            let seen = last.seen.iter().filter_map(|value| unique(object, *value));
+            let seen = last.seen.iter().filter_map(|value| unique_write_of(object, *value));
             seen.filter(|old| object.writes[*old].span.call < last.span.ret).collect()
         });
-        Contexts { direct: direct.collect() }
+        CertainReplacements { direct: direct.collect() }
     }
 
-    /// Returns the writes at index `from` or later that `write` is known to have replaced, directly
-    /// or transitively, each paired with its direct replacer. A replacer is always invoked later
-    /// than the write it replaces, so the search can stop at indexes below `from`.
-    pub(super) fn replaced(&self, write: usize, from: usize) -> Vec<(usize, usize)> {
+    /// Returns the writes that `write` certainly replaced, directly or transitively, as pairs of
+    /// (replaced write, write that directly replaced it). Writes with an index below `from` are
+    /// skipped. This cannot hide a result, because a write only replaces writes with lower indexes.
+    pub(super) fn replaced_by(&self, write: usize, from: usize) -> Vec<(usize, usize)> {
         let mut seen = FxHashSet::default();
         let mut replaced: Vec<(usize, usize)> = Vec::new();
         let mut next = vec![write];
@@ -182,7 +190,7 @@ impl Contexts {
 }
 
 /// Returns the index of the write of `value`, if there is exactly one.
-pub(super) fn unique(object: &Object<'_>, value: ValueId) -> Option<usize> {
+pub(super) fn unique_write_of(object: &Object<'_>, value: ValueId) -> Option<usize> {
     match object.writers(value) {
         [write] => Some(*write),
         _ => None,

@@ -1,24 +1,25 @@
-//! No values from nowhere: every value that a read returns comes from a write that did not fail and
-//! was invoked before the read completed.
+//! Checks the `no-values-from-nowhere` guarantee: every value that a read returns comes from a
+//! write that did not fail and was invoked before the read completed.
 //!
 //! This is the weakest guarantee. It forbids Adya's G1a (aborted reads) for single operations, and
 //! *thin-air reads* (Bouajjani et al., "On Verifying Causal Consistency", POPL 2017).
 
-use super::objects::{Kind, Object, Objects, Read, Write};
-use super::{Finding, Tally, Violation};
+use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
+use super::{Finding, FindingAccumulator, Violation};
 use crate::history::ValueId;
 
-pub(super) fn check(objects: &Objects<'_>) -> Finding {
-    let mut tally = Tally::default();
+pub(super) fn check(objects: &ObjectsByKey<'_>) -> Finding {
+    let mut tally = FindingAccumulator::default();
     for object in &objects.all {
         if let Some(why) = object.unsupported_reason() {
-            tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
+            tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
         }
-        let bounds = if object.kind == Kind::Counter { bounds(object) } else { Vec::new() };
+        let bounds =
+            if object.kind == DataType::Counter { counter_bounds(object) } else { Vec::new() };
         for read in &object.reads {
             tally.tested += 1;
             let violation = match object.kind {
-                Kind::Counter => check_counter(objects, object, &bounds, read),
+                DataType::Counter => check_counter(objects, object, &bounds, read),
                 _ => read.seen.iter().find_map(|value| check_value(objects, object, read, *value)),
             };
             if let Some(violation) = violation {
@@ -31,7 +32,7 @@ pub(super) fn check(objects: &Objects<'_>) -> Finding {
 
 /// Returns a violation if no write explains the `value` that `read` returned.
 fn check_value(
-    objects: &Objects<'_>,
+    objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     read: &Read<'_>,
     value: ValueId,
@@ -43,8 +44,8 @@ fn check_value(
         return None;
     }
     let failed: Option<&Write<'_>> = object.failed.iter().find(|write| write.value == value);
-    let (reader, value) = (objects.describe(read.span.id), objects.value(value));
-    let prefix = objects.prefix(object);
+    let (reader, value) = (objects.describe(read.span.id), objects.format_value(value));
+    let prefix = objects.key_prefix(object);
     let mut proof = vec![read.span.id];
     let why = match (later, failed) {
         (Some(later), _) => {
@@ -61,8 +62,9 @@ fn check_value(
     Some(Violation::new(format!("{prefix}{reader}, {why}"), proof))
 }
 
-/// Returns the minimum and maximum sum that the first 0, 1, 2, … additions can produce.
-fn bounds(object: &Object<'_>) -> Vec<(i128, i128)> {
+/// Returns, for each n, the lowest and highest value that a counter can have if any subset of its
+/// first n additions took effect.
+fn counter_bounds(object: &Object<'_>) -> Vec<(i128, i128)> {
     let sums = object.writes.iter().scan((0, 0), |(least, most), write| {
         *least += write.amount.min(0);
         *most += write.amount.max(0);
@@ -71,10 +73,10 @@ fn bounds(object: &Object<'_>) -> Vec<(i128, i128)> {
     [(0, 0)].into_iter().chain(sums).collect()
 }
 
-/// Returns a violation if a counter read is outside the range of the additions invoked before it
-/// completed.
+/// Returns a violation if `read` returned a counter value outside the range that the additions
+/// invoked before its completion can produce.
 fn check_counter(
-    objects: &Objects<'_>,
+    objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
     bounds: &[(i128, i128)],
     read: &Read<'_>,
@@ -84,7 +86,7 @@ fn check_counter(
     if (least..=most).contains(&read.number) {
         return None;
     }
-    let (reader, prefix) = (objects.describe(read.span.id), objects.prefix(object));
+    let (reader, prefix) = (objects.describe(read.span.id), objects.key_prefix(object));
     let sentence = format!(
         "{prefix}{reader}, but the additions invoked by then sum to between {least} and {most}"
     );

@@ -1,9 +1,9 @@
-//! The graph of ordering constraints, and the shortest cycles that prove it unsatisfiable.
+//! A graph of ordering constraints between reads and writes. A cycle in it proves a violation.
 //!
-//! Session order and reads-from are the base edges. A consistency model adds *forced* edges: if
-//! write w1 precedes a read that returns w2, then w1 precedes w2. Each forced edge records its read
-//! and its stage. A path of edges from earlier stages, from w1 to the read, justifies the edge, so
-//! a complete proof can be reconstructed.
+//! Session order and reads-from are the base edges. A consistency model adds *inferred* edges: if
+//! write w1 precedes a read that returns w2, then w1 precedes w2. Each inferred edge records that
+//! read, and the round of inference (stage) that found it. A path from w1 to the read over edges of
+//! earlier stages justifies the edge, so a complete proof can be reconstructed.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use petgraph::visit::EdgeRef;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
-use super::trace::Trace;
+use super::reads_from::ReadsFromHistory;
 
 /// The reason why one operation precedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,112 +30,121 @@ pub enum Reason {
     RealTime,
 }
 
-/// An ordering constraint between two nodes that a read forces.
+/// An ordering constraint between two operations that is inferred from the result of a read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Forced {
+pub(super) struct InferredEdge {
     pub(super) from: u32,
     pub(super) to: u32,
-    /// The read that forces the edge.
+    /// The read whose result implies this ordering constraint.
     pub(super) by: u32,
-    /// Endpoints of the path that justifies the edge.
+    /// The first and last node of the path of earlier constraints from which this one was inferred.
     pub(super) because: [u32; 2],
-    /// Stage at which the edge was derived, from 1. The edge follows from edges of earlier stages.
+    /// The round of inference that found this edge, counted from 1. The edge follows from edges of
+    /// earlier rounds.
     pub(super) stage: u32,
 }
 
-impl Forced {
-    /// Orders write `from` before write `to`, because the read `by` follows `from` but returned
-    /// `to`.
+impl InferredEdge {
+    /// Orders the write `from` before the write `to`. The read `by` comes after `from` but returned
+    /// the value of `to`, so `to` must be newer.
     pub(super) fn by_read(from: u32, to: u32, by: u32, stage: u32) -> Self {
-        Forced { from, to, by, because: [from, by], stage }
+        InferredEdge { from, to, by, because: [from, by], stage }
     }
 }
 
-/// The label of an edge: its reason and, for a forced edge, its justification.
+/// The reason for an ordering constraint and, if the constraint was inferred, the evidence for it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EdgeLabel {
     pub(super) reason: Reason,
-    /// The read that forces the edge, if any.
+    /// For an inferred constraint, the read whose result implies it.
     pub(super) by: Option<u32>,
     because: [u32; 2],
     stage: u32,
 }
 
 impl EdgeLabel {
-    /// Returns the label of an edge that holds in every model.
-    fn certain(reason: Reason) -> Self {
+    /// Returns the label of an edge that is not inferred from other edges, such as session order or
+    /// reads-from.
+    fn direct(reason: Reason) -> Self {
         EdgeLabel { reason, by: None, because: [0; 2], stage: 0 }
     }
 
     /// Returns the label of the edge from a read to the write that overwrote the value it returned.
-    pub(super) fn missed() -> Self {
-        EdgeLabel::certain(Reason::OverwrittenBy)
+    pub(super) fn stale_read() -> Self {
+        EdgeLabel::direct(Reason::OverwrittenBy)
     }
 }
 
 /// One edge of a path or cycle.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
+pub(super) struct PathStep {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) label: EdgeLabel,
 }
 
-/// The graph of ordering constraints over the nodes of a trace.
+/// The graph of ordering constraints between the reads and writes of a history.
 #[derive(Clone, Debug)]
-pub(super) struct Order {
+pub(super) struct ConstraintGraph {
     graph: DiGraph<(), EdgeLabel>,
 }
 
 /// Maximum number of nodes to visit while looking for a shorter cycle.
 const MAX_VISITS: usize = 2_000_000;
 
-impl Order {
-    /// Builds the graph from session order, reads-from and `forced`. `is_in` selects the nodes, and
-    /// `is_seen` selects the reads that get a reads-from edge.
-    pub(super) fn of(
-        trace: &Trace,
+impl ConstraintGraph {
+    /// Builds the graph from session order, reads-from and the `inferred` edges. `is_in`
+    /// selects the operations to include, and `is_seen` selects the reads that get an edge from the
+    /// write that they returned.
+    pub(super) fn new(
+        reads_from: &ReadsFromHistory,
         is_in: impl Fn(u32) -> bool,
         is_seen: impl Fn(u32) -> bool,
-        forced: &[Forced],
+        inferred: &[InferredEdge],
     ) -> Self {
-        let mut order = Order::without_sessions(trace, |read| is_in(read) && is_seen(read), forced);
-        for node in (0..trace.len() as u32).filter(|node| is_in(*node)) {
-            if let Some(before) = trace.before(node) {
-                order.follow(before, node);
+        let mut order = ConstraintGraph::without_session_order(
+            reads_from,
+            |read| is_in(read) && is_seen(read),
+            inferred,
+        );
+        for node in (0..reads_from.len() as u32).filter(|node| is_in(*node)) {
+            if let Some(before) = reads_from.previous_in_session(node) {
+                order.add_session_edge(before, node);
             }
         }
         order
     }
 
-    /// Builds the graph from `forced` and the reads-from edges of the reads that `is_seen` selects.
-    pub(super) fn without_sessions(
-        trace: &Trace,
+    /// Builds the graph without session order: only the `inferred` edges, and the reads-from
+    /// edges of the reads that `is_seen` selects.
+    pub(super) fn without_session_order(
+        reads_from: &ReadsFromHistory,
         is_seen: impl Fn(u32) -> bool,
-        forced: &[Forced],
+        inferred: &[InferredEdge],
     ) -> Self {
-        let mut graph = DiGraph::with_capacity(trace.len(), 2 * trace.len() + forced.len());
-        (0..trace.len()).for_each(|_| {
+        let mut graph =
+            DiGraph::with_capacity(reads_from.len(), 2 * reads_from.len() + inferred.len());
+        (0..reads_from.len()).for_each(|_| {
             graph.add_node(());
         });
-        let mut order = Order { graph };
-        for node in (0..trace.len() as u32).filter(|node| is_seen(*node)) {
-            if let Some(source) = trace.source(node) {
-                order.add_edge(source, node, EdgeLabel::certain(Reason::ReadFrom));
+        let mut order = ConstraintGraph { graph };
+        for node in (0..reads_from.len() as u32).filter(|node| is_seen(*node)) {
+            if let Some(source) = reads_from.write_read_by(node) {
+                order.add_edge(source, node, EdgeLabel::direct(Reason::ReadFrom));
             }
         }
-        order.force(forced);
+        order.add_inferred_edges(inferred);
         order
     }
 
     /// Adds a session-order edge from `before` to `node`.
-    pub(super) fn follow(&mut self, before: u32, node: u32) {
-        self.add_edge(before, node, EdgeLabel::certain(Reason::SessionOrder));
+    pub(super) fn add_session_edge(&mut self, before: u32, node: u32) {
+        self.add_edge(before, node, EdgeLabel::direct(Reason::SessionOrder));
     }
 
-    /// Adds the `forced` edges.
-    pub(super) fn force(&mut self, forced: &[Forced]) {
-        for &Forced { from, to, by, because, stage } in forced {
+    /// Adds edges that were inferred from the results of reads.
+    pub(super) fn add_inferred_edges(&mut self, inferred: &[InferredEdge]) {
+        for &InferredEdge { from, to, by, because, stage } in inferred {
             let reason = Reason::OverwrittenBy;
             self.add_edge(from, to, EdgeLabel { reason, by: Some(by), because, stage });
         }
@@ -146,25 +155,25 @@ impl Order {
     }
 
     /// Returns the nodes in topological order, or `None` if the graph has a cycle.
-    pub(super) fn sorted(&self) -> Option<Vec<u32>> {
+    pub(super) fn topological_order(&self) -> Option<Vec<u32>> {
         let order = petgraph::algo::toposort(&self.graph, None).ok()?;
         Some(order.into_iter().map(|node| node.index() as u32).collect())
     }
 
     /// Returns the shortest cycle found within [`MAX_VISITS`], or `None` if the graph is acyclic.
-    pub(super) fn cycle(&self) -> Option<Vec<Step>> {
+    pub(super) fn shortest_cycle(&self) -> Option<Vec<PathStep>> {
         let mut component = vec![0; self.graph.node_count()];
         let mut size = Vec::new();
-        // Kosaraju's algorithm and `toposort` are iterative, which matters because a session can be
-        // as long as the history.
+        // Kosaraju's algorithm and `toposort` do not recurse. That avoids a stack overflow, because
+        // a session can be as long as the history.
         for nodes in kosaraju_scc(&self.graph) {
             nodes.iter().for_each(|node| component[node.index()] = size.len());
             size.push(nodes.len());
         }
         let is_inside =
             |from: NodeIndex, to: NodeIndex| component[from.index()] == component[to.index()];
-        // Session order is acyclic, so every cycle contains another kind of edge. Try forced edges
-        // first: there are few of them.
+        // Session order is acyclic, so every cycle contains another kind of edge; start the search
+        // from those. Try the inferred edges first, because there are few of them.
         let mut closing: Vec<EdgeIndex> = Vec::new();
         for edge in self.graph.edge_references() {
             let may_close = edge.weight().reason != Reason::SessionOrder;
@@ -173,13 +182,13 @@ impl Order {
             }
         }
         closing.sort_by_key(|edge| std::cmp::Reverse(self.graph[*edge].stage));
-        let (mut best, mut visits): (Option<Vec<Step>>, usize) = (None, 0);
+        let (mut best, mut visits): (Option<Vec<PathStep>>, usize) = (None, 0);
         for edge in closing {
             let (from, to) = self.graph.edge_endpoints(edge)?;
             visits += size[component[from.index()]];
-            let path =
-                self.search(to, from, |_, node| component[node.index()] == component[to.index()]);
-            let step = self.step(edge);
+            let path = self
+                .search_path(to, from, |_, node| component[node.index()] == component[to.index()]);
+            let step = self.step_for_edge(edge);
             let cycle = path.map(|path| merge_session_steps(std::iter::once(step).chain(path)));
             if let Some(cycle) = cycle
                 && best.as_ref().is_none_or(|best| cycle.len() < best.len())
@@ -193,42 +202,44 @@ impl Order {
         best
     }
 
-    /// Returns the shortest path from `from` to `to` that uses only edges of stages before `stage`.
-    pub(super) fn path(&self, from: u32, to: u32, stage: u32) -> Option<Vec<Step>> {
+    /// Returns the shortest path from `from` to `to` that uses no edge inferred in round `stage` or
+    /// later.
+    pub(super) fn shortest_path(&self, from: u32, to: u32, stage: u32) -> Option<Vec<PathStep>> {
         let (from, to) = (NodeIndex::from(from), NodeIndex::from(to));
-        let path = self.search(from, to, |label, _| label.stage < stage)?;
+        let path = self.search_path(from, to, |label, _| label.stage < stage)?;
         Some(merge_session_steps(path.into_iter()))
     }
 
-    /// Returns the nodes of `steps` and, recursively, of the paths that justify their forced edges.
-    pub(super) fn proof(&self, steps: &[Step]) -> Vec<u32> {
+    /// Returns all operations needed to prove `steps`: their endpoints and, recursively, the
+    /// operations that justify each inferred edge.
+    pub(super) fn proof_nodes(&self, steps: &[PathStep]) -> Vec<u32> {
         let mut nodes = Vec::new();
         let mut expanded: FxHashSet<(u32, u32)> = FxHashSet::default();
-        let mut next: Vec<Step> = steps.to_vec();
+        let mut next: Vec<PathStep> = steps.to_vec();
         while let Some(step) = next.pop() {
             nodes.extend([step.from, step.to]);
             let Some(by) = step.label.by else { continue };
             nodes.push(by);
             if expanded.insert((step.from, step.to)) {
                 let [from, to] = step.label.because;
-                next.extend(self.path(from, to, step.label.stage).unwrap_or_default());
+                next.extend(self.shortest_path(from, to, step.label.stage).unwrap_or_default());
             }
         }
         nodes
     }
 
-    fn step(&self, edge: EdgeIndex) -> Step {
+    fn step_for_edge(&self, edge: EdgeIndex) -> PathStep {
         let (from, to) = self.graph.edge_endpoints(edge).expect("the edge is in the graph");
-        Step { from: from.index() as u32, to: to.index() as u32, label: self.graph[edge] }
+        PathStep { from: from.index() as u32, to: to.index() as u32, label: self.graph[edge] }
     }
 
     /// Returns a path with the fewest edges, not counting session-order edges (0-1 BFS).
-    fn search(
+    fn search_path(
         &self,
         from: NodeIndex,
         to: NodeIndex,
         may_use: impl Fn(&EdgeLabel, NodeIndex) -> bool,
-    ) -> Option<Vec<Step>> {
+    ) -> Option<Vec<PathStep>> {
         let mut best_edge: FxHashMap<NodeIndex, (u32, Option<EdgeIndex>)> = FxHashMap::default();
         best_edge.insert(from, (0, None));
         let mut next = VecDeque::from([(0, from)]);
@@ -257,7 +268,7 @@ impl Order {
         let mut path = Vec::new();
         let mut edge = best_edge.get(&to)?.1;
         while let Some(last) = edge {
-            let step = self.step(last);
+            let step = self.step_for_edge(last);
             path.push(step);
             edge = best_edge[&NodeIndex::from(step.from)].1;
         }
@@ -267,8 +278,8 @@ impl Order {
 }
 
 /// Merges consecutive session-order steps into one.
-fn merge_session_steps(steps: impl Iterator<Item = Step>) -> Vec<Step> {
-    let mut merged: Vec<Step> = Vec::new();
+fn merge_session_steps(steps: impl Iterator<Item = PathStep>) -> Vec<PathStep> {
+    let mut merged: Vec<PathStep> = Vec::new();
     for step in steps {
         match merged.last_mut() {
             Some(last) if [last.label.reason, step.label.reason] == [Reason::SessionOrder; 2] => {

@@ -1,13 +1,13 @@
 //! Checks the final reads for lost acknowledged writes and for resurrected deleted values.
 //!
 //! **Registers.** A write may legitimately be missing if another write overwrote it. The store
-//! chooses the order of two writes unless that order is certain ([`versions`](super::versions)). A
-//! write that completed before another was invoked is certainly older only if the store orders
-//! writes in real time, or by clocks whose skew is smaller than the gap between the writes. An
-//! acknowledged write is therefore lost if every final read returns a value whose writes are all
-//! certainly older. Last-write-wins with unbounded clock skew may legitimately drop a write; in
-//! that case, only a value that a compare-and-set replaced, or the absence of any value, proves a
-//! loss (Kingsbury, "The trouble with timestamps", 2013).
+//! chooses the order of two writes unless that order is certain
+//! ([`version_graph`](super::version_graph)). A write that completed before another was invoked is
+//! certainly older only if the store orders writes in real time, or by clocks whose skew is smaller
+//! than the gap between the writes. An acknowledged write is therefore lost if every final read
+//! returns a value whose writes are all certainly older. Last-write-wins with unbounded clock skew
+//! may legitimately drop a write; in that case, only a value that a compare-and-set replaced, or
+//! the absence of any value, proves a loss (Kingsbury, "The trouble with timestamps", 2013).
 //!
 //! **Siblings.** Only a writer that has seen a value can replace it (Dynamo, section 4.4). An
 //! acknowledged value is lost if no node returns it or a value whose writer may have seen it, and
@@ -23,17 +23,17 @@ use std::collections::BTreeSet;
 
 use rustc_hash::FxHashSet;
 
-use super::causality::{Causality, Contexts, unique};
-use super::convergence::no_final_reads;
-use super::objects::{Kind, Object, Objects, Read, Write};
-use super::versions::Versions;
-use super::{Finding, Options, Tally, Violation};
+use super::convergence::unknown_without_final_reads;
+use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
+use super::sibling_causality::{CertainReplacements, PossibleReplacements, unique_write_of};
+use super::version_graph::VersionGraph;
+use super::{Finding, FindingAccumulator, Options, Violation};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
 /// The kind of write to check for loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum LostWriteKind {
     /// Writes that store a value.
     Writes,
     /// Deletes.
@@ -41,15 +41,15 @@ pub(super) enum Target {
 }
 
 pub(super) fn check(
-    objects: &Objects<'_>,
-    target: Target,
+    objects: &ObjectsByKey<'_>,
+    target: LostWriteKind,
     options: &Options,
     budget: &Budget,
 ) -> Finding {
     if !objects.has_final_reads {
-        return no_final_reads();
+        return unknown_without_final_reads();
     }
-    let mut tally = Tally::default();
+    let mut tally = FindingAccumulator::default();
     let mut has_reads = false;
     for object in &objects.all {
         let final_reads = object.final_reads();
@@ -58,20 +58,24 @@ pub(super) fn check(
         }
         has_reads = true;
         if let Some(why) = object.unsupported_reason() {
-            tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
+            tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
             continue;
         }
         let loss = LossCheck { objects, object, final_reads: &final_reads, target };
         tally.tested += object.writes.iter().filter(|it| loss.must_survive(it)).count() as u64;
         let violation = match (&object.kind, target) {
-            (Kind::Register, _) => tally.within(loss.register(options, budget)),
-            (Kind::Siblings, Target::Writes) => {
-                let causality = Causality::of(object, budget);
-                tally.within(causality.map(|causality| loss.siblings(&causality)))
+            (DataType::Register, _) => {
+                tally.violation_or_unknown(loss.check_register(options, budget))
             }
-            (Kind::Siblings, Target::Deletes) => loss.resurrected_sibling(),
-            (Kind::Collection { .. }, Target::Writes) => loss.elements(),
-            (Kind::Counter, Target::Writes) => loss.sum(),
+            (DataType::Siblings, LostWriteKind::Writes) => {
+                let causality = PossibleReplacements::new(object, budget);
+                tally.violation_or_unknown(
+                    causality.map(|causality| loss.check_siblings(&causality)),
+                )
+            }
+            (DataType::Siblings, LostWriteKind::Deletes) => loss.find_resurrected_sibling(),
+            (DataType::Collection { .. }, LostWriteKind::Writes) => loss.check_collection(),
+            (DataType::Counter, LostWriteKind::Writes) => loss.check_counter(),
             _ => None,
         };
         if let Some(violation) = violation {
@@ -85,12 +89,13 @@ pub(super) fn check(
 }
 
 /// Maximum number of separate ranges that [`possible_sums`] tracks.
-const RANGES_MAX: usize = 4_096;
+const MAX_SUM_RANGES: usize = 4_096;
 
-/// Returns the sums of `certain` and any subset of `optional`, as ascending inclusive ranges. Beyond
-/// [`RANGES_MAX`] ranges, it returns one that covers them all.
+/// Returns every value that `certain` plus some subset of `optional` can sum to, as ascending
+/// inclusive ranges. If that takes more than [`MAX_SUM_RANGES`] ranges, they are merged into one.
 fn possible_sums(certain: i128, mut optional: Vec<i128>) -> Vec<(i128, i128)> {
-    // Small amounts first: they close the gaps, which keeps the ranges few.
+    // Add small amounts first: their sums merge into contiguous ranges, which keeps the number of
+    // ranges low.
     optional.sort_unstable_by_key(|amount| amount.unsigned_abs());
     let mut ranges = vec![(certain, certain)];
     for amount in optional {
@@ -105,33 +110,37 @@ fn possible_sums(certain: i128, mut optional: Vec<i128>) -> Vec<(i128, i128)> {
             }
             touches
         });
-        if ranges.len() > RANGES_MAX {
+        if ranges.len() > MAX_SUM_RANGES {
             ranges = vec![(ranges[0].0, ranges[ranges.len() - 1].1)];
         }
     }
     ranges
 }
 
-/// One object and its final reads.
+/// The state for checking one key's final reads for lost writes or resurrected values.
 struct LossCheck<'a, 'h> {
-    objects: &'a Objects<'h>,
+    objects: &'a ObjectsByKey<'h>,
     object: &'a Object<'h>,
     final_reads: &'a [&'a Read<'h>],
-    target: Target,
+    target: LostWriteKind,
 }
 
 impl LossCheck<'_, '_> {
-    /// Returns whether `write` is of the kind being checked, and was acknowledged before every
-    /// final read was invoked.
+    /// Returns whether the final reads must reflect `write`. That is so if it was acknowledged
+    /// before all of them were invoked, and is a delete exactly when deletes are being checked.
     fn must_survive(&self, write: &Write<'_>) -> bool {
         let span = write.span;
         span.is_acknowledged
-            && write.is_delete() == (self.target == Target::Deletes)
+            && write.is_delete() == (self.target == LostWriteKind::Deletes)
             && self.final_reads.iter().all(|read| span.ret < read.span.call)
     }
 
-    fn register(&self, options: &Options, budget: &Budget) -> Result<Option<Violation>, Resource> {
-        let mut versions = Versions::of(self.object);
+    fn check_register(
+        &self,
+        options: &Options,
+        budget: &Budget,
+    ) -> Result<Option<Violation>, Resource> {
+        let mut versions = VersionGraph::new(self.object);
         versions.order_by_clock(self.objects, options.clocks);
         // A write is lost if it is certainly newer than every write that a final read may have
         // observed.
@@ -142,26 +151,28 @@ impl LossCheck<'_, '_> {
         for read in self.final_reads {
             let writers = self.object.writers(read.value());
             if writers.is_empty() && !read.seen.is_empty() {
-                // The value was never written, so its age is unknown.
+                // The read returned a value that was never written, so no write is known to be
+                // newer than it.
                 return Ok(None);
             }
             candidates.extend(writers);
         }
-        // Start with the newest candidate, which usually empties `lost`.
+        // Start with the newest write that a final read may have returned. Usually no write is
+        // newer, so the loop ends at once.
         for &candidate in candidates.iter().rev() {
             if lost.is_empty() {
                 return Ok(None);
             }
             budget.work(self.object.writes.len())?;
-            let newer: FxHashSet<usize> = versions.after(candidate).into_iter().collect();
+            let newer: FxHashSet<usize> = versions.newer_writes(candidate).into_iter().collect();
             lost.retain(|write| *write != candidate && newer.contains(write));
         }
         let Some(lost) = lost.into_iter().min() else { return Ok(None) };
         let write = &self.object.writes[lost];
         let returned = self.describe_final_reads();
         let why = match self.target {
-            Target::Writes => "which is older",
-            Target::Deletes => "a value from before the delete",
+            LostWriteKind::Writes => "which is older",
+            LostWriteKind::Deletes => "a value from before the delete",
         };
         let nothing = self.final_reads.iter().all(|read| read.seen.is_empty());
         let why = if nothing { String::new() } else { format!(", {why}") };
@@ -171,54 +182,60 @@ impl LossCheck<'_, '_> {
             let writers = self.object.writers(read.value()).iter();
             proof.extend(writers.map(|write| self.object.writes[*write].span.id));
         }
-        Ok(Some(self.violation(write, &format!(", but in the final reads {returned}{why}"), proof)))
+        Ok(Some(self.loss_violation(
+            write,
+            &format!(", but in the final reads {returned}{why}"),
+            proof,
+        )))
     }
 
-    fn siblings(&self, causality: &Causality) -> Option<Violation> {
+    fn check_siblings(&self, causality: &PossibleReplacements) -> Option<Violation> {
         let lost = self.object.writes.iter().enumerate().find(|(at, write)| {
-            let covers =
-                |read: &&&Read<'_>| causality.covers(self.object, &read.seen, read.span.ret, *at);
+            let covers = |read: &&&Read<'_>| {
+                causality.accounts_for(self.object, &read.seen, read.span.ret, *at)
+            };
             self.must_survive(write) && !self.final_reads.iter().any(|read| covers(&read))
         });
         let (_, write) = lost?;
         let why = format!(
-            ", but in the final reads {}, and no write that could have seen it has replaced it",
+            ", but in the final reads {}, and the written value was not replaced by any write that \
+             could have seen it",
             self.describe_final_reads()
         );
         let mut proof = vec![write.span.id];
         proof.extend(self.final_reads.iter().map(|read| read.span.id));
-        Some(self.violation(write, &why, proof))
+        Some(self.loss_violation(write, &why, proof))
     }
 
-    fn resurrected_sibling(&self) -> Option<Violation> {
-        let contexts = Contexts::of(self.object);
+    fn find_resurrected_sibling(&self) -> Option<Violation> {
+        let contexts = CertainReplacements::new(self.object);
         let returned = self.final_reads.iter().flat_map(|read| read.seen.iter());
-        let first = returned.filter_map(|value| unique(self.object, *value)).min()?;
+        let first = returned.filter_map(|value| unique_write_of(self.object, *value)).min()?;
         let deletes = self.object.writes.iter().enumerate().filter(|(_, it)| self.must_survive(it));
         for (at, delete) in deletes {
-            for (old, by) in contexts.replaced(at, first) {
+            for (old, by) in contexts.replaced_by(at, first) {
                 let value = self.object.writes[old].value;
                 let returns_value = |read: &&&Read<'_>| {
-                    read.seen.contains(&value) && unique(self.object, value).is_some()
+                    read.seen.contains(&value) && unique_write_of(self.object, value).is_some()
                 };
                 if let Some(read) = self.final_reads.iter().find(|read| returns_value(read)) {
                     let ids = [old, by, at].map(|write| self.object.writes[write].span.id);
                     let mut proof = ids.to_vec();
                     proof.push(read.span.id);
-                    let resurrected = self.objects.value(value);
+                    let resurrected = self.objects.format_value(value);
                     let why = format!(
                         " after seeing {resurrected}, but {resurrected} reappeared in a final \
                          read: {}",
                         self.objects.describe(read.span.id)
                     );
-                    return Some(self.violation(delete, &why, proof));
+                    return Some(self.loss_violation(delete, &why, proof));
                 }
             }
         }
         None
     }
 
-    fn elements(&self) -> Option<Violation> {
+    fn check_collection(&self) -> Option<Violation> {
         let returned: FxHashSet<ValueId> =
             self.final_reads.iter().flat_map(|read| read.seen.iter().copied()).collect();
         let mut writes = self.object.writes.iter();
@@ -226,10 +243,10 @@ impl LossCheck<'_, '_> {
             writes.find(|write| self.must_survive(write) && !returned.contains(&write.value))?;
         let mut proof = vec![write.span.id];
         proof.extend(self.final_reads.iter().map(|read| read.span.id));
-        Some(self.violation(write, ", but no final read contains it", proof))
+        Some(self.loss_violation(write, ", but no final read contains it", proof))
     }
 
-    fn sum(&self) -> Option<Violation> {
+    fn check_counter(&self) -> Option<Violation> {
         let amounts = |is_certain: bool| {
             let writes = self.object.writes.iter();
             writes
@@ -249,7 +266,7 @@ impl LossCheck<'_, '_> {
         let sentence = format!(
             "{}in the final reads {}, but the additions sum to between {min_sum} and \
              {max_sum}{gap}",
-            self.objects.prefix(self.object),
+            self.objects.key_prefix(self.object),
             self.objects.describe(read.span.id),
         );
         Some(Violation::new(sentence, vec![read.span.id]))
@@ -259,7 +276,7 @@ impl LossCheck<'_, '_> {
     fn describe_final_reads(&self) -> String {
         let mut groups: Vec<(String, Vec<String>)> = Vec::new();
         for read in self.final_reads {
-            let values = read.seen.iter().map(|value| self.objects.value(*value));
+            let values = read.seen.iter().map(|value| self.objects.format_value(*value));
             let values = values.collect::<Vec<_>>().join(" and ");
             let values = if values.is_empty() { "nothing".to_owned() } else { values };
             let node = crate::text::one_line(read.node.unwrap_or("the store"));
@@ -274,9 +291,9 @@ impl LossCheck<'_, '_> {
         groups.into_iter().map(clause).collect::<Vec<_>>().join(" and ")
     }
 
-    fn violation(&self, write: &Write<'_>, why: &str, proof: Vec<OpId>) -> Violation {
+    fn loss_violation(&self, write: &Write<'_>, why: &str, proof: Vec<OpId>) -> Violation {
         let (prefix, what) =
-            (self.objects.prefix(self.object), self.objects.describe(write.span.id));
+            (self.objects.key_prefix(self.object), self.objects.describe(write.span.id));
         Violation::new(format!("{prefix}{what}{why}"), proof)
     }
 }

@@ -1,4 +1,4 @@
-//! The known part of a register's version order.
+//! A graph of what is known about the order of the writes to a register (its version order).
 //!
 //! A convergent store puts the writes to a key in one total order (Burckhardt 2014, section 4.3:
 //! *arbitration*), which clients cannot observe directly. Three kinds of constraint are certain:
@@ -7,8 +7,9 @@
 //! if they create a cycle.
 //!
 //! "Completed before the other was invoked" would need a quadratic number of edges. It is encoded
-//! as a chain of link nodes instead, one per invocation: each write has an edge to the first link
-//! after its completion, and each link has an edge to the write invoked there.
+//! as a path of auxiliary nodes instead, one per invocation: each write has an edge to the first
+//! auxiliary node after its completion, and each auxiliary node has an edge to the write invoked
+//! there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -19,101 +20,106 @@ use petgraph::visit::EdgeRef;
 use rustc_hash::FxHashMap;
 
 use super::Clocks;
-use super::causality::unique;
-use super::objects::{Object, Objects, Span, Write};
+use super::objects::{Object, ObjectsByKey, OperationSpan, Write};
+use super::sibling_causality::unique_write_of;
 use crate::history::{OpId, ValueId};
 
-/// A timestamp and the graph node that it belongs to.
-type Instant = (u64, NodeIndex);
+/// A timestamp, and the graph node of the version that was written or read at that time.
+type TimedVersion = (u64, NodeIndex);
 
 /// The reason why one version precedes another.
 #[derive(Clone, Debug)]
-pub(super) enum Constraint {
-    /// An auxiliary edge of a chain, with no meaning of its own.
-    Chain,
-    /// An edge into a session's chain, from the version that this operation wrote or read.
-    Access(OpId),
+pub(super) enum OrderReason {
+    /// An edge to an auxiliary node. It only passes an ordering on transitively, and is not
+    /// reported.
+    Auxiliary,
+    /// An edge from the version that this operation wrote or read to an auxiliary node, which
+    /// stands for all of the session's operations so far.
+    SessionOperation(OpId),
     /// The initial value precedes every write.
     Initial,
     /// One write completed before the other was invoked.
     Clock,
     /// A compare-and-set replaced the value.
     Replaced,
-    /// This final read returned the newer version.
+    /// The newer version is the register's final value, as this read at the end of the test shows.
     FinalRead(OpId),
     /// A session performed these two operations in this order.
     Session(OpId, OpId),
 }
 
-/// A node of the graph: the initial value, a write (by index), or a link of a chain.
+/// A node of the version graph: the initial value, a write (by index), or an auxiliary node that
+/// only reduces the number of edges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Version {
+pub(super) enum VersionNode {
     Initial,
     Of(usize),
-    Link,
+    Auxiliary,
 }
 
 /// The graph of known constraints on a register's version order.
 #[derive(Debug)]
-pub(super) struct Versions<'a, 'h> {
+pub(super) struct VersionGraph<'a, 'h> {
     object: &'a Object<'h>,
-    graph: DiGraph<Version, Constraint>,
+    graph: DiGraph<VersionNode, OrderReason>,
     initial: NodeIndex,
     /// The graph node of each write.
     nodes: Vec<NodeIndex>,
     required_edges: Vec<EdgeIndex>,
 }
 
-impl<'a, 'h> Versions<'a, 'h> {
+impl<'a, 'h> VersionGraph<'a, 'h> {
     /// Builds the graph with the constraints from the initial value and from compare-and-sets.
-    pub(super) fn of(object: &'a Object<'h>) -> Self {
+    pub(super) fn new(object: &'a Object<'h>) -> Self {
         let mut graph = DiGraph::new();
-        let initial = graph.add_node(Version::Initial);
+        let initial = graph.add_node(VersionNode::Initial);
         let nodes: Vec<NodeIndex> =
-            (0..object.writes.len()).map(|write| graph.add_node(Version::Of(write))).collect();
+            (0..object.writes.len()).map(|write| graph.add_node(VersionNode::Of(write))).collect();
         for (write, node) in object.writes.iter().zip(&nodes) {
-            graph.add_edge(initial, *node, Constraint::Initial);
+            graph.add_edge(initial, *node, OrderReason::Initial);
             // An expected value of `NIL` is ambiguous: it may be the initial value or the result of
             // a delete.
             let found = write.found.filter(|found| *found != ValueId::NIL);
-            let found = found.and_then(|found| unique(object, found));
+            let found = found.and_then(|found| unique_write_of(object, found));
             // An indeterminate compare-and-set may not have taken effect, and none can observe a
             // later write.
             if let Some(found) = found.filter(|_| write.span.is_acknowledged)
                 && object.writes[found].span.call < write.span.ret
                 && nodes[found] != *node
             {
-                graph.add_edge(nodes[found], *node, Constraint::Replaced);
+                graph.add_edge(nodes[found], *node, OrderReason::Replaced);
             }
         }
-        Versions { object, graph, initial, nodes, required_edges: Vec::new() }
+        VersionGraph { object, graph, initial, nodes, required_edges: Vec::new() }
     }
 
-    /// Adds the constraints that `clocks` implies.
-    pub(super) fn order_by_clock(&mut self, objects: &Objects<'_>, clocks: Clocks) {
+    /// Adds an edge between each pair of writes whose order follows from the store's `clocks`.
+    pub(super) fn order_by_clock(&mut self, objects: &ObjectsByKey<'_>, clocks: Clocks) {
         match clocks {
             Clocks::Unknown => {}
             Clocks::Within(skew) => {
-                let clock = Clock { objects, skew };
+                let clock = SkewedClock { objects, skew };
                 let (mut starts, mut ends) = (Vec::new(), Vec::new());
                 for (write, node) in self.object.writes.iter().zip(&self.nodes) {
-                    starts.extend(clock.start(write.span).map(|start| (start, *node)));
-                    ends.extend(clock.end(write.span).map(|end| (end, *node)));
+                    starts.extend(clock.invocation_time(write.span).map(|start| (start, *node)));
+                    ends.extend(
+                        clock.completion_time_with_skew(write.span).map(|end| (end, *node)),
+                    );
                 }
-                self.timeline(starts, ends);
+                self.order_by_time(starts, ends);
             }
             Clocks::Hybrid => {
-                for (starts, ends) in self.by_node().into_values() {
-                    self.timeline(starts, ends);
+                for (starts, ends) in self.times_by_cluster_node().into_values() {
+                    self.order_by_time(starts, ends);
                 }
             }
         }
     }
 
-    /// Returns, for each store node, the invocations of its writes and the completions of its
-    /// writes and reads.
-    fn by_node(&self) -> BTreeMap<&'h str, (Vec<Instant>, Vec<Instant>)> {
-        let mut nodes: BTreeMap<&str, (Vec<Instant>, Vec<Instant>)> = BTreeMap::new();
+    /// Groups operation times by the cluster node that served them. For each node, returns when its
+    /// writes were invoked, and when its writes and reads completed.
+    fn times_by_cluster_node(&self) -> BTreeMap<&'h str, (Vec<TimedVersion>, Vec<TimedVersion>)> {
+        let mut nodes: BTreeMap<&str, (Vec<TimedVersion>, Vec<TimedVersion>)> = BTreeMap::new();
         for (write, node) in self.object.writes.iter().zip(&self.nodes) {
             if let Some(at) = write.node {
                 let (starts, ends) = nodes.entry(at).or_default();
@@ -122,7 +128,7 @@ impl<'a, 'h> Versions<'a, 'h> {
             }
         }
         for read in &self.object.reads {
-            let seen = unique(self.object, read.value()).filter(|_| !read.seen.is_empty());
+            let seen = unique_write_of(self.object, read.value()).filter(|_| !read.seen.is_empty());
             if let (Some(at), Some(seen)) = (read.node, seen)
                 && self.object.writes[seen].span.call < read.span.ret
             {
@@ -133,55 +139,63 @@ impl<'a, 'h> Versions<'a, 'h> {
         nodes
     }
 
-    /// Orders each version in `ends` before every version in `starts` that has a later timestamp.
-    fn timeline(&mut self, mut starts: Vec<Instant>, ends: Vec<Instant>) {
+    /// Orders versions by time: each version in `ends` (completions) precedes every version in
+    /// `starts` (invocations) that has a later timestamp.
+    fn order_by_time(&mut self, mut starts: Vec<TimedVersion>, ends: Vec<TimedVersion>) {
         starts.sort_unstable();
-        let links: Vec<NodeIndex> = starts.iter().map(|_| self.link()).collect();
+        let auxiliaries: Vec<NodeIndex> =
+            starts.iter().map(|_| self.add_auxiliary_node()).collect();
         for (number, (_, node)) in starts.iter().enumerate() {
-            self.graph.add_edge(links[number], *node, Constraint::Clock);
-            if let Some(next) = links.get(number + 1) {
-                self.graph.add_edge(links[number], *next, Constraint::Chain);
+            self.graph.add_edge(auxiliaries[number], *node, OrderReason::Clock);
+            if let Some(next) = auxiliaries.get(number + 1) {
+                self.graph.add_edge(auxiliaries[number], *next, OrderReason::Auxiliary);
             }
         }
         for (end, node) in ends {
             let next = starts.partition_point(|(start, _)| *start <= end);
-            if let Some(link) = links.get(next) {
-                self.graph.add_edge(node, *link, Constraint::Chain);
+            if let Some(auxiliary) = auxiliaries.get(next) {
+                self.graph.add_edge(node, *auxiliary, OrderReason::Auxiliary);
             }
         }
     }
 
     /// Returns the graph node of the initial value.
-    pub(super) fn initial(&self) -> NodeIndex {
+    pub(super) fn initial_node(&self) -> NodeIndex {
         self.initial
     }
 
     /// Returns the graph node of `write`.
-    pub(super) fn node(&self, write: usize) -> NodeIndex {
+    pub(super) fn node_of_write(&self, write: usize) -> NodeIndex {
         self.nodes[write]
     }
 
     /// Returns the write that `node` represents, if any.
-    pub(super) fn write(&self, node: NodeIndex) -> Option<usize> {
+    pub(super) fn write_at(&self, node: NodeIndex) -> Option<usize> {
         match self.graph[node] {
-            Version::Of(write) => Some(write),
-            Version::Initial | Version::Link => None,
+            VersionNode::Of(write) => Some(write),
+            VersionNode::Initial | VersionNode::Auxiliary => None,
         }
     }
 
-    /// Adds a link node for building a chain.
-    pub(super) fn link(&mut self) -> NodeIndex {
-        self.graph.add_node(Version::Link)
+    /// Adds an auxiliary node, which represents no version. Routing edges through such nodes avoids
+    /// an edge for each pair of versions.
+    pub(super) fn add_auxiliary_node(&mut self) -> NodeIndex {
+        self.graph.add_node(VersionNode::Auxiliary)
     }
 
     /// Adds an edge that orders `older` before `newer`.
-    pub(super) fn connect(&mut self, older: NodeIndex, newer: NodeIndex, why: Constraint) {
+    pub(super) fn add_edge(&mut self, older: NodeIndex, newer: NodeIndex, why: OrderReason) {
         self.graph.add_edge(older, newer, why);
     }
 
-    /// Adds an edge that the guarantee being checked requires. Reported cycles contain such an
-    /// edge.
-    pub(super) fn require(&mut self, older: NodeIndex, newer: NodeIndex, why: Constraint) {
+    /// Adds an edge that the guarantee being checked requires. Only cycles through such an edge are
+    /// reported as violations.
+    pub(super) fn add_required_edge(
+        &mut self,
+        older: NodeIndex,
+        newer: NodeIndex,
+        why: OrderReason,
+    ) {
         let edge = self.graph.add_edge(older, newer, why);
         self.required_edges.push(edge);
     }
@@ -192,7 +206,7 @@ impl<'a, 'h> Versions<'a, 'h> {
     }
 
     /// Returns all writes that are certainly newer than `write`.
-    pub(super) fn after(&self, write: usize) -> Vec<usize> {
+    pub(super) fn newer_writes(&self, write: usize) -> Vec<usize> {
         let mut seen = vec![false; self.graph.node_count()];
         let mut next = vec![self.nodes[write]];
         let mut after = Vec::new();
@@ -200,7 +214,7 @@ impl<'a, 'h> Versions<'a, 'h> {
             for newer in self.graph.neighbors(node) {
                 if !std::mem::replace(&mut seen[newer.index()], true) {
                     next.push(newer);
-                    if let Version::Of(newer) = self.graph[newer] {
+                    if let VersionNode::Of(newer) = self.graph[newer] {
                         after.push(newer);
                     }
                 }
@@ -209,12 +223,12 @@ impl<'a, 'h> Versions<'a, 'h> {
         after
     }
 
-    /// Returns the shortest cycle found through a required edge, starting with that edge, or `None`
-    /// if there is no such cycle.
-    pub(super) fn cycle(&self) -> Option<Vec<Step>> {
+    /// Returns the shortest cycle found that violates the guarantee being checked, or `None`. The
+    /// cycle starts with an edge that was added for that guarantee.
+    pub(super) fn find_violating_cycle(&self) -> Option<Vec<CycleStep>> {
         let mut component = vec![0; self.graph.node_count()];
-        // Kosaraju's algorithm and `toposort` are iterative, which matters because a chain can be
-        // as long as the history.
+        // Kosaraju's algorithm and `toposort` do not recurse. That avoids a stack overflow, because
+        // a path can be as long as the history.
         for (number, nodes) in kosaraju_scc(&self.graph).into_iter().enumerate() {
             nodes.into_iter().for_each(|node| component[node.index()] = number);
         }
@@ -224,17 +238,22 @@ impl<'a, 'h> Versions<'a, 'h> {
             let (from, to) = ends(*edge);
             component[from.index()] == component[to.index()]
         });
-        let cycles = on_cycle.take(MAX_CYCLES).filter_map(|edge| {
+        let cycles = on_cycle.take(MAX_CYCLES_COMPARED).filter_map(|edge| {
             let (from, to) = ends(edge);
             let mut edges = vec![edge];
-            edges.extend(self.path(to, from, &component)?);
-            Some(self.steps(&edges))
+            edges.extend(self.shortest_path(to, from, &component)?);
+            Some(self.edges_to_steps(&edges))
         });
         cycles.min_by_key(Vec::len)
     }
 
     /// Returns a shortest path from `from` to `to` within their strongly connected component.
-    fn path(&self, from: NodeIndex, to: NodeIndex, component: &[usize]) -> Option<Vec<EdgeIndex>> {
+    fn shortest_path(
+        &self,
+        from: NodeIndex,
+        to: NodeIndex,
+        component: &[usize],
+    ) -> Option<Vec<EdgeIndex>> {
         let mut parent_edge: FxHashMap<NodeIndex, Option<EdgeIndex>> = FxHashMap::default();
         parent_edge.insert(from, None);
         let mut next = VecDeque::from([from]);
@@ -262,30 +281,32 @@ impl<'a, 'h> Versions<'a, 'h> {
         Some(path)
     }
 
-    /// Converts the edges of a cycle to steps between versions, skipping link nodes.
-    fn steps(&self, edges: &[EdgeIndex]) -> Vec<Step> {
+    /// Converts the edges of a cycle to steps from one version to the next, skipping auxiliary
+    /// nodes.
+    fn edges_to_steps(&self, edges: &[EdgeIndex]) -> Vec<CycleStep> {
         let ends =
             |edge: EdgeIndex| self.graph.edge_endpoints(edge).expect("the edge is in the graph");
-        let is_link = |node: NodeIndex| self.graph[node] == Version::Link;
-        // If the first edge leaves a link node, start at the version where its chain begins.
-        let shift = edges.iter().rposition(|edge| !is_link(ends(*edge).0)).unwrap_or(0);
-        let shift = if is_link(ends(edges[0]).0) { shift } else { 0 };
+        let is_auxiliary = |node: NodeIndex| self.graph[node] == VersionNode::Auxiliary;
+        // If the first edge leaves an auxiliary node, rotate the cycle to start at the last version
+        // before that node.
+        let shift = edges.iter().rposition(|edge| !is_auxiliary(ends(*edge).0)).unwrap_or(0);
+        let shift = if is_auxiliary(ends(edges[0]).0) { shift } else { 0 };
         let mut steps = Vec::new();
-        let mut open_step: Option<(NodeIndex, Constraint)> = None;
+        let mut open_step: Option<(NodeIndex, OrderReason)> = None;
         for edge in edges[shift..].iter().chain(&edges[..shift]) {
             let (from, to) = ends(*edge);
-            let (start, why) = open_step.take().unwrap_or((from, Constraint::Chain));
+            let (start, why) = open_step.take().unwrap_or((from, OrderReason::Auxiliary));
             let why = match (&why, &self.graph[*edge]) {
-                (_, Constraint::Chain) => why,
-                (Constraint::Access(first), Constraint::Session(_, second)) => {
-                    Constraint::Session(*first, *second)
+                (_, OrderReason::Auxiliary) => why,
+                (OrderReason::SessionOperation(first), OrderReason::Session(_, second)) => {
+                    OrderReason::Session(*first, *second)
                 }
                 (_, next) => next.clone(),
             };
-            if is_link(to) {
+            if is_auxiliary(to) {
                 open_step = Some((start, why));
             } else {
-                steps.push(Step { older: self.graph[start], newer: self.graph[to], why });
+                steps.push(CycleStep { older: self.graph[start], newer: self.graph[to], why });
             }
         }
         steps
@@ -293,35 +314,36 @@ impl<'a, 'h> Versions<'a, 'h> {
 }
 
 /// Maximum number of cycles to compare when looking for the shortest.
-const MAX_CYCLES: usize = 256;
+const MAX_CYCLES_COMPARED: usize = 256;
 
-/// One step of a cycle.
+/// One step of a cycle in the version order: two versions, and the reason why the first precedes
+/// the second.
 #[derive(Clone, Debug)]
-pub(super) struct Step {
-    pub(super) older: Version,
-    pub(super) newer: Version,
-    pub(super) why: Constraint,
+pub(super) struct CycleStep {
+    pub(super) older: VersionNode,
+    pub(super) newer: VersionNode,
+    pub(super) why: OrderReason,
 }
 
 /// Computes the start and end times of operations, allowing for clock skew.
-struct Clock<'a, 'h> {
-    objects: &'a Objects<'h>,
+struct SkewedClock<'a, 'h> {
+    objects: &'a ObjectsByKey<'h>,
     skew: Duration,
 }
 
-impl Clock<'_, '_> {
-    /// Returns the invocation time. Without skew only the order matters, so it returns the rank,
-    /// which exists even without timestamps.
-    fn start(&self, span: Span) -> Option<u64> {
+impl SkewedClock<'_, '_> {
+    /// Returns the invocation time of an operation. Without clock skew only the order matters, so
+    /// this returns the position in the history, which exists even without timestamps.
+    fn invocation_time(&self, span: OperationSpan) -> Option<u64> {
         match self.skew.is_zero() {
             true => Some(u64::from(span.call)),
             false => self.objects.history.operation(span.id).call_time(),
         }
     }
 
-    /// Returns the time after which any newly invoked write is newer, or `None` for an
-    /// indeterminate write.
-    fn end(&self, span: Span) -> Option<u64> {
+    /// Returns the completion time of a write plus the clock skew. Any write invoked after that
+    /// time is certainly newer. Returns `None` for an indeterminate write.
+    fn completion_time_with_skew(&self, span: OperationSpan) -> Option<u64> {
         if !span.is_acknowledged {
             return None;
         }
@@ -337,11 +359,12 @@ impl Clock<'_, '_> {
 }
 
 impl Write<'_> {
-    /// Returns whether `clocks` alone implies that this write is older than `other`.
-    pub(super) fn is_older(
+    /// Returns whether a store that orders writes by `clocks` must consider this write older than
+    /// `other`.
+    pub(super) fn is_certainly_older(
         &self,
         other: &Write<'_>,
-        objects: &Objects<'_>,
+        objects: &ObjectsByKey<'_>,
         clocks: Clocks,
     ) -> bool {
         match clocks {
@@ -351,8 +374,9 @@ impl Write<'_> {
                 is_same_node && self.span.ret < other.span.call
             }
             Clocks::Within(skew) => {
-                let clock = Clock { objects, skew };
-                let ends = (clock.end(self.span), clock.start(other.span));
+                let clock = SkewedClock { objects, skew };
+                let ends =
+                    (clock.completion_time_with_skew(self.span), clock.invocation_time(other.span));
                 matches!(ends, (Some(end), Some(start)) if end < start)
             }
         }

@@ -1,41 +1,45 @@
-//! A register history as sessions of reads and writes, the input to the consistency models.
+//! Converts a register history to sessions of reads and writes, and matches each read with the
+//! write that it returned. This is the input to the checks of sequential and causal consistency,
+//! PRAM and coherence.
 //!
-//! Each operation becomes one node, except a compare-and-set, which becomes a read followed by a
-//! write. Each read is linked to its source, the write of the value it returned. With unique values
-//! the history determines this *reads-from* relation, and most models can be decided in polynomial
-//! time (Bouajjani et al., POPL 2017, section 5; see Gibbons & Korach 1997 for the general case).
+//! Each operation becomes one graph node, except a compare-and-set, which becomes a read followed
+//! by a write. With unique values the history determines this *reads-from* relation, and most
+//! models can be decided in polynomial time (Bouajjani et al., POPL 2017, section 5; see Gibbons &
+//! Korach 1997 for the general case).
 //!
-//! Reads with an ambiguous source are omitted, and the omission is recorded. Omitting reads never
-//! creates a violation, so any violation found is real; if none is found, the result is unknown.
+//! A read that could have returned several writes is omitted, and the omission is recorded.
+//! Omitting reads never creates a violation, so any violation found is real; if none is found, the
+//! result is unknown.
 //!
-//! An indeterminate write is included only if it was observed. It is the last node of its session.
+//! An indeterminate write is included only if some operation observed its value. Such a write is
+//! the last operation of its session.
 
 use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::super::objects::{Kind, Object, Objects, Span, Write};
+use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Write};
 use crate::history::{OpId, ValueId};
 
-/// The source of the value that a read returned.
+/// The origin of the value that a read returned: a write, or the initial state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum ReadSource {
     /// The initial value.
     Initial,
-    /// The write with this node index.
-    Of(u32),
+    /// The write at this index in [`ReadsFromHistory::nodes`].
+    Write(u32),
 }
 
-/// The access that a node performs on its object.
+/// Whether an operation reads or writes its register. A read also names the write that it returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
-    Read(Source),
+    Read(ReadSource),
     Write,
 }
 
-/// One read or write in a session.
+/// One read or write, as a node of the ordering graph. A compare-and-set has two nodes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Node {
+pub(super) struct OperationNode {
     pub(super) id: OpId,
     pub(super) call: u32,
     pub(super) ret: u32,
@@ -46,100 +50,110 @@ pub(super) struct Node {
     pub(super) access: Access,
 }
 
-/// The register operations of a history, grouped by session.
+/// The register reads and writes of a history, grouped by session, with each read matched to the
+/// write that it returned.
 #[derive(Debug)]
-pub(super) struct Trace {
-    /// All nodes, sorted by session and then by session order.
-    pub(super) nodes: Vec<Node>,
-    /// Index of the first node of each session, followed by the number of nodes.
+pub(super) struct ReadsFromHistory {
+    /// All reads and writes, grouped by session and in program order within each session.
+    pub(super) nodes: Vec<OperationNode>,
+    /// For each session, the index in `nodes` of its first operation. A final entry holds the
+    /// length of `nodes`.
     starts: Vec<u32>,
-    /// For each node, the offset in `readers` of the reads that observed it.
+    /// For each write, the offset in `readers` at which the list of the reads that returned it
+    /// starts.
     readers_at: Vec<u32>,
     readers: Vec<u32>,
-    /// For each object, the sessions that write to it, each with its writes.
+    /// For each key, the sessions that write to it, each with a list of its writes to that key.
     writers: Vec<Vec<(u32, Vec<u32>)>>,
     /// The first read of a value that was never written.
     pub(super) thin_air: Option<OpId>,
-    /// For each indeterminate write in the trace, an operation that observed it.
-    seen_by: FxHashMap<OpId, OpId>,
-    /// Message about the first object that was omitted because it is not a register.
+    /// For each indeterminate write that took effect, an operation that observed its value and so
+    /// proves that it did.
+    observed_by: FxHashMap<OpId, OpId>,
+    /// If a key was skipped because it is not a register, a message for the user about the first
+    /// such key.
     pub(super) unsupported: Option<String>,
-    /// Message about the first read that has several possible sources.
+    /// If a read could have returned several different writes, a message for the user about the
+    /// first such read.
     pub(super) ambiguous_read: Option<String>,
-    /// Number of reads in the trace.
+    /// Number of reads in `nodes`.
     pub(super) reads: u64,
 }
 
-/// A node that has not been assigned to a session yet.
+/// A read or write before the operations are sorted into sessions and numbered.
 #[derive(Clone, Copy)]
-struct RawNode {
-    span: Span,
+struct UnnumberedNode {
+    span: OperationSpan,
     object: u32,
-    access: RawAccess,
+    access: UnnumberedAccess,
 }
 
-/// Like [`Access`], but writes are identified by their index in the object.
+/// Like [`Access`], but a write is identified by its index among the writes to its key.
 #[derive(Clone, Copy)]
-enum RawAccess {
-    Read(RawSource),
+enum UnnumberedAccess {
+    Read(UnnumberedSource),
     Write(usize),
 }
 
-/// Like [`Source`], but writes are identified by their index in the object.
+/// Like [`ReadSource`], but a write is identified by its index among the writes to its key.
 #[derive(Clone, Copy)]
-enum RawSource {
+enum UnnumberedSource {
     Initial,
-    Of(usize),
+    Write(usize),
 }
 
-/// The possible sources of an observed value.
-enum Candidates {
+/// The writes that a read may have returned, judging by the value that it observed.
+enum CandidateWrites {
     None,
-    One(RawSource),
-    /// Several sources are possible; holds the most likely one.
-    Many(RawSource),
+    One(UnnumberedSource),
+    /// The value was stored more than once. Holds the most likely origin: the last write of it that
+    /// was invoked before the read completed.
+    Many(UnnumberedSource),
 }
 
-/// Treatment of reads that have several possible sources.
+/// How to treat a read whose value was written more than once, so that the write it returned is
+/// unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ambiguous {
-    /// Omit them. A violation found in this mode is real.
+pub(super) enum AmbiguousReads {
+    /// Omit such reads. Omitting a read cannot create a violation, so any violation found is real.
     Omitted,
-    /// Assign the most likely source. A model that holds in this mode really holds.
+    /// Match each such read with its most likely write. If a consistency model holds with these
+    /// guesses, it holds for the history; a violation proves nothing.
     Guessed,
 }
 
-/// Returns the possible sources of `value` for a read that completed at rank `until`. `exclude` is
-/// the write half of a compare-and-set, which cannot observe itself.
-fn candidates(
+/// Returns the writes that may have produced `value` for a read that completed at history position
+/// `until`. For a compare-and-set, `exclude` is its own write, which it cannot have observed.
+fn candidate_writes(
     object: &Object<'_>,
     initial: Option<ValueId>,
     value: ValueId,
     until: u32,
     exclude: Option<usize>,
-) -> Candidates {
+) -> CandidateWrites {
     let is_initial = value == ValueId::NIL || Some(value) == initial;
     let mut writers = object.writers(value).iter().copied().filter(|write| Some(*write) != exclude);
     match (is_initial, writers.next(), writers.next()) {
-        (false, None, _) => Candidates::None,
-        (true, None, _) => Candidates::One(RawSource::Initial),
-        (false, Some(write), None) => Candidates::One(RawSource::Of(write)),
+        (false, None, _) => CandidateWrites::None,
+        (true, None, _) => CandidateWrites::One(UnnumberedSource::Initial),
+        (false, Some(write), None) => CandidateWrites::One(UnnumberedSource::Write(write)),
         (_, Some(first), _) => {
             let invoked = object.writers_before(value, until).iter().copied();
             let mut invoked = invoked.filter(|write| Some(*write) != exclude);
-            let otherwise = if is_initial { RawSource::Initial } else { RawSource::Of(first) };
-            Candidates::Many(invoked.next_back().map_or(otherwise, RawSource::Of))
+            let otherwise =
+                if is_initial { UnnumberedSource::Initial } else { UnnumberedSource::Write(first) };
+            CandidateWrites::Many(invoked.next_back().map_or(otherwise, UnnumberedSource::Write))
         }
     }
 }
 
-impl Trace {
-    pub(super) fn of(
-        objects: &Objects<'_>,
+impl ReadsFromHistory {
+    pub(super) fn new(
+        objects: &ObjectsByKey<'_>,
         initial: Option<ValueId>,
-        ambiguous: Ambiguous,
+        ambiguous: AmbiguousReads,
     ) -> Self {
-        let mut builder = Builder {
+        let mut builder = TraceBuilder {
             objects,
             initial,
             ambiguous,
@@ -147,22 +161,24 @@ impl Trace {
             steps: Vec::new(),
             ambiguous_read: None,
             thin_air: None,
-            seen_by: FxHashMap::default(),
+            observed_by: FxHashMap::default(),
         };
         for (number, object) in objects.all.iter().enumerate() {
             match &object.kind {
-                Kind::Register => builder.register(number, object),
+                DataType::Register => builder.add_register(number, object),
                 _ => builder.skip_unsupported(object),
             }
         }
-        let Builder { steps, unsupported, ambiguous_read, thin_air, seen_by, .. } = builder;
-        let mut trace = Trace::arrange(objects, steps);
-        (trace.ambiguous_read, trace.thin_air) = (ambiguous_read, thin_air.map(|(_, id)| id));
-        (trace.seen_by, trace.unsupported) = (seen_by, unsupported);
-        trace
+        let TraceBuilder { steps, unsupported, ambiguous_read, thin_air, observed_by, .. } =
+            builder;
+        let mut reads_from = ReadsFromHistory::from_unnumbered(objects, steps);
+        (reads_from.ambiguous_read, reads_from.thin_air) =
+            (ambiguous_read, thin_air.map(|(_, id)| id));
+        (reads_from.observed_by, reads_from.unsupported) = (observed_by, unsupported);
+        reads_from
     }
 
-    fn arrange(objects: &Objects<'_>, mut steps: Vec<RawNode>) -> Self {
+    fn from_unnumbered(objects: &ObjectsByKey<'_>, mut steps: Vec<UnnumberedNode>) -> Self {
         // The sort is stable, so the read of a compare-and-set stays before its write.
         steps.sort_by_key(|step| (step.span.process, step.span.call));
         let (mut starts, mut process) = (Vec::new(), None);
@@ -172,7 +188,7 @@ impl Trace {
             if process.replace(step.span.process) != Some(step.span.process) {
                 starts.push(number);
             }
-            if let RawAccess::Write(write) = step.access {
+            if let UnnumberedAccess::Write(write) = step.access {
                 positions[step.object as usize][write] = number;
             }
         }
@@ -183,21 +199,31 @@ impl Trace {
                 session += 1;
             }
             let access = match step.access {
-                RawAccess::Write(_) => Access::Write,
-                RawAccess::Read(RawSource::Initial) => Access::Read(Source::Initial),
-                RawAccess::Read(RawSource::Of(write)) => {
-                    Access::Read(Source::Of(positions[step.object as usize][write]))
+                UnnumberedAccess::Write(_) => Access::Write,
+                UnnumberedAccess::Read(UnnumberedSource::Initial) => {
+                    Access::Read(ReadSource::Initial)
+                }
+                UnnumberedAccess::Read(UnnumberedSource::Write(write)) => {
+                    Access::Read(ReadSource::Write(positions[step.object as usize][write]))
                 }
             };
-            let Span { id, call, ret, .. } = step.span;
+            let OperationSpan { id, call, ret, .. } = step.span;
             let (object, position) = (step.object, number - starts[session]);
-            nodes.push(Node { id, call, ret, object, session: session as u32, position, access });
+            nodes.push(OperationNode {
+                id,
+                call,
+                ret,
+                object,
+                session: session as u32,
+                position,
+                access,
+            });
         }
         starts.push(nodes.len() as u32);
-        Trace::index(nodes, starts, objects.all.len())
+        ReadsFromHistory::with_indexes(nodes, starts, objects.all.len())
     }
 
-    fn index(nodes: Vec<Node>, starts: Vec<u32>, objects: usize) -> Self {
+    fn with_indexes(nodes: Vec<OperationNode>, starts: Vec<u32>, objects: usize) -> Self {
         let mut writers: Vec<Vec<(u32, Vec<u32>)>> = vec![Vec::new(); objects];
         let mut readers_at = vec![0; nodes.len() + 1];
         let mut reads = 0;
@@ -212,7 +238,7 @@ impl Trace {
                 }
                 Access::Read(source) => {
                     reads += 1;
-                    if let Source::Of(write) = source {
+                    if let ReadSource::Write(write) = source {
                         readers_at[write as usize + 1] += 1;
                     }
                 }
@@ -224,50 +250,50 @@ impl Trace {
         let mut next = readers_at.clone();
         let mut readers = vec![0; readers_at[nodes.len()] as usize];
         for (number, node) in (0u32..).zip(&nodes) {
-            if let Access::Read(Source::Of(write)) = node.access {
+            if let Access::Read(ReadSource::Write(write)) = node.access {
                 readers[next[write as usize] as usize] = number;
                 next[write as usize] += 1;
             }
         }
-        Trace {
+        ReadsFromHistory {
             nodes,
             starts,
             readers_at,
             readers,
             writers,
             thin_air: None,
-            seen_by: FxHashMap::default(),
+            observed_by: FxHashMap::default(),
             unsupported: None,
             ambiguous_read: None,
             reads,
         }
     }
 
-    /// Returns `ids` plus, for each indeterminate write among them, an operation that proves it
-    /// took effect.
+    /// Returns the operations `ids` plus, for each indeterminate write among them, an operation
+    /// that observed its value and so proves that it took effect.
     pub(super) fn with_observers(&self, ids: impl IntoIterator<Item = OpId>) -> Vec<OpId> {
         let mut all: FxHashSet<OpId> = FxHashSet::default();
         let mut next: Vec<OpId> = ids.into_iter().collect();
         while let Some(id) = next.pop() {
             if all.insert(id) {
-                next.extend(self.seen_by.get(&id));
+                next.extend(self.observed_by.get(&id));
             }
         }
         all.into_iter().collect()
     }
 
-    /// Returns a copy without the operations in `removed`, which must include every reader of a
-    /// removed write.
-    pub(super) fn without(&self, removed: &FxHashSet<OpId>) -> Self {
+    /// Returns a copy without the operations in `removed`. If a write is removed, all reads that
+    /// returned it must be removed too.
+    pub(super) fn without_operations(&self, removed: &FxHashSet<OpId>) -> Self {
         let mut positions = vec![u32::MAX; self.len()];
         let (mut nodes, mut starts) = (Vec::new(), Vec::new());
-        for session in 0..self.sessions() {
+        for session in 0..self.session_count() {
             let start = nodes.len() as u32;
             for node in self.session(session) {
                 if !removed.contains(&self.node(node).id) {
                     let (position, session) = (nodes.len() as u32 - start, starts.len() as u32);
                     positions[node as usize] = nodes.len() as u32;
-                    nodes.push(Node { position, session, ..*self.node(node) });
+                    nodes.push(OperationNode { position, session, ..*self.node(node) });
                 }
             }
             if nodes.len() as u32 > start {
@@ -275,12 +301,12 @@ impl Trace {
             }
         }
         for node in &mut nodes {
-            if let Access::Read(Source::Of(write)) = &mut node.access {
+            if let Access::Read(ReadSource::Write(write)) = &mut node.access {
                 *write = positions[*write as usize];
             }
         }
         starts.push(nodes.len() as u32);
-        Trace::index(nodes, starts, self.objects())
+        ReadsFromHistory::with_indexes(nodes, starts, self.key_count())
     }
 
     /// Adds `id` to `removed`, along with all operations that transitively read from it.
@@ -299,30 +325,30 @@ impl Trace {
         self.nodes.len()
     }
 
-    pub(super) fn node(&self, node: u32) -> &Node {
+    pub(super) fn node(&self, node: u32) -> &OperationNode {
         &self.nodes[node as usize]
     }
 
-    pub(super) fn objects(&self) -> usize {
+    pub(super) fn key_count(&self) -> usize {
         self.writers.len()
     }
 
-    pub(super) fn sessions(&self) -> usize {
+    pub(super) fn session_count(&self) -> usize {
         self.starts.len() - 1
     }
 
-    /// Returns the nodes of `session`, in session order.
+    /// Returns the indexes of the reads and writes of `session`, in program order.
     pub(super) fn session(&self, session: usize) -> Range<u32> {
         self.starts[session]..self.starts[session + 1]
     }
 
-    /// Returns the previous node in the same session.
-    pub(super) fn before(&self, node: u32) -> Option<u32> {
+    /// Returns the operation that precedes `node` in its session.
+    pub(super) fn previous_in_session(&self, node: u32) -> Option<u32> {
         (self.node(node).position > 0).then(|| node - 1)
     }
 
-    /// Returns the next node in the same session.
-    pub(super) fn after(&self, node: u32) -> Option<u32> {
+    /// Returns the operation that follows `node` in its session.
+    pub(super) fn next_in_session(&self, node: u32) -> Option<u32> {
         let session = self.node(node).session as usize;
         Some(node + 1).filter(|next| *next < self.starts[session + 1])
     }
@@ -333,16 +359,17 @@ impl Trace {
         &self.readers[from..to]
     }
 
-    /// Returns the write that `node` observed, or `None` for a write or a read of the initial
-    /// value.
-    pub(super) fn source(&self, node: u32) -> Option<u32> {
+    /// Returns the write whose value the read `node` returned. Returns `None` if `node` read the
+    /// initial value or is a write.
+    pub(super) fn write_read_by(&self, node: u32) -> Option<u32> {
         match self.node(node).access {
-            Access::Read(Source::Of(write)) => Some(write),
+            Access::Read(ReadSource::Write(write)) => Some(write),
             _ => None,
         }
     }
 
-    /// Returns the sessions in `sessions` that write to `object`, each with its writes.
+    /// Returns those of `sessions` that write to the key `object`, each with a list of its writes
+    /// to that key.
     pub(super) fn writers_in(&self, object: u32, sessions: &Range<usize>) -> &[(u32, Vec<u32>)] {
         let all = &self.writers[object as usize];
         let [from, to] = [sessions.start, sessions.end]
@@ -354,46 +381,47 @@ impl Trace {
         self.node(node).access == Access::Write
     }
 
-    /// Returns the write half of a compare-and-set, if `node` is its read half.
+    /// If `node` is the read of a compare-and-set, returns the write of the same compare-and-set.
     pub(super) fn cas_write(&self, node: u32) -> Option<u32> {
-        let next = self.after(node)?;
+        let next = self.next_in_session(node)?;
         (self.node(next).id == self.node(node).id).then_some(next)
     }
 
-    /// Returns the read half of a compare-and-set, if `node` is its write half.
+    /// If `node` is the write of a compare-and-set, returns the read of the same compare-and-set.
     pub(super) fn cas_read(&self, node: u32) -> Option<u32> {
-        let before = self.before(node)?;
+        let before = self.previous_in_session(node)?;
         (self.node(before).id == self.node(node).id).then_some(before)
     }
 }
 
-/// Collects the steps of all objects for a [`Trace`].
-struct Builder<'a, 'h> {
-    objects: &'a Objects<'h>,
+/// Collects the reads and writes of all keys to build a [`ReadsFromHistory`].
+struct TraceBuilder<'a, 'h> {
+    objects: &'a ObjectsByKey<'h>,
     initial: Option<ValueId>,
-    ambiguous: Ambiguous,
+    ambiguous: AmbiguousReads,
     unsupported: Option<String>,
-    steps: Vec<RawNode>,
+    steps: Vec<UnnumberedNode>,
     ambiguous_read: Option<String>,
-    /// The earliest-invoked read of a value that was never written, with its invocation rank.
+    /// The earliest read of a value that was never written, with the position of its invocation in
+    /// the history.
     thin_air: Option<(u32, OpId)>,
-    seen_by: FxHashMap<OpId, OpId>,
+    observed_by: FxHashMap<OpId, OpId>,
 }
 
-impl Builder<'_, '_> {
-    fn register(&mut self, number: usize, object: &Object<'_>) {
+impl TraceBuilder<'_, '_> {
+    fn add_register(&mut self, number: usize, object: &Object<'_>) {
         for read in &object.reads {
-            self.read(number, object, read.span, read.value(), None);
+            self.add_read(number, object, read.span, read.value(), None);
         }
         for write in self.effective_writes(object) {
             let span = object.writes[write].span;
             if let Some(found) = object.writes[write].found {
-                self.read(number, object, span, found, Some(write));
+                self.add_read(number, object, span, found, Some(write));
             }
-            self.steps.push(RawNode {
+            self.steps.push(UnnumberedNode {
                 span,
                 object: number as u32,
-                access: RawAccess::Write(write),
+                access: UnnumberedAccess::Write(write),
             });
         }
     }
@@ -402,18 +430,19 @@ impl Builder<'_, '_> {
     /// observed.
     fn effective_writes(&mut self, object: &Object<'_>) -> Vec<usize> {
         let mut effective_writes: FxHashSet<usize> = FxHashSet::default();
-        let (initial, guesses) = (self.initial, self.ambiguous == Ambiguous::Guessed);
-        let seen = |value, until, exclude| match candidates(object, initial, value, until, exclude)
-        {
-            Candidates::One(RawSource::Of(write)) => Some(write),
-            Candidates::Many(RawSource::Of(write)) if guesses => Some(write),
+        let (initial, guesses) = (self.initial, self.ambiguous == AmbiguousReads::Guessed);
+        let seen = |value, until, exclude| match candidate_writes(
+            object, initial, value, until, exclude,
+        ) {
+            CandidateWrites::One(UnnumberedSource::Write(write)) => Some(write),
+            CandidateWrites::Many(UnnumberedSource::Write(write)) if guesses => Some(write),
             _ => None,
         };
         let acknowledged = |write: &usize| object.writes[*write].span.is_acknowledged;
         let certain = (0..object.writes.len()).filter(acknowledged).map(|write| (write, None));
         let by_reads = object.reads.iter();
         let by_reads = by_reads.filter_map(|read| {
-            let Span { id, ret, .. } = read.span;
+            let OperationSpan { id, ret, .. } = read.span;
             Some((seen(read.value(), ret, None)?, Some(id)))
         });
         let mut next: Vec<(usize, Option<OpId>)> = certain.chain(by_reads).collect();
@@ -421,7 +450,7 @@ impl Builder<'_, '_> {
             if effective_writes.insert(write) {
                 let Write { span, found, .. } = object.writes[write];
                 if let Some(by) = by.filter(|_| !span.is_acknowledged) {
-                    self.seen_by.insert(span.id, by);
+                    self.observed_by.insert(span.id, by);
                 }
                 let found = found.and_then(|found| seen(found, span.ret, Some(write)));
                 next.extend(found.map(|found| (found, Some(span.id))));
@@ -432,39 +461,40 @@ impl Builder<'_, '_> {
         effective_writes
     }
 
-    fn read(
+    fn add_read(
         &mut self,
         number: usize,
         object: &Object<'_>,
-        span: Span,
+        span: OperationSpan,
         value: ValueId,
         exclude: Option<usize>,
     ) {
-        match candidates(object, self.initial, value, span.ret, exclude) {
-            Candidates::One(origin) => {
-                self.steps.push(RawNode {
+        match candidate_writes(object, self.initial, value, span.ret, exclude) {
+            CandidateWrites::One(origin) => {
+                self.steps.push(UnnumberedNode {
                     span,
                     object: number as u32,
-                    access: RawAccess::Read(origin),
+                    access: UnnumberedAccess::Read(origin),
                 });
             }
-            Candidates::None => {
+            CandidateWrites::None => {
                 let first = self.thin_air.is_none_or(|(call, ..)| span.call < call);
                 if first {
                     self.thin_air = Some((span.call, span.id));
                 }
             }
-            Candidates::Many(origin) => {
-                if self.ambiguous == Ambiguous::Guessed {
-                    self.steps.push(RawNode {
+            CandidateWrites::Many(origin) => {
+                if self.ambiguous == AmbiguousReads::Guessed {
+                    self.steps.push(UnnumberedNode {
                         span,
                         object: number as u32,
-                        access: RawAccess::Read(origin),
+                        access: UnnumberedAccess::Read(origin),
                     });
                 }
                 let objects = self.objects;
                 self.ambiguous_read.get_or_insert_with(|| {
-                    let (prefix, read_text) = (objects.prefix(object), objects.describe(span.id));
+                    let (prefix, read_text) =
+                        (objects.key_prefix(object), objects.describe(span.id));
                     match value {
                         ValueId::NIL => {
                             format!(
@@ -484,6 +514,6 @@ impl Builder<'_, '_> {
 
     fn skip_unsupported(&mut self, object: &Object<'_>) {
         let objects = self.objects;
-        self.unsupported.get_or_insert_with(|| object.not_a_register(objects));
+        self.unsupported.get_or_insert_with(|| object.not_a_register_message(objects));
     }
 }

@@ -1,0 +1,406 @@
+//! Checks the session guarantees of a register as constraints on its version order.
+//!
+//! Each guarantee turns a pair of operations of one process on the key into an edge that means "*b*
+//! is not older than *a*":
+//!
+//! - read your writes: write *a*, then read *b*
+//! - monotonic reads: read *a*, then read *b*
+//! - monotonic writes: write *a*, then write *b*
+//! - writes follow reads: read *a*, then write *b*
+//!
+//! A guarantee holds if its edges create no cycle. For the last two, the order must also end with
+//! the value of the final reads, which is the only evidence of how the writes were ordered.
+//!
+//! A read of a value that was written more than once has several possible sources. Such a read is
+//! checked on its own, and is a violation if every source is certainly too old.
+
+use petgraph::graph::NodeIndex;
+use rustc_hash::FxHashMap;
+
+use super::objects::{Object, ObjectsByKey, OperationSpan, Read};
+use super::sessions::SessionGuarantee;
+use super::version_graph::{CycleStep, OrderReason, VersionGraph, VersionNode};
+use super::{Clocks, FindingAccumulator, Violation};
+use crate::history::{OpId, ValueId};
+
+/// The write that a read returned, as far as the read's value identifies it.
+#[derive(Clone, Debug)]
+enum ReadSource<'a> {
+    /// The read returned exactly this version: a write, or the initial value.
+    Known(NodeIndex),
+    /// The read returned one of these writes. If the key was absent, it may also have returned the
+    /// initial state.
+    OneOf(&'a [usize]),
+    /// No write explains the value. The `no-values-from-nowhere` check reports such reads.
+    NeverWritten,
+}
+
+fn find_read_source<'a>(
+    object: &'a Object<'_>,
+    versions: &VersionGraph<'_, '_>,
+    read: &Read<'_>,
+) -> ReadSource<'a> {
+    let value = read.value();
+    let invoked = object.writers_before(value, read.span.ret);
+    match (value, invoked) {
+        (ValueId::NIL, []) => ReadSource::Known(versions.initial_node()),
+        (ValueId::NIL, _) => ReadSource::OneOf(invoked),
+        (_, []) => ReadSource::NeverWritten,
+        (_, [write]) => ReadSource::Known(versions.node_of_write(*write)),
+        (_, _) => ReadSource::OneOf(invoked),
+    }
+}
+
+/// A write or read of one session, identified by its index among the key's writes or reads.
+#[derive(Clone, Copy, Debug)]
+enum SessionOperation {
+    Wrote(usize),
+    Read(usize),
+}
+
+fn operations_by_session(object: &Object<'_>) -> Vec<Vec<SessionOperation>> {
+    let mut sessions: FxHashMap<u64, Vec<(u32, SessionOperation)>> = FxHashMap::default();
+    let mut record = |span: OperationSpan, access| {
+        sessions.entry(span.process).or_default().push((span.call, access));
+    };
+    for (at, write) in object.writes.iter().enumerate() {
+        record(write.span, SessionOperation::Wrote(at));
+    }
+    for (at, read) in object.reads.iter().enumerate() {
+        record(read.span, SessionOperation::Read(at));
+    }
+    let mut sessions: Vec<Vec<(u32, SessionOperation)>> = sessions.into_values().collect();
+    sessions.iter_mut().for_each(|accesses| accesses.sort_unstable_by_key(|(call, _)| *call));
+    sessions.sort_unstable_by_key(|accesses| accesses[0].0);
+    let accesses = |accesses: Vec<(u32, SessionOperation)>| {
+        accesses.into_iter().map(|(_, access)| access).collect()
+    };
+    sessions.into_iter().map(accesses).collect()
+}
+
+/// Checks one session guarantee on one register.
+pub(super) fn check(
+    objects: &ObjectsByKey<'_>,
+    object: &Object<'_>,
+    guarantee: SessionGuarantee,
+    clocks: Clocks,
+    tally: &mut FindingAccumulator,
+) -> Option<Violation> {
+    let mut checker = SessionChecker {
+        objects,
+        object,
+        versions: VersionGraph::new(object),
+        clocks,
+        tested: 0,
+        ambiguous: None,
+        stale_read: None,
+    };
+    match guarantee {
+        SessionGuarantee::ReadYourWrites | SessionGuarantee::MonotonicReads => {
+            checker.versions.order_by_clock(objects, clocks);
+        }
+        SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => {
+            checker.order_final_value_last();
+        }
+    }
+    if checker.versions.is_cyclic() {
+        // The version order is cyclic even without session constraints, so a different guarantee is
+        // violated.
+        return None;
+    }
+    for accesses in operations_by_session(object) {
+        checker.add_session_constraints(guarantee, &accesses);
+    }
+    tally.tested += checker.tested;
+    if checker.stale_read.is_some() {
+        return checker.stale_read;
+    }
+    if let Some(cycle) = checker.versions.find_violating_cycle() {
+        return Some(checker.cycle_violation(&cycle));
+    }
+    if let Some(read) = checker.ambiguous {
+        let reader = objects.describe(read);
+        tally.mark_unknown(|| {
+            format!(
+                "{}{reader}, which is ambiguous: that value was written more than once",
+                objects.key_prefix(object)
+            )
+        });
+    }
+    None
+}
+
+struct SessionChecker<'a, 'h> {
+    objects: &'a ObjectsByKey<'h>,
+    object: &'a Object<'h>,
+    versions: VersionGraph<'a, 'h>,
+    clocks: Clocks,
+    tested: u64,
+    /// The first read that cannot be matched to one write, because its value was written more than
+    /// once.
+    ambiguous: Option<OpId>,
+    /// The violation found when a read matches several writes, and all of them are too old for the
+    /// guarantee.
+    stale_read: Option<Violation>,
+}
+
+impl<'a> SessionChecker<'a, '_> {
+    fn add_session_constraints(
+        &mut self,
+        guarantee: SessionGuarantee,
+        accesses: &[SessionOperation],
+    ) {
+        match guarantee {
+            SessionGuarantee::ReadYourWrites => self.constrain_read_your_writes(accesses),
+            SessionGuarantee::MonotonicReads => self.constrain_monotonic_reads(accesses),
+            SessionGuarantee::MonotonicWrites => self.constrain_write_order(accesses, true),
+            SessionGuarantee::WritesFollowReads => self.constrain_write_order(accesses, false),
+        }
+    }
+
+    /// Adds the constraints of read-your-writes: the value that a read returns must be no older
+    /// than any earlier write of the same session.
+    fn constrain_read_your_writes(&mut self, accesses: &[SessionOperation]) {
+        // The session's writes so far. Each has an auxiliary graph node that comes after it and all
+        // earlier writes, so that one edge from that node orders them all.
+        let mut own: Vec<(usize, NodeIndex)> = Vec::new();
+        // Maps the index in `own` of each write that the session read back to the length of `own`
+        // at that read. This avoids adding the same constraints twice.
+        let mut constrained = FxHashMap::default();
+        for access in accesses {
+            match *access {
+                SessionOperation::Wrote(write)
+                    if self.object.writes[write].span.is_acknowledged =>
+                {
+                    let auxiliary = self.versions.add_auxiliary_node();
+                    let why = OrderReason::SessionOperation(self.object.writes[write].span.id);
+                    self.versions.add_edge(self.versions.node_of_write(write), auxiliary, why);
+                    if let Some((_, before)) = own.last() {
+                        self.versions.add_edge(*before, auxiliary, OrderReason::Auxiliary);
+                    }
+                    own.push((write, auxiliary));
+                }
+                SessionOperation::Wrote(_) => {}
+                SessionOperation::Read(read) => {
+                    self.order_read_after_own_writes(
+                        &own,
+                        &mut constrained,
+                        &self.object.reads[read],
+                    );
+                }
+            }
+        }
+    }
+
+    fn order_read_after_own_writes(
+        &mut self,
+        own: &[(usize, NodeIndex)],
+        constrained: &mut FxHashMap<usize, usize>,
+        read: &Read<'_>,
+    ) {
+        let Some((last, auxiliary)) = own.last() else { return };
+        self.tested += 1;
+        let id = |write: usize| self.object.writes[write].span.id;
+        match self.resolve_source(read) {
+            ReadSource::NeverWritten => {}
+            ReadSource::OneOf(writes) => self.check_ambiguous_read(writes, *last, id(*last), read),
+            ReadSource::Known(node) => {
+                let write = self.versions.write_at(node);
+                let at = own.binary_search_by_key(&write, |(write, _)| Some(*write)).ok();
+                let Some(at) = at else {
+                    let why = OrderReason::Session(id(*last), read.span.id);
+                    self.versions.add_required_edge(*auxiliary, node, why);
+                    return;
+                };
+                if let Some(before) = at.checked_sub(1) {
+                    let why = OrderReason::Session(id(own[before].0), read.span.id);
+                    self.versions.add_required_edge(own[before].1, node, why);
+                }
+                let from = constrained.insert(at, own.len()).unwrap_or(at + 1);
+                for (later, _) in &own[from..] {
+                    let why = OrderReason::Session(id(*later), read.span.id);
+                    self.versions.add_required_edge(self.versions.node_of_write(*later), node, why);
+                }
+            }
+        }
+    }
+
+    /// Adds the constraints of monotonic reads: each value that the session reads must be no older
+    /// than the previous one.
+    fn constrain_monotonic_reads(&mut self, accesses: &[SessionOperation]) {
+        let mut before: Option<(NodeIndex, OpId)> = None;
+        for access in accesses {
+            let SessionOperation::Read(read) = *access else { continue };
+            let read = &self.object.reads[read];
+            let source = self.resolve_source(read);
+            self.tested += u64::from(before.is_some());
+            match (source, before) {
+                (ReadSource::Known(node), Some((older, first))) if older != node => {
+                    self.versions.add_required_edge(
+                        older,
+                        node,
+                        OrderReason::Session(first, read.span.id),
+                    );
+                    before = Some((node, read.span.id));
+                }
+                (ReadSource::Known(node), _) => before = Some((node, read.span.id)),
+                (ReadSource::OneOf(writes), Some((older, first))) => {
+                    if let Some(older) = self.versions.write_at(older) {
+                        self.check_ambiguous_read(writes, older, first, read);
+                    }
+                }
+                (ReadSource::OneOf(_) | ReadSource::NeverWritten, _) => {}
+            }
+        }
+    }
+
+    /// Orders each write of the session after the session's earlier writes (monotonic writes) if
+    /// `writes` is true. Otherwise orders it after the values that the session read earlier (writes
+    /// follow reads).
+    fn constrain_write_order(&mut self, accesses: &[SessionOperation], writes: bool) {
+        let mut before: Option<(NodeIndex, OpId)> = None;
+        for access in accesses {
+            let earlier = match *access {
+                SessionOperation::Wrote(write) => {
+                    let (node, id) =
+                        (self.versions.node_of_write(write), self.object.writes[write].span.id);
+                    if let Some((auxiliary, first)) = before {
+                        self.tested += 1;
+                        self.versions.add_required_edge(
+                            auxiliary,
+                            node,
+                            OrderReason::Session(first, id),
+                        );
+                    }
+                    (writes && self.object.writes[write].span.is_acknowledged).then_some((node, id))
+                }
+                SessionOperation::Read(read) if !writes => {
+                    let read = &self.object.reads[read];
+                    match self.resolve_source(read) {
+                        ReadSource::Known(node) => Some((node, read.span.id)),
+                        ReadSource::OneOf(_) | ReadSource::NeverWritten => None,
+                    }
+                }
+                SessionOperation::Read(_) => None,
+            };
+            if let Some((node, id)) = earlier {
+                let auxiliary = self.versions.add_auxiliary_node();
+                self.versions.add_edge(node, auxiliary, OrderReason::SessionOperation(id));
+                if let Some((previous, _)) = before {
+                    self.versions.add_edge(previous, auxiliary, OrderReason::Auxiliary);
+                }
+                before = Some((auxiliary, id));
+            }
+        }
+    }
+
+    /// If all final reads return the same value, orders that value after every write that was
+    /// acknowledged before those reads.
+    fn order_final_value_last(&mut self) {
+        let last = self.object.final_reads();
+        let Some(first) = last.first() else { return };
+        if last.iter().any(|read| read.value() != first.value()) {
+            return;
+        }
+        let ReadSource::Known(final_value) = self.resolve_source(first) else { return };
+        if final_value == self.versions.initial_node() {
+            return;
+        }
+        for (at, write) in self.object.writes.iter().enumerate() {
+            let node = self.versions.node_of_write(at);
+            if write.span.is_acknowledged && write.span.ret < first.span.call && node != final_value
+            {
+                self.versions.add_edge(node, final_value, OrderReason::FinalRead(first.span.id));
+            }
+        }
+    }
+
+    fn resolve_source(&mut self, read: &Read<'_>) -> ReadSource<'a> {
+        let source = find_read_source(self.object, &self.versions, read);
+        if let (ReadSource::OneOf(_), true) = (&source, read.value() != ValueId::NIL) {
+            self.ambiguous.get_or_insert(read.span.id);
+        }
+        source
+    }
+
+    /// Checks a `read` that may have returned any of the writes in `candidates`. Records a
+    /// violation if all of them are certainly older than the write `than`, which the session had
+    /// already performed or read in the operation `seen_by`.
+    fn check_ambiguous_read(
+        &mut self,
+        candidates: &[usize],
+        than: usize,
+        seen_by: OpId,
+        read: &Read<'_>,
+    ) {
+        let (objects, object) = (self.objects, self.object);
+        let newer = &object.writes[than];
+        let is_certainly_older =
+            |write: &usize| object.writes[*write].is_certainly_older(newer, objects, self.clocks);
+        // The newest candidate is the least likely to be older.
+        if self.stale_read.is_some() || !candidates.iter().rev().all(is_certainly_older) {
+            return;
+        }
+        let invoked = objects.history.operation(newer.span.id).call_place();
+        let sentence = format!(
+            "{}{} and then {}, but every write that could explain this read completed before \
+             the write of {} was invoked ({invoked})",
+            objects.key_prefix(object),
+            objects.describe(seen_by),
+            objects.describe_action(read.span.id),
+            objects.format_value(newer.value),
+        );
+        let mut proof = vec![seen_by, read.span.id, newer.span.id];
+        proof.extend(candidates.iter().map(|write| object.writes[*write].span.id));
+        self.stale_read = Some(Violation::new(sentence, proof));
+    }
+
+    /// Builds the violation for a cycle in the version order. The message lists the session's
+    /// operations first, then the constraints that contradict them.
+    fn cycle_violation(&self, cycle: &[CycleStep]) -> Violation {
+        let mut proof = Vec::new();
+        let clauses: Vec<String> =
+            cycle.iter().map(|step| self.describe_step(step, &mut proof)).collect();
+        let sentence = match clauses.as_slice() {
+            [require, others @ ..] if !others.is_empty() => {
+                format!("{require}, but {}", others.join(", and "))
+            }
+            clauses => clauses.join(", but "),
+        };
+        Violation::new(format!("{}{sentence}", self.objects.key_prefix(self.object)), proof)
+    }
+
+    fn describe_step(&self, step: &CycleStep, proof: &mut Vec<OpId>) -> String {
+        let name = |version| match version {
+            VersionNode::Of(write) => self.objects.format_value(self.object.writes[write].value),
+            VersionNode::Initial | VersionNode::Auxiliary => "nothing".to_owned(),
+        };
+        for version in [step.older, step.newer] {
+            if let VersionNode::Of(write) = version {
+                proof.push(self.object.writes[write].span.id);
+            }
+        }
+        let (older, newer) = (name(step.older), name(step.newer));
+        match step.why {
+            OrderReason::Session(first, second) => {
+                proof.extend([first, second]);
+                format!(
+                    "{} and then {}",
+                    self.objects.describe(first),
+                    self.objects.describe_action(second)
+                )
+            }
+            OrderReason::FinalRead(read) => {
+                proof.push(read);
+                format!("the final value is {newer}, not {older}")
+            }
+            OrderReason::Replaced => format!("{newer} replaced {older}"),
+            OrderReason::Clock => {
+                format!("{older} was written before the write of {newer} was invoked")
+            }
+            OrderReason::Initial | OrderReason::Auxiliary | OrderReason::SessionOperation(_) => {
+                format!("{older} is older than {newer}")
+            }
+        }
+    }
+}
