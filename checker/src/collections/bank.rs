@@ -10,13 +10,16 @@
 //! Every read must return the same total, which snapshot isolation guarantees. This is Jepsen's
 //! `bank`. Each key is a separate bank.
 
-use super::integer::integer;
-use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
+use super::integer::parse_integer;
+use super::{
+    CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
+    succeeded,
+};
 use crate::history::{History, Operation, Value};
 
-/// The result of a read.
+/// A summary of the account balances that one read returned.
 #[derive(Default)]
-struct Balances {
+struct BalanceSummary {
     total: i128,
     /// The first account whose balance is `nil`.
     missing: Option<String>,
@@ -29,22 +32,23 @@ pub(super) fn check(
     total: Option<i64>,
     may_be_negative: bool,
 ) -> Result<Vec<Property>, CollectionError> {
-    let mut totals = Tally::new("constant-total", true);
-    let mut negative = Tally::new("no-negative-balances", true);
+    let mut totals = PropertyTally::new("constant-total", true);
+    let mut negative = PropertyTally::new("no-negative-balances", true);
     let mut malformed = None;
-    for (key, operations) in by_key(history) {
+    for (key, operations) in group_by_key(history) {
         let key = key.as_ref();
-        // The expected total and, unless the user specified it, the read that established it.
+        // The expected total of all balances. Unless the user specified it, it comes from the first
+        // read, which is kept for messages.
         let mut expected = total.map(|total| (i128::from(total), None));
         for read in operations.into_iter().filter(|it| it.f() == "read" && succeeded(it)) {
-            let balances = match Balances::of(read) {
+            let balances = match BalanceSummary::from_read(read) {
                 Ok(balances) => balances,
                 Err(error) => {
                     malformed.get_or_insert(error);
                     continue;
                 }
             };
-            let proof = |what: String| (describe(read, &what), vec![read.id()]);
+            let proof = |what: String| (describe_operation(read, &what), vec![read.id()]);
             negative.tested += 1;
             if let Some((account, balance)) = balances.overdrawn.filter(|_| !may_be_negative) {
                 negative.record_violation(key, || {
@@ -67,8 +71,8 @@ pub(super) fn check(
                 totals.record_violation(key, || match source {
                     None => proof(format!("read a total of {sum} instead of {total}")),
                     Some(earlier) => {
-                        let this = describe(read, &format!("read a total of {sum}"));
-                        let other = describe(earlier, &format!("read {total}"));
+                        let this = describe_operation(read, &format!("read a total of {sum}"));
+                        let other = describe_operation(earlier, &format!("read {total}"));
                         (format!("{this}, but {other}"), vec![earlier.id(), read.id()])
                     }
                 });
@@ -80,12 +84,12 @@ pub(super) fn check(
         return Err(error);
     }
     let properties = [Some(totals), (!may_be_negative).then_some(negative)];
-    Ok(properties.into_iter().flatten().map(Tally::finish).collect())
+    Ok(properties.into_iter().flatten().map(PropertyTally::into_property).collect())
 }
 
-impl Balances {
+impl BalanceSummary {
     /// Parses the result of `read`: a map from accounts to balances, or a list of balances.
-    fn of(read: Operation<'_>) -> Result<Self, CollectionError> {
+    fn from_read(read: Operation<'_>) -> Result<Self, CollectionError> {
         let output = read.output();
         let accounts: Vec<(String, &Value)> = match &output {
             Value::Map(pairs) => pairs.iter().map(|(account, it)| (account.name(), it)).collect(),
@@ -93,18 +97,19 @@ impl Balances {
                 items.iter().enumerate().map(|(account, it)| (account.to_string(), it)).collect()
             }
             _ => {
-                let what =
-                    format!("a read needs all balances by account, but the value is {output}");
+                let what = format!(
+                    "a read must return a map or list of balances, but the value is {output}"
+                );
                 return Err(invalid_operation(read, what));
             }
         };
-        let mut balances = Balances::default();
+        let mut balances = BalanceSummary::default();
         for (account, value) in accounts {
             if value.is_nil() {
                 balances.missing.get_or_insert(account);
                 continue;
             }
-            let balance = integer(value).map_err(|why| {
+            let balance = parse_integer(value).map_err(|why| {
                 invalid_operation(
                     read,
                     format!("the balance of account {account} is {value}, {why}"),
@@ -113,7 +118,8 @@ impl Balances {
             balances.total = balances.total.checked_add(balance).ok_or_else(|| {
                 invalid_operation(
                     read,
-                    "the total is outside the range of a signed 128-bit integer".to_owned(),
+                    "the sum of the balances is outside the range of a signed 128-bit integer"
+                        .to_owned(),
                 )
             })?;
             if balance < 0 {
@@ -126,37 +132,37 @@ impl Balances {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{check_log, sentence};
+    use super::super::tests::{violated_and_held, violation_message};
 
-    fn reads(balances: &[&str]) -> String {
+    fn history_of_reads(balances: &[&str]) -> String {
         let read = |it: &&str| format!("0 :invoke :read nil\n0 :ok :read {it}\n");
         balances.iter().map(read).collect()
     }
 
     #[test]
     fn total_must_stay_constant() {
-        let good = reads(&["{1 100, 2 0}", "{1 90, 2 10}", "{1 0, 2 100}"]);
+        let good = history_of_reads(&["{1 100, 2 0}", "{1 90, 2 10}", "{1 0, 2 100}"]);
         assert_eq!(
-            check_log("bank", &good),
+            violated_and_held("bank", &good),
             (vec![], vec!["constant-total", "no-negative-balances"])
         );
-        let bad = reads(&["{1 100, 2 0}", "{1 90, 2 0}", "{1 0, 2 90}"]);
-        assert_eq!(check_log("bank", &bad).0, ["constant-total"]);
+        let bad = history_of_reads(&["{1 100, 2 0}", "{1 90, 2 0}", "{1 0, 2 90}"]);
+        assert_eq!(violated_and_held("bank", &bad).0, ["constant-total"]);
         assert_eq!(
-            sentence("bank", "constant-total", &bad),
+            violation_message("bank", "constant-total", &bad),
             "process 0 read a total of 90 (line 4), but process 0 read 100 (line 2); 1 more like this"
         );
-        assert_eq!(check_log("bank(total=200)", &good).0, ["constant-total"]);
-        assert_eq!(check_log("bank(total=100)", &good).0, [""; 0]);
+        assert_eq!(violated_and_held("bank(total=200)", &good).0, ["constant-total"]);
+        assert_eq!(violated_and_held("bank(total=100)", &good).0, [""; 0]);
     }
 
     #[test]
     fn negative_option_allows_overdrafts() {
-        let log = reads(&["[100 0]", "[101 -1]"]);
-        assert_eq!(check_log("bank", &log).0, ["no-negative-balances"]);
-        let message = sentence("bank", "no-negative-balances", &log);
+        let log = history_of_reads(&["[100 0]", "[101 -1]"]);
+        assert_eq!(violated_and_held("bank", &log).0, ["no-negative-balances"]);
+        let message = violation_message("bank", "no-negative-balances", &log);
         assert_eq!(message, "process 0 read a balance of -1 in account 1 (line 4)");
-        let properties = super::super::tests::properties("bank(negative)", &log);
+        let properties = super::super::tests::check_properties("bank(negative)", &log);
         assert!(properties.iter().all(|it| it.name != "no-negative-balances"));
     }
 }

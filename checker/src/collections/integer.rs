@@ -5,8 +5,9 @@ use std::num::IntErrorKind;
 
 use crate::history::Value;
 
-/// Returns `value` as an integer, or a clause for an error message that explains why it is invalid.
-pub(super) fn integer(value: &Value) -> Result<i128, &'static str> {
+/// Returns `value` as an integer. The error is the end of a message, such as "which is not an
+/// integer".
+pub(super) fn parse_integer(value: &Value) -> Result<i128, &'static str> {
     const NOT_AN_INTEGER: &str = "which is not an integer";
     match value {
         Value::Int(int) => Ok(i128::from(*int)),

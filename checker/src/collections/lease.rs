@@ -20,14 +20,17 @@
 //! shortest TTL that the store returned in place of a longer one also limits indeterminate grants
 //! and renewals.
 
-use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
+use super::{
+    CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
+    succeeded,
+};
 use crate::history::{History, NEVER, Operation, Outcome, Value};
 
-const MILLISECOND: u64 = 1_000_000;
+const NANOS_PER_MILLISECOND: u64 = 1_000_000;
 
-/// A grant or renewal that did not fail.
+/// A grant or renewal of a lease that succeeded or is indeterminate.
 #[derive(Clone, Copy)]
-struct Term<'h> {
+struct GrantOrRenewal<'h> {
     operation: Operation<'h>,
     /// The time of the invocation, in nanoseconds.
     invoked_at: u64,
@@ -37,27 +40,31 @@ struct Term<'h> {
 
 /// The operations on one lease.
 #[derive(Default)]
-struct Lease<'h> {
-    grant: Option<Term<'h>>,
+struct LeaseOperations<'h> {
+    grant: Option<GrantOrRenewal<'h>>,
     failed_grant: Option<Operation<'h>>,
-    renewals: Vec<Term<'h>>,
+    renewals: Vec<GrantOrRenewal<'h>>,
     /// The revocations that did not fail.
     revocations: Vec<Operation<'h>>,
-    /// The operations that prove that the lease was alive: acknowledged renewals, and reads of `true`.
+    /// The operations that prove that the lease was alive: acknowledged renewals, and `alive`
+    /// queries that returned `true`.
     alive: Vec<Operation<'h>>,
-    /// The reads of `false`.
+    /// The `alive` queries that returned `false`.
     expired: Vec<Operation<'h>>,
 }
 
 pub(super) fn check(history: &History) -> Result<Vec<Property>, CollectionError> {
-    let mut early = Tally::new("no-early-expiry", true);
-    let mut revived = Tally::new("no-revived-leases", true);
+    let mut early = PropertyTally::new("no-early-expiry", true);
+    let mut revived = PropertyTally::new("no-revived-leases", true);
     let shortest = history.operations().filter_map(shortened_ttl).min();
-    for (key, operations) in by_key(history) {
-        let (key, mut lease) = (key.as_ref(), Lease::default());
-        operations.into_iter().try_for_each(|operation| lease.add(operation, shortest))?;
-        lease.check_granted(key, &mut revived);
-        // Until an operation proves that the lease exists, its grant may still be in flight.
+    for (key, operations) in group_by_key(history) {
+        let (key, mut lease) = (key.as_ref(), LeaseOperations::default());
+        operations
+            .into_iter()
+            .try_for_each(|operation| lease.record_operation(operation, shortest))?;
+        lease.check_not_alive_before_grant(key, &mut revived);
+        // Ignore expiry until some operation proves that the lease exists, because its grant may
+        // still be in flight.
         let grant = lease.grant.map(|grant| grant.operation).filter(succeeded);
         let Some(exists) = grant.iter().chain(&lease.alive).map(|it| it.ret()).min() else {
             continue;
@@ -66,32 +73,33 @@ pub(super) fn check(history: &History) -> Result<Vec<Property>, CollectionError>
         lease.check_no_early_expiry(key, exists, &mut early);
         lease.check_not_revived(key, exists, &mut revived);
     }
-    Ok(vec![early.finish(), revived.finish()])
+    Ok(vec![early.into_property(), revived.into_property()])
 }
 
-fn milliseconds(value: &Value) -> Option<u64> {
+fn parse_milliseconds(value: &Value) -> Option<u64> {
     value.as_int()?.try_into().ok()
 }
 
-/// Returns the time to live in the result of a grant or renewal, if it is shorter than the requested one.
+/// Returns the time to live in the result of a grant or renewal, if it is shorter than the
+/// requested one.
 fn shortened_ttl(operation: Operation<'_>) -> Option<u64> {
     if !succeeded(&operation) || !matches!(operation.f(), "grant" | "renew") {
         return None;
     }
-    let requested = milliseconds(&operation.input())?;
-    milliseconds(&operation.output()).filter(|granted| *granted < requested)
+    let requested = parse_milliseconds(&operation.input())?;
+    parse_milliseconds(&operation.output()).filter(|granted| *granted < requested)
 }
 
-impl<'h> Lease<'h> {
-    /// Records `operation`. If it is indeterminate, the store may have shortened its TTL to
-    /// `shortest`.
-    fn add(
+impl<'h> LeaseOperations<'h> {
+    /// Records an operation on this lease. For an indeterminate grant or renewal, assumes the worst
+    /// case: that the store reduced its TTL to `shortest`, the shortest reduced TTL in the history.
+    fn record_operation(
         &mut self,
         operation: Operation<'h>,
         shortest: Option<u64>,
     ) -> Result<(), CollectionError> {
         let invalid = |what: &str| invalid_operation(operation, what.to_owned());
-        let untimed = || invalid("events of leases need a `time`, in nanoseconds");
+        let untimed = || invalid("lease operations need a `time` field, in nanoseconds");
         match (operation.f(), operation.outcome()) {
             ("grant", Outcome::Fail) => self.failed_grant = Some(operation),
             (_, Outcome::Fail) | ("alive", Outcome::Info) => {}
@@ -101,24 +109,24 @@ impl<'h> Lease<'h> {
                 match operation.output() {
                     Value::Bool(true) => self.alive.push(operation),
                     Value::Bool(false) => self.expired.push(operation),
-                    _ => return Err(invalid("`alive` returns true or false")),
+                    _ => return Err(invalid("`alive` must return true or false")),
                 }
             }
             (f, outcome) => {
                 let invoked_at = operation.call_time().ok_or_else(untimed)?;
-                let requested = milliseconds(&operation.input()).ok_or_else(|| {
+                let requested = parse_milliseconds(&operation.input()).ok_or_else(|| {
                     invalid("the value must be the time to live, in milliseconds")
                 })?;
                 let limit =
                     if outcome == Outcome::Ok { shortened_ttl(operation) } else { shortest };
                 let ttl = limit.map_or(requested, |limit| limit.min(requested));
-                let term = Term { operation, invoked_at, ttl };
+                let term = GrantOrRenewal { operation, invoked_at, ttl };
                 if f == "renew" {
                     self.renewals.push(term);
                     self.alive.extend(Some(operation).filter(succeeded));
                 } else if self.grant.replace(term).is_some() {
                     return Err(invalid(
-                        "this lease was granted before: give each lease a key of its own",
+                        "this lease was already granted; give each lease a key of its own",
                     ));
                 }
             }
@@ -128,53 +136,64 @@ impl<'h> Lease<'h> {
 
     /// Checks that the lease is not alive before its grant was invoked, or after a failed grant. A
     /// lease without any grant is assumed to predate the history.
-    fn check_granted(&self, key: Option<&Value>, tally: &mut Tally) {
+    fn check_not_alive_before_grant(&self, key: Option<&Value>, tally: &mut PropertyTally) {
         let Some(&first) = self.alive.iter().min_by_key(|it| it.ret()) else { return };
         match (self.grant.map(|grant| grant.operation), self.failed_grant) {
             (Some(grant), _) if first.ret() < grant.call() => tally.record_violation(key, || {
                 let (client, place) = (grant.client(), grant.call_place());
-                let sentence =
-                    format!("{} before {client} requested it ({place})", found_alive(first));
+                let sentence = format!(
+                    "{} before {client} requested it ({place})",
+                    describe_found_alive(first)
+                );
                 (sentence, vec![first.id(), grant.id()])
             }),
             (None, Some(grant)) => tally.record_violation(key, || {
-                let failed = describe(grant, "failed to acquire it");
-                (format!("{}, but {failed}", found_alive(first)), vec![grant.id(), first.id()])
+                let failed = describe_operation(grant, "failed to acquire it");
+                (
+                    format!("{}, but {failed}", describe_found_alive(first)),
+                    vec![grant.id(), first.id()],
+                )
             }),
             _ => {}
         }
     }
 
-    /// Returns the earliest time at which the lease may expire, given the operations invoked before rank `end`,
-    /// and the grant or renewal that allows it.
-    fn deadline(&self, end: u32) -> Option<(u64, Term<'h>)> {
+    /// Returns the earliest time at which the lease may expire, and the grant or renewal that sets
+    /// this time. Only operations invoked before history position `end` count.
+    fn earliest_expiry(&self, end: u32) -> Option<(u64, GrantOrRenewal<'h>)> {
         let renewals = || self.renewals.iter().filter(|it| it.operation.call() < end);
         let acknowledged = || renewals().filter(|it| succeeded(&it.operation));
         let latest =
             self.grant.iter().chain(acknowledged()).max_by_key(|it| it.operation.call())?;
-        // The term in force is the last to take effect, which may be any that had not completed
-        // when `latest` was invoked. It took effect after both were invoked. The grant precedes
-        // every renewal.
+        // The TTL in force comes from whichever grant or renewal took effect last. That may be
+        // `latest`, or any other that had not completed when `latest` was invoked. Its TTL then
+        // starts no earlier than both invocations. The grant cannot be last if a renewal succeeded.
         let grant = self.grant.iter().filter(|_| acknowledged().next().is_none());
         let last =
             grant.chain(renewals()).filter(|it| latest.operation.call() < it.operation.ret());
-        let until = |it: &Term<'_>| {
-            it.invoked_at.max(latest.invoked_at).saturating_add(it.ttl.saturating_mul(MILLISECOND))
+        let until = |it: &GrantOrRenewal<'_>| {
+            it.invoked_at
+                .max(latest.invoked_at)
+                .saturating_add(it.ttl.saturating_mul(NANOS_PER_MILLISECOND))
         };
         last.map(|it| (until(it), *it))
             .min_by_key(|(until, it)| (*until, !succeeded(&it.operation)))
     }
 
-    /// Checks that no read finds the lease gone before its deadline, unless it may have been revoked. `exists` is
-    /// the rank from which the lease is known to have been granted.
-    fn check_no_early_expiry(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
-        // If the first read of `false` is valid, so are the later ones.
+    /// Checks that no query finds the lease expired before its TTL has elapsed, unless it may have
+    /// been revoked. `exists` is the position in the history from which the lease is known to
+    /// exist.
+    fn check_no_early_expiry(&self, key: Option<&Value>, exists: u32, tally: &mut PropertyTally) {
+        // Only the first query that found the lease expired needs checking: if that one is not too
+        // early, neither are the later ones.
         let first_expired = self.expired.iter().min_by_key(|read| read.ret());
-        let Some((until, term)) = self.deadline(first_expired.map_or(NEVER, |read| read.ret()))
+        let Some((until, term)) =
+            self.earliest_expiry(first_expired.map_or(NEVER, |read| read.ret()))
         else {
             return;
         };
-        // A revocation had no effect if it may have preceded the grant and the lease was alive afterwards.
+        // Ignore a revocation that may have run before the grant, if the lease was seen alive
+        // afterwards.
         let grant = self.grant.map(|grant| grant.operation);
         let last_alive = grant.iter().chain(&self.alive).map(|it| it.call()).max();
         let effective =
@@ -187,19 +206,20 @@ impl<'h> Lease<'h> {
         tally.tested += reads.filter(is_in_time).count() as u64;
         if let Some(read) = first_expired.filter(is_in_time) {
             tally.record_violation(key, || {
-                let Term { operation, ttl, .. } = term;
-                let early = remaining(read).div_ceil(MILLISECOND);
-                let found = describe(*read, &format!("found the lease gone {early} ms early"));
+                let GrantOrRenewal { operation, ttl, .. } = term;
+                let early = remaining(read).div_ceil(NANOS_PER_MILLISECOND);
+                let found =
+                    describe_operation(*read, &format!("found the lease gone {early} ms early"));
                 let verb = match (operation.f(), succeeded(&operation)) {
                     ("grant", true) => "was granted",
                     ("grant", false) => "requested",
                     (_, true) => "renewed",
                     (_, false) => "may have renewed",
                 };
-                let granted = describe(operation, &format!("{verb} it for {ttl} ms"));
-                let hint = if is_instant(operation) && is_instant(*read) {
-                    "; both took under 10 µs, so if the times are not nanoseconds, name their unit, \
-                     as in --map time-unit=ms"
+                let granted = describe_operation(operation, &format!("{verb} it for {ttl} ms"));
+                let hint = if is_implausibly_fast(operation) && is_implausibly_fast(*read) {
+                    "; both operations took under 10 µs, so the timestamps may not be in \
+                     nanoseconds; if so, set their unit, as in --map time-unit=ms"
                 } else {
                     ""
                 };
@@ -208,8 +228,9 @@ impl<'h> Lease<'h> {
         }
     }
 
-    /// Checks that the lease is neither found alive nor renewed after it was revoked or found gone.
-    fn check_not_revived(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
+    /// Checks that the lease is neither found alive nor renewed after it was revoked or found
+    /// expired.
+    fn check_not_revived(&self, key: Option<&Value>, exists: u32, tally: &mut PropertyTally) {
         let revoked = self.revocations.iter().filter(|it| succeeded(it) && exists < it.call());
         let Some(end) = revoked.chain(&self.expired).min_by_key(|it| it.ret()) else { return };
         let is_later = |read: &&Operation<'_>| end.ret() < read.call();
@@ -217,7 +238,11 @@ impl<'h> Lease<'h> {
         if let Some(alive) = self.alive.iter().find(is_later) {
             tally.record_violation(key, || {
                 let action = if end.f() == "revoke" { "revoked it" } else { "found it gone" };
-                let sentence = format!("{} after {}", found_alive(*alive), describe(*end, action));
+                let sentence = format!(
+                    "{} after {}",
+                    describe_found_alive(*alive),
+                    describe_operation(*end, action)
+                );
                 (sentence, vec![end.id(), alive.id()])
             });
         }
@@ -226,14 +251,14 @@ impl<'h> Lease<'h> {
 
 /// Returns whether `operation` has no known duration or took under 10 µs, too fast for a network
 /// request.
-fn is_instant(operation: Operation<'_>) -> bool {
+fn is_implausibly_fast(operation: Operation<'_>) -> bool {
     let times = operation.call_time().zip(operation.return_time());
-    times.is_none_or(|(call, ret)| ret.saturating_sub(call) < MILLISECOND / 100)
+    times.is_none_or(|(call, ret)| ret.saturating_sub(call) < NANOS_PER_MILLISECOND / 100)
 }
 
 /// Describes an operation that proves that the lease was alive.
-fn found_alive(operation: Operation<'_>) -> String {
-    describe(
+fn describe_found_alive(operation: Operation<'_>) -> String {
+    describe_operation(
         operation,
         if operation.f() == "renew" { "renewed the lease" } else { "found the lease alive" },
     )
@@ -245,14 +270,15 @@ mod tests {
     use proptest::prelude::*;
 
     use super::super::Collection;
-    use super::super::tests::{check_log, history, sentence};
+    use super::super::tests::{parse_history, violated_and_held, violation_message};
 
-    /// An operation: invocation and completion times in milliseconds, function, outcome and value.
-    type Line<'a> = (u64, u64, &'a str, &'a str, &'a str);
+    /// A lease operation in a test: (invocation time in ms, completion time in ms, function,
+    /// outcome, value).
+    type TestOperation<'a> = (u64, u64, &'a str, &'a str, &'a str);
 
-    const GRANT: Line<'_> = (0, 2, "grant", "ok", "100");
+    const GRANT: TestOperation<'_> = (0, 2, "grant", "ok", "100");
 
-    fn log(lines: &[Line<'_>]) -> String {
+    fn history_text(lines: &[TestOperation<'_>]) -> String {
         let mut events = Vec::new();
         for (process, (from, to, f, outcome, value)) in lines.iter().enumerate() {
             for (time, kind) in [(from * 1_000_000, "invoke"), (to * 1_000_000, *outcome)] {
@@ -265,62 +291,81 @@ mod tests {
         events.into_iter().map(|(_, line)| line).collect()
     }
 
-    fn violated(lines: &[Line<'_>]) -> Vec<&'static str> {
-        check_log("lease-ttl", &log(lines)).0
+    fn violated_properties(lines: &[TestOperation<'_>]) -> Vec<&'static str> {
+        violated_and_held("lease-ttl", &history_text(lines)).0
     }
 
-    fn expired(at: u64) -> Line<'static> {
+    fn found_expired_at(at: u64) -> TestOperation<'static> {
         (at, at + 1, "alive", "ok", "false")
     }
 
     #[test]
     fn lease_must_not_expire_before_its_ttl() {
-        assert_eq!(violated(&[GRANT, expired(98)]), ["no-early-expiry"]);
-        assert_eq!(violated(&[GRANT, expired(99)]), [""; 0]);
+        assert_eq!(violated_properties(&[GRANT, found_expired_at(98)]), ["no-early-expiry"]);
+        assert_eq!(violated_properties(&[GRANT, found_expired_at(99)]), [""; 0]);
         let renewal = |outcome| (50, 60, "renew", outcome, "100");
-        assert_eq!(violated(&[GRANT, renewal("info"), expired(120)]), [""; 0]);
+        assert_eq!(violated_properties(&[GRANT, renewal("info"), found_expired_at(120)]), [""; 0]);
         assert_eq!(
-            sentence("lease-ttl", "no-early-expiry", &log(&[GRANT, renewal("ok"), expired(120)])),
+            violation_message(
+                "lease-ttl",
+                "no-early-expiry",
+                &history_text(&[GRANT, renewal("ok"), found_expired_at(120)])
+            ),
             "process 2 found the lease gone 29 ms early (line 6): process 1 renewed it for 100 ms (line 4)"
         );
         let revocation = |outcome| (10, 11, "revoke", outcome, "null");
-        assert_eq!(violated(&[GRANT, revocation("info"), expired(20)]), [""; 0]);
-        assert_eq!(violated(&[GRANT, revocation("fail"), expired(20)]), ["no-early-expiry"]);
+        assert_eq!(
+            violated_properties(&[GRANT, revocation("info"), found_expired_at(20)]),
+            [""; 0]
+        );
+        assert_eq!(
+            violated_properties(&[GRANT, revocation("fail"), found_expired_at(20)]),
+            ["no-early-expiry"]
+        );
     }
 
     #[test]
-    fn times_in_milliseconds_get_a_hint() {
-        let log = log(&[GRANT, expired(150)]).replace("000000,", ",");
-        assert!(sentence("lease-ttl", "no-early-expiry", &log).ends_with("--map time-unit=ms"));
+    fn millisecond_timestamps_produce_a_time_unit_hint() {
+        let log = history_text(&[GRANT, found_expired_at(150)]).replace("000000,", ",");
+        assert!(
+            violation_message("lease-ttl", "no-early-expiry", &log).ends_with("--map time-unit=ms")
+        );
     }
 
     #[test]
     fn expired_or_revoked_lease_must_not_revive() {
         let alive = (200, 201, "alive", "ok", "true");
-        assert_eq!(violated(&[GRANT, alive]), [""; 0], "it may last longer");
-        assert_eq!(violated(&[GRANT, expired(150), alive]), ["no-revived-leases"]);
+        assert_eq!(violated_properties(&[GRANT, alive]), [""; 0], "a lease may outlive its TTL");
         assert_eq!(
-            violated(&[GRANT, (9, 10, "revoke", "ok", "null"), alive]),
+            violated_properties(&[GRANT, found_expired_at(150), alive]),
             ["no-revived-leases"]
         );
-        assert_eq!(violated(&[(0, 2, "grant", "info", "100"), expired(150), alive]), [""; 0]);
+        assert_eq!(
+            violated_properties(&[GRANT, (9, 10, "revoke", "ok", "null"), alive]),
+            ["no-revived-leases"]
+        );
+        assert_eq!(
+            violated_properties(&[(0, 2, "grant", "info", "100"), found_expired_at(150), alive]),
+            [""; 0]
+        );
     }
 
     #[test]
     fn invalid_lease_operations_are_rejected() {
         for (log, words) in [
-            (log(&[GRANT, GRANT]), "a key of its own"),
-            (log(&[(0, 1, "alive", "ok", "5")]), "true or false"),
-            (log(&[(0, 1, "renew", "ok", "-1")]), "in milliseconds"),
+            (history_text(&[GRANT, GRANT]), "a key of its own"),
+            (history_text(&[(0, 1, "alive", "ok", "5")]), "true or false"),
+            (history_text(&[(0, 1, "renew", "ok", "-1")]), "in milliseconds"),
             ("0 :invoke :grant 5\n0 :ok :grant 5\n".to_owned(), "need a `time`"),
         ] {
-            let error = Collection::Lease.check(&history(&log)).unwrap_err().to_string();
+            let error = Collection::Lease.check(&parse_history(&log)).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
         }
     }
 
     proptest! {
-        /// Requests and responses have arbitrary delays, and some responses are lost.
+        /// Simulates a correct store whose requests and responses have arbitrary delays, and some
+        /// of whose responses are lost.
         #[test]
         fn correct_store_has_no_violations(
             steps in vec((0..10, 1_u64..60, 1_u64..90, 1_u64..90, 0..5), 1..25),
@@ -340,7 +385,7 @@ mod tests {
                 until = next;
                 lines.push((now - before, now + after, f, outcome, value));
             }
-            prop_assert_eq!(violated(&lines), [""; 0]);
+            prop_assert_eq!(violated_properties(&lines), [""; 0]);
         }
     }
 }

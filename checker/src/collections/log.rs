@@ -17,9 +17,9 @@
 //! `{"offset": 17}`; any other result acknowledges it without an offset. `debug-topic-partitions`
 //! is ignored.
 //!
-//! A *run* is a sequence of records that one process reads from one log, and that must be
-//! contiguous. After an `assign` that returns an offset, a new run starts at or before that offset.
-//! A `read` is a run of its own, and does not move the consumer.
+//! The records that one process reads from one log in consecutive polls must be contiguous. After
+//! an `assign` that returns an offset, a new sequence of reads starts at or before that offset. A
+//! `read` of the whole log is checked separately, and does not move the consumer.
 //!
 //! A *later* message has a higher offset or, if the acknowledgement has no offset, was sent after
 //! the acknowledgement. An indeterminate poll may have consumed a message if the poll had not ended
@@ -40,53 +40,56 @@ mod losses;
 
 use rustc_hash::FxHashMap;
 
-use super::{CollectionError, Property, Tally, describe};
+use super::{CollectionError, Property, PropertyTally, describe_operation};
 use crate::history::{History, OpId, Operation, Value};
 use crate::linearizability::Budget;
-use grouping::{Log, Logs, Read, Run, Sent, Start};
+use grouping::{Log, LogsByName, ReadRecord, ReadSequence, SentMessage, StartPosition};
 use indeterminate::IndeterminatePolls;
-use losses::{Delivery, Losses};
+use losses::{DeliveryStatus, LossDetector};
 
-pub(super) const SENDS: &[&str] = &["send", "publish", "produce"];
-pub(super) const POLLS: &[&str] = &["poll", "fetch", "consume"];
+pub(super) const SEND_FUNCTIONS: &[&str] = &["send", "publish", "produce"];
+pub(super) const POLL_FUNCTIONS: &[&str] = &["poll", "fetch", "consume"];
 
-/// Returns whether the operations are transactions of `send` and `poll` steps, which no other
-/// workload has.
+/// Returns whether the history consists of transactions of `send` and `poll` steps, as in Jepsen's
+/// `kafka` workload. No other workload has such transactions.
 pub(super) fn has_transactions(history: &History) -> bool {
     // Look only at the first transaction, to avoid decoding a long history of another workload.
     let is_relevant = |operation: &Operation<'_>| {
         matches!(operation.f(), "txn" | "send" | "poll")
             && operation.input().as_list().is_some_and(|steps| !steps.is_empty())
     };
-    history.operations().find(is_relevant).is_some_and(|it| decode::steps(&it.input()).is_some())
+    history
+        .operations()
+        .find(is_relevant)
+        .is_some_and(|it| decode::transaction_steps(&it.input()).is_some())
 }
 
 pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>, CollectionError> {
-    let logs = Logs::of(history)?;
+    let logs = LogsByName::new(history)?;
     let is_timed = history.operations().all(|operation| operation.call_time().is_some());
     let keyless_polls = IndeterminatePolls::new(&logs.indeterminate_polls, is_timed);
-    let mut tallies = Tallies {
-        lost: Tally::new("no-lost-messages", true),
+    let mut tallies = PropertyTallies {
+        lost: PropertyTally::new("no-lost-messages", true),
         unread: 0,
-        unexpected: Tally::new("no-messages-from-nowhere", true),
-        one_per_offset: Tally::new("one-message-per-offset", true),
-        duplicates: Tally::new("no-duplicates", true),
-        order: Tally::new("in-order", true),
-        skipped: Tally::new("nothing-skipped", true),
-        forgotten: Tally::new("no-forgotten-commits", false),
+        unexpected: PropertyTally::new("no-messages-from-nowhere", true),
+        one_per_offset: PropertyTally::new("one-message-per-offset", true),
+        duplicates: PropertyTally::new("no-duplicates", true),
+        order: PropertyTally::new("in-order", true),
+        skipped: PropertyTally::new("nothing-skipped", true),
+        forgotten: PropertyTally::new("no-forgotten-commits", false),
     };
     for (key, log) in &logs.by_name {
         let own_polls = IndeterminatePolls::new(&log.indeterminate_polls, is_timed);
         let key = Some(key).filter(|key| !key.is_nil());
         let indexed = LogIndex::new(key, log, [&own_polls, &keyless_polls]);
         tallies.check_offsets(&indexed);
-        tallies.check_sources(&indexed);
+        tallies.check_sent_before_read(&indexed);
         tallies.check_losses(&indexed, budget);
         tallies.check_producer_order(&indexed);
-        log.runs.iter().for_each(|run| tallies.check_run(&indexed, run));
+        log.sequences.iter().for_each(|sequence| tallies.check_read_sequence(&indexed, sequence));
         tallies.check_start_offsets(&indexed, budget);
     }
-    let Tallies {
+    let PropertyTallies {
         mut lost,
         unread,
         unexpected,
@@ -102,31 +105,32 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
     // Report causes before their effects: if two messages share an offset, one of them also looks
     // lost.
     Ok([unexpected, one_per_offset, duplicates, order, lost, skipped, forgotten]
-        .map(Tally::finish)
+        .map(PropertyTally::into_property)
         .into())
 }
 
-/// The tally of each property, over all logs.
-struct Tallies {
-    lost: Tally,
-    /// The number of acknowledged messages that no consumer reached.
+/// The counts of checks and violations for each property, summed over all logs.
+struct PropertyTallies {
+    lost: PropertyTally,
+    /// The number of acknowledged messages that lie beyond the last offset that any consumer read.
     unread: u64,
-    unexpected: Tally,
-    one_per_offset: Tally,
-    duplicates: Tally,
-    order: Tally,
-    skipped: Tally,
-    forgotten: Tally,
+    unexpected: PropertyTally,
+    one_per_offset: PropertyTally,
+    duplicates: PropertyTally,
+    order: PropertyTally,
+    skipped: PropertyTally,
+    forgotten: PropertyTally,
 }
 
 /// One log, with indexes over its operations.
 struct LogIndex<'a, 'h> {
     key: Option<&'a Value>,
     log: &'a Log<'h>,
-    /// Each distinct offset and message, with an operation that reported them; sorted by offset.
+    /// Each distinct (offset, message) pair, with a send or poll that reported the pair; sorted by
+    /// offset.
     offsets: Vec<(i64, &'a Value, Operation<'h>)>,
-    /// For each message, the read of it that completed first.
-    first: FxHashMap<&'a Value, &'a Read<'h>>,
+    /// For each message, the earliest-completing read that returned it.
+    first: FxHashMap<&'a Value, &'a ReadRecord<'h>>,
     /// For each message, the positions of its sends in [`Log::sent`]. A retried message has
     /// several.
     sends: FxHashMap<&'a Value, Vec<usize>>,
@@ -145,7 +149,7 @@ impl<'a, 'h> LogIndex<'a, 'h> {
         let mut offsets: Vec<_> = sent.chain(read).collect();
         offsets.sort_by(|one, other| (one.0, one.1).cmp(&(other.0, other.1)));
         offsets.dedup_by(|one, other| (one.0, one.1) == (other.0, other.1));
-        let mut first: FxHashMap<&Value, &Read<'_>> = FxHashMap::default();
+        let mut first: FxHashMap<&Value, &ReadRecord<'_>> = FxHashMap::default();
         for read in log.reads() {
             let known = first.entry(&read.message).or_insert(read);
             if read.by.ret() < known.by.ret() {
@@ -160,18 +164,18 @@ impl<'a, 'h> LogIndex<'a, 'h> {
     }
 
     /// Returns the positions in [`Log::sent`] of the sends of `message`.
-    fn sends(&self, message: &Value) -> &[usize] {
+    fn send_indexes(&self, message: &Value) -> &[usize] {
         self.sends.get(message).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the send of `message` that was invoked first, not counting failed ones.
-    fn first_send(&self, message: &Value) -> Option<&'a Sent<'h>> {
-        let sends = self.sends(message).iter().map(|index| &self.log.sent[*index]);
+    fn first_send(&self, message: &Value) -> Option<&'a SentMessage<'h>> {
+        let sends = self.send_indexes(message).iter().map(|index| &self.log.sent[*index]);
         sends.min_by_key(|sent| sent.by.call())
     }
 
-    /// Returns whether an indeterminate poll invoked before rank `before` may have returned
-    /// `message`.
+    /// Returns whether `message` may have been consumed by an indeterminate poll that was invoked
+    /// before history position `before`.
     fn may_have_been_polled(&self, message: &Value, before: u32) -> bool {
         self.first_send(message).is_some_and(|sent| {
             self.indeterminate_polls.iter().any(|polls| polls.may_have_read(sent.by, before))
@@ -180,20 +184,22 @@ impl<'a, 'h> LogIndex<'a, 'h> {
 }
 
 /// The description of a violation, and the operations that prove it.
-type Proof = (String, Vec<OpId>);
+type Counterexample = (String, Vec<OpId>);
 
-/// Describes two operations, joined by `between`.
-fn both(
+/// Builds a violation message from two operations and their actions, joined by the text `between`.
+fn describe_pair(
     (one, first): (Operation<'_>, String),
     between: &str,
     (other, then): (Operation<'_>, String),
-) -> Proof {
-    let sentence = format!("{}{between}{}", describe(one, &first), describe(other, &then));
+) -> Counterexample {
+    let sentence =
+        format!("{}{between}{}", describe_operation(one, &first), describe_operation(other, &then));
     (sentence, vec![one.id(), other.id()])
 }
 
-impl Tallies {
-    /// Checks that each offset holds one message, and each message has at most one offset per send.
+impl PropertyTallies {
+    /// Checks that each offset holds only one message, and that no message appears at more offsets
+    /// than the number of times it was sent.
     fn check_offsets(&mut self, indexed: &LogIndex<'_, '_>) {
         for pair in indexed.offsets.windows(2) {
             let [(offset, one, by), (next, other, also)] = pair else { continue };
@@ -201,7 +207,11 @@ impl Tallies {
             if offset == next {
                 self.one_per_offset.record_violation(indexed.key, || {
                     let first = format!("saw {one} at offset {offset}");
-                    both((*by, first), ", and ", (*also, format!("saw {other} at the same offset")))
+                    describe_pair(
+                        (*by, first),
+                        ", and ",
+                        (*also, format!("saw {other} at the same offset")),
+                    )
                 });
             }
         }
@@ -210,18 +220,23 @@ impl Tallies {
             self.duplicates.tested += 1;
             let (first, also, copies) = places.entry(message).or_insert((*offset, *by, 0));
             *copies += 1;
-            if *copies > indexed.sends(message).len().max(1) {
+            if *copies > indexed.send_indexes(message).len().max(1) {
                 self.duplicates.record_violation(indexed.key, || {
                     let one = format!("saw {message} at offset {first}");
-                    both((*also, one), ", and ", (*by, format!("saw it again at offset {offset}")))
+                    describe_pair(
+                        (*also, one),
+                        ", and ",
+                        (*by, format!("saw it again at offset {offset}")),
+                    )
                 });
             }
         }
     }
 
     /// Checks that each message was sent before it was read.
-    fn check_sources(&mut self, indexed: &LogIndex<'_, '_>) {
-        // Iterate over the reads, so that hash order does not choose the counterexample.
+    fn check_sent_before_read(&mut self, indexed: &LogIndex<'_, '_>) {
+        // Iterate over the reads rather than the hash map, so that the reported counterexample is
+        // deterministic.
         for read in
             indexed.log.reads().filter(|read| std::ptr::eq(indexed.first[&read.message], *read))
         {
@@ -231,13 +246,13 @@ impl Tallies {
             match (indexed.first_send(message), indexed.log.failed.get(message)) {
                 (Some(sent), _) if sent.by.call() < by.ret() => {}
                 (Some(sent), _) => self.unexpected.record_violation(indexed.key, || {
-                    both((by, action), ", before ", (sent.by, "sent it".to_owned()))
+                    describe_pair((by, action), ", before ", (sent.by, "sent it".to_owned()))
                 }),
                 (None, Some(failed)) => self.unexpected.record_violation(indexed.key, || {
-                    both((by, action), ", but ", (*failed, "failed to send it".to_owned()))
+                    describe_pair((by, action), ", but ", (*failed, "failed to send it".to_owned()))
                 }),
                 (None, None) => self.unexpected.record_violation(indexed.key, || {
-                    (describe(by, &(action + ", which was never sent")), vec![by.id()])
+                    (describe_operation(by, &(action + ", which was never sent")), vec![by.id()])
                 }),
             }
         }
@@ -245,26 +260,32 @@ impl Tallies {
 
     /// Checks that each acknowledged message was delivered.
     fn check_losses(&mut self, indexed: &LogIndex<'_, '_>, budget: &Budget) {
-        let losses = Losses::new(indexed);
-        let full_reads =
-            indexed.log.runs.iter().filter(|run| matches!(run.start, Start::Whole(_))).count();
+        let losses = LossDetector::new(indexed);
+        let full_reads = indexed
+            .log
+            .sequences
+            .iter()
+            .filter(|sequence| matches!(sequence.start, StartPosition::FullRead(_)))
+            .count();
         for sent in &indexed.log.sent {
-            if !self.lost.work(full_reads, budget) {
+            if !self.lost.charge_work(full_reads, budget) {
                 self.unread = 0;
                 return;
             }
-            match losses.delivery(sent) {
-                Delivery::Delivered => self.lost.tested += 1,
-                Delivery::Lost(proof) => self.lost.record_violation(indexed.key, || proof),
-                Delivery::Excused => {}
-                Delivery::Unread => {
+            match losses.delivery_status(sent) {
+                DeliveryStatus::Delivered => self.lost.tested += 1,
+                DeliveryStatus::Lost(proof) => self.lost.record_violation(indexed.key, || proof),
+                DeliveryStatus::Inconclusive => {}
+                DeliveryStatus::Unread => {
                     self.unread += 1;
                     self.lost.unknown.get_or_insert_with(|| {
                         let key = indexed
                             .key
                             .map(|key| format!("key {}: ", crate::explain::key_name(key)));
-                        let (key, sent) =
-                            (key.unwrap_or_default(), describe(sent.by, &sent.described()));
+                        let (key, sent) = (
+                            key.unwrap_or_default(),
+                            describe_operation(sent.by, &sent.describe_send()),
+                        );
                         format!("{key}{sent}, but no consumer read that far")
                     });
                 }
@@ -277,15 +298,16 @@ impl Tallies {
         let mut latest: FxHashMap<u64, (i64, usize)> = FxHashMap::default();
         for (offset, message, _) in &indexed.offsets {
             // A message that was sent several times cannot be attributed to one send.
-            let &[index] = indexed.sends(message) else { continue };
+            let &[index] = indexed.send_indexes(message) else { continue };
             let by = indexed.log.sent[index].by;
             let below = latest.insert(by.process(), (*offset, index));
             let Some((lower, other)) = below else { continue };
             self.order.tested += 1;
             if index < other && lower < *offset {
-                let Sent { by: then, message: later, .. } = &indexed.log.sent[other];
+                let SentMessage { by: then, message: later, .. } = &indexed.log.sent[other];
                 self.order.record_violation(indexed.key, || {
-                    let first = describe(by, &format!("sent {message} at offset {offset}"));
+                    let first =
+                        describe_operation(by, &format!("sent {message} at offset {offset}"));
                     let place = then.return_place().unwrap_or(then.call_place());
                     let sentence = format!("{first}, and then {later} at offset {lower} ({place})");
                     (sentence, vec![by.id(), then.id()])
@@ -294,36 +316,39 @@ impl Tallies {
         }
     }
 
-    /// Checks that the offsets in `run` increase and skip no message.
-    fn check_run(&mut self, indexed: &LogIndex<'_, '_>, run: &Run<'_>) {
-        let start = match run.start {
-            Start::Anywhere => None,
-            Start::At(offset, by) => {
+    /// Checks that the records which a consumer read in sequence have increasing offsets and skip
+    /// no message.
+    fn check_read_sequence(&mut self, indexed: &LogIndex<'_, '_>, sequence: &ReadSequence<'_>) {
+        let start = match sequence.start {
+            StartPosition::Unknown => None,
+            StartPosition::At(offset, by) => {
                 Some((offset.saturating_sub(1), by, format!("was assigned start offset {offset}")))
             }
-            Start::Whole(by) => Some((i64::MIN, by, "read the whole log".to_owned())),
+            StartPosition::FullRead(by) => Some((i64::MIN, by, "read the whole log".to_owned())),
         };
-        if let (Some((last, by, action)), Some(first)) = (start, run.read.first()) {
-            self.check_gap(indexed, (last, by), first, || {
-                describe(by, &action) + ", but its first record was at offset"
+        if let (Some((last, by, action)), Some(first)) = (start, sequence.read.first()) {
+            self.check_no_skipped_message(indexed, (last, by), first, || {
+                describe_operation(by, &action) + ", but its first record was at offset"
             });
         }
-        for pair in run.read.windows(2) {
+        for pair in sequence.read.windows(2) {
             let [before, after] = pair else { continue };
             self.order.tested += 1;
             let first = || {
-                describe(before.by, &format!("read offset {}", before.offset)) + " and then offset"
+                describe_operation(before.by, &format!("read offset {}", before.offset))
+                    + " and then offset"
             };
             if after.offset > before.offset {
-                self.check_gap(indexed, (before.offset, before.by), after, first);
+                self.check_no_skipped_message(indexed, (before.offset, before.by), after, first);
                 continue;
             }
-            // Two messages at one offset have no order.
+            // Two different messages at one offset violate `one-message-per-offset`, so do not also
+            // report them as out of order.
             if after.offset == before.offset && after.message != before.message {
                 continue;
             }
-            // Histories do not record `:seek-to-beginning?`, so any `assign` may have rewound the
-            // consumer.
+            // Histories do not record Jepsen's `:seek-to-beginning?` flag, so any `assign` may have
+            // rewound the consumer to the start of the log.
             if after.follows_assign && after.offset == indexed.offsets[0].0 {
                 continue;
             }
@@ -334,12 +359,13 @@ impl Tallies {
         }
     }
 
-    /// Checks that no known message lies between the offset `last` and the record `next`.
-    fn check_gap(
+    /// Checks that a consumer skipped no known message between the offset `last` and `next`, the
+    /// next record that it read.
+    fn check_no_skipped_message(
         &mut self,
         indexed: &LogIndex<'_, '_>,
         (last, by): (i64, Operation<'_>),
-        next: &Read<'_>,
+        next: &ReadRecord<'_>,
         first: impl FnOnce() -> String,
     ) {
         self.skipped.tested += 1;
@@ -353,12 +379,13 @@ impl Tallies {
         }
     }
 
-    /// Checks the offsets that `assign` returned: not past an unread message, and not before a commit.
+    /// Checks each start offset that an `assign` gave a consumer. It must not skip a message that
+    /// no consumer has read, and must not be lower than an offset committed earlier.
     fn check_start_offsets(&mut self, indexed: &LogIndex<'_, '_>, budget: &Budget) {
-        for run in &indexed.log.runs {
-            let Start::At(start, by) = run.start else { continue };
+        for sequence in &indexed.log.sequences {
+            let StartPosition::At(start, by) = sequence.start else { continue };
             let below = indexed.offsets.partition_point(|(offset, ..)| *offset < start);
-            if !self.skipped.work(below + indexed.log.commits.len(), budget) {
+            if !self.skipped.charge_work(below + indexed.log.commits.len(), budget) {
                 self.forgotten.unknown.clone_from(&self.skipped.unknown);
                 return;
             }
@@ -374,7 +401,7 @@ impl Tallies {
                         "was assigned start offset {start}, skipping {message} at offset {offset}"
                     );
                     (
-                        describe(by, &action) + ", which no consumer had read",
+                        describe_operation(by, &action) + ", which no consumer had read",
                         vec![known.id(), by.id()],
                     )
                 });
@@ -385,7 +412,7 @@ impl Tallies {
             if start < *offset {
                 self.forgotten.record_violation(indexed.key, || {
                     let then = (by, format!("was then assigned start offset {start}"));
-                    both((*commit, format!("committed offset {offset}")), ", but ", then)
+                    describe_pair((*commit, format!("committed offset {offset}")), ", but ", then)
                 });
             }
         }
@@ -394,11 +421,11 @@ impl Tallies {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{check_log, sentence};
+    use super::super::tests::{violated_and_held, violation_message};
 
     /// Builds a history. `5=a` sends `a` and gets offset 5; `a` sends it without an offset; `[…]`
     /// is a poll by process 1, and `(…)` a poll by process 2.
-    fn log(steps: &[&str]) -> String {
+    fn history_text(steps: &[&str]) -> String {
         let step = |step: &&str| match (step.split_once('='), &step[..1]) {
             (Some((offset, message)), _) => {
                 format!("0 :invoke :send :{message}\n0 :ok :send [{offset} :{message}]\n")
@@ -410,75 +437,95 @@ mod tests {
         steps.iter().map(step).collect()
     }
 
-    fn violated(steps: &[&str]) -> Vec<&'static str> {
-        check_log("log", &log(steps)).0
+    fn violated_properties(steps: &[&str]) -> Vec<&'static str> {
+        violated_and_held("log", &history_text(steps)).0
     }
 
     #[test]
     fn valid_log_satisfies_all_properties() {
-        let good =
-            log(&["1=a", "2=b", "[[1 :a]]", "5=c", "[[2 :b] [5 :c]]", "([1 :a] [2 :b] [5 :c])"]);
-        let (violated, held) = check_log("log", &good);
+        let good = history_text(&[
+            "1=a",
+            "2=b",
+            "[[1 :a]]",
+            "5=c",
+            "[[2 :b] [5 :c]]",
+            "([1 :a] [2 :b] [5 :c])",
+        ]);
+        let (violated, held) = violated_and_held("log", &good);
         assert_eq!((violated, held.len()), (vec![], 6));
     }
 
     #[test]
     fn skipped_acknowledged_message_is_lost() {
         let steps = ["1=a", "2=b", "3=c", "[[1 :a]]", "([3 :c])"];
-        assert_eq!(violated(&steps), ["no-lost-messages"]);
+        assert_eq!(violated_properties(&steps), ["no-lost-messages"]);
         assert_eq!(
-            sentence("log", "no-lost-messages", &log(&steps)),
+            violation_message("log", "no-lost-messages", &history_text(&steps)),
             "process 0 sent \"b\" at offset 2 (line 4), but it was never read, although process 2 \
              read the later offset 3 (line 10)"
         );
         // A message beyond the last offset read may still be delivered.
-        assert_eq!(violated(&["1=a", "2=b", "[[1 :a]]"]), [""; 0]);
-        // Without offsets, real-time order is used.
-        assert_eq!(violated(&["a", "b", "c", "[[1 :a]]", "([3 :c])"]), ["no-lost-messages"]);
-        assert_eq!(violated(&["a", "b", "[[1 :a]]"]), [""; 0]);
+        assert_eq!(violated_properties(&["1=a", "2=b", "[[1 :a]]"]), [""; 0]);
+        // If sends return no offsets, the messages are ordered by the real-time order of their
+        // sends.
+        assert_eq!(
+            violated_properties(&["a", "b", "c", "[[1 :a]]", "([3 :c])"]),
+            ["no-lost-messages"]
+        );
+        assert_eq!(violated_properties(&["a", "b", "[[1 :a]]"]), [""; 0]);
     }
 
     #[test]
     fn consumer_must_read_in_order_without_gaps() {
         let sent = ["1=a", "2=b", "3=c"];
-        let polls = |polls: &[&str]| violated(&[&sent[..], polls].concat());
+        let polls = |polls: &[&str]| violated_properties(&[&sent[..], polls].concat());
         assert_eq!(polls(&["[[1 :a] [2 :b]]", "[[1 :a] [2 :b] [3 :c]]"]), ["in-order"]);
         assert_eq!(polls(&["[[1 :a] [3 :c]]", "([2 :b])"]), ["nothing-skipped"]);
-        let moved = log(&sent) + &log(&["[[3 :c]]"]) + "1 :invoke :assign [0]\n1 :ok :assign [0]\n";
-        assert_eq!(check_log("log", &(moved + &log(&["[[1 :a] [2 :b]]"]))).0, [""; 0]);
+        let moved = history_text(&sent)
+            + &history_text(&["[[3 :c]]"])
+            + "1 :invoke :assign [0]\n1 :ok :assign [0]\n";
+        assert_eq!(
+            violated_and_held("log", &(moved + &history_text(&["[[1 :a] [2 :b]]"]))).0,
+            [""; 0]
+        );
     }
 
     #[test]
     fn offsets_and_messages_map_one_to_one() {
         assert_eq!(
-            violated(&["1=a", "2=b", "[[1 :b]]"]),
+            violated_properties(&["1=a", "2=b", "[[1 :b]]"]),
             ["one-message-per-offset", "no-duplicates"]
         );
-        assert_eq!(violated(&["1=a", "[[1 :a] [2 :a]]"]), ["no-duplicates"]);
-        assert_eq!(violated(&["1=a", "[[1 :a] [2 :x]]"]), ["no-messages-from-nowhere"]);
+        assert_eq!(violated_properties(&["1=a", "[[1 :a] [2 :a]]"]), ["no-duplicates"]);
+        assert_eq!(violated_properties(&["1=a", "[[1 :a] [2 :x]]"]), ["no-messages-from-nowhere"]);
     }
 
     #[test]
     fn failed_or_future_send_must_not_be_read() {
         let failed = "0 :invoke :send :a\n0 :fail :send :a\n".to_owned();
         assert_eq!(
-            sentence("log", "no-messages-from-nowhere", &(failed + &log(&["[[1 :a]]"]))),
+            violation_message(
+                "log",
+                "no-messages-from-nowhere",
+                &(failed + &history_text(&["[[1 :a]]"]))
+            ),
             "process 1 read \"a\" (line 4), but process 0 failed to send it (line 2)"
         );
-        assert_eq!(violated(&["[[1 :a]]", "1=a"]), ["no-messages-from-nowhere"]);
+        assert_eq!(violated_properties(&["[[1 :a]]", "1=a"]), ["no-messages-from-nowhere"]);
         // An indeterminate send may or may not be in the log.
-        let with_indeterminate_send =
-            |polls: &[&str]| "7 :invoke :send :b\n7 :info :send :b\n".to_owned() + &log(polls);
+        let with_indeterminate_send = |polls: &[&str]| {
+            "7 :invoke :send :b\n7 :info :send :b\n".to_owned() + &history_text(polls)
+        };
         for polls in [["1=a", "[[1 :a]]"], ["1=a", "[[1 :a] [2 :b]]"]] {
-            assert_eq!(check_log("log", &with_indeterminate_send(&polls)).0, [""; 0]);
+            assert_eq!(violated_and_held("log", &with_indeterminate_send(&polls)).0, [""; 0]);
         }
     }
 
     #[test]
     fn offsets_must_follow_producer_order() {
-        assert_eq!(violated(&["2=a", "1=b"]), ["in-order"]);
+        assert_eq!(violated_properties(&["2=a", "1=b"]), ["in-order"]);
         assert_eq!(
-            sentence("log", "in-order", &log(&["2=a", "1=b"])),
+            violation_message("log", "in-order", &history_text(&["2=a", "1=b"])),
             "process 0 sent \"a\" at offset 2 (line 2), and then \"b\" at offset 1 (line 4)"
         );
     }
@@ -486,15 +533,18 @@ mod tests {
     #[test]
     fn full_read_must_contain_all_acknowledged_messages() {
         let whole = |messages: &str| format!("9 :invoke :read nil\n9 :ok :read {messages}\n");
-        let sent = log(&["1=a", "2=b"]);
-        assert_eq!(check_log("log", &(sent.clone() + &whole("[[1 :a] [2 :b]]"))).0, [""; 0]);
+        let sent = history_text(&["1=a", "2=b"]);
         assert_eq!(
-            sentence("log", "no-lost-messages", &(sent.clone() + &whole("[[1 :a]]"))),
+            violated_and_held("log", &(sent.clone() + &whole("[[1 :a] [2 :b]]"))).0,
+            [""; 0]
+        );
+        assert_eq!(
+            violation_message("log", "no-lost-messages", &(sent.clone() + &whole("[[1 :a]]"))),
             "process 0 sent \"b\" at offset 2 (line 4), but it was never read, although process 9 \
              read the whole log (line 6)"
         );
         assert_eq!(
-            sentence("log", "nothing-skipped", &(sent + &whole("[[2 :b]]"))),
+            violation_message("log", "nothing-skipped", &(sent + &whole("[[2 :b]]"))),
             "process 9 read the whole log (line 6), but its first record was at offset 2, \
              skipping \"a\" at offset 1"
         );
@@ -511,16 +561,16 @@ mod tests {
                 + "1 :invoke :poll nil\n1 :ok :poll {7 [[1 1] [2 2]]}\n1 :invoke :commit nil\n1 :ok :commit {7 2}\n"
                 + &format!("2 :invoke :assign [7]\n2 :ok :assign {{7 {start}}}\n")
         };
-        assert_eq!([2, 3].map(|start| check_log("log", &begin(start)).0), [[""; 0]; 2]);
-        assert_eq!(check_log("log", &begin(1)).0, ["no-forgotten-commits"]);
-        assert_eq!(check_log("log", &begin(4)).0, ["nothing-skipped"]);
+        assert_eq!([2, 3].map(|start| violated_and_held("log", &begin(start)).0), [[""; 0]; 2]);
+        assert_eq!(violated_and_held("log", &begin(1)).0, ["no-forgotten-commits"]);
+        assert_eq!(violated_and_held("log", &begin(4)).0, ["nothing-skipped"]);
         assert_eq!(
-            sentence("log", "nothing-skipped", &begin(4)),
+            violation_message("log", "nothing-skipped", &begin(4)),
             "key 7: process 2 was assigned start offset 4, skipping 3 at offset 3 (line 12), \
              which no consumer had read"
         );
         assert_eq!(
-            sentence("log", "no-forgotten-commits", &begin(1)),
+            violation_message("log", "no-forgotten-commits", &begin(1)),
             "key 7: process 1 committed offset 2 (line 10), but process 2 was then assigned start \
              offset 1 (line 12)"
         );
@@ -528,12 +578,12 @@ mod tests {
 
     /// Uses the format of Jepsen's `kafka` workload, with a partition as the key.
     #[test]
-    fn transactions_of_sends_and_polls_are_understood() {
+    fn kafka_transactions_of_sends_and_polls_are_checked() {
         let log = "0 :invoke :txn [[:send 7 1] [:send 7 2]]\n0 :ok :txn [[:send 7 [0 1]] [:send 7 [1 2]]]\n\
                    0 :invoke :send [[:send 7 3]]\n0 :ok :send [[:send 7 [2 3]]]\n\
                    1 :invoke :poll [[:poll]]\n1 :ok :poll [[:poll {7 [[0 1] [2 3]]}]]\n";
-        assert_eq!(check_log("log", log).0, ["no-lost-messages", "nothing-skipped"]);
-        let message = sentence("log", "nothing-skipped", log);
+        assert_eq!(violated_and_held("log", log).0, ["no-lost-messages", "nothing-skipped"]);
+        let message = violation_message("log", "nothing-skipped", log);
         assert!(
             message.starts_with("key 7: process 1 read offset 0 (line 6) and then offset 2"),
             "{message}"

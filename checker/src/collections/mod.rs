@@ -1,9 +1,9 @@
-//! Checks whole collections for lost, duplicated or unexpected elements, without requiring a total
-//! order.
+//! Checkers for workloads such as sets, queues, logs and bank transfers. They look for lost,
+//! duplicated or unexpected elements, without requiring a total order of the operations.
 //!
-//! Jepsen has a checker for each of these workloads. The checks are weaker than a
-//! [model](crate::model): a set may reveal an element late, and a queue may deliver messages in any
-//! order. This makes them useful for systems that are not meant to be linearizable.
+//! Jepsen has a checker for each of these workloads. The checks are weaker than linearizability
+//! against a [model](crate::model): a set may reveal an element late, and a queue may deliver
+//! messages in any order. This makes them useful for systems that are not meant to be linearizable.
 //!
 //! Each submodule documents the operations of its workload. A check returns one result per
 //! property. Some properties are only informational: for example, duplicate delivery is reported,
@@ -33,9 +33,10 @@ use crate::linearizability::Budget;
 use crate::model::FunctionUsage;
 use crate::vocabulary;
 
-/// A check of a whole collection, with its options.
+/// A workload-specific checker, such as Jepsen's `bank` or `set-full`, with its options.
 ///
-/// Written and parsed as `name` or `name(options)`: `bank(total=100, negative)`, `set-full(linearizable)`.
+/// Written and parsed as `name` or `name(options)`: `bank(total=100, negative)`,
+/// `set-full(linearizable)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Collection {
     /// Transfers between accounts: `transfer`, and `read` of all balances.
@@ -72,7 +73,8 @@ pub enum Collection {
     Lease,
 }
 
-/// A property of a collection, and the result of checking it.
+/// A property that a workload must satisfy, such as `no-lost-elements`, and the result of checking
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
     /// The name of the property, such as `no-lost-elements`.
@@ -91,7 +93,7 @@ impl Property {
     }
 }
 
-/// An event that is invalid for the collection being checked.
+/// The error returned when an event of the history is malformed for the workload being checked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {what}")]
 pub struct CollectionError {
@@ -104,7 +106,7 @@ pub struct CollectionError {
 /// The error returned when parsing an invalid collection name or option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseCollectionError {
-    /// The name is not that of a collection.
+    /// No collection checker has this name.
     #[error("unknown collection `{0}`; expected one of {list}", list = Collection::NAMES.join(", "))]
     Unknown(String),
     /// The collection does not have this option.
@@ -120,7 +122,7 @@ pub enum ParseCollectionError {
 }
 
 impl Collection {
-    /// The names of all collections.
+    /// The names of all collection checkers, such as `bank` and `set-full`.
     pub const NAMES: [&'static str; 9] = vocabulary::COLLECTIONS;
 
     /// Returns the name of the collection, without options.
@@ -138,14 +140,15 @@ impl Collection {
         }
     }
 
-    /// Returns the operations of the collection called `name`, or an empty list if the name is
-    /// unknown.
+    /// Returns the operation names (`f` values) that the checker called `name` supports, or an
+    /// empty list if the name is unknown.
     pub fn operations(name: &str) -> &'static [&'static str] {
         vocabulary::collection_operations(name)
     }
 
-    /// Returns the collection that the operations of `history` unambiguously belong to. Returns
-    /// `None` if a model also supports them, as with sets, because the model is the stronger check.
+    /// Infers the workload from the operation names in `history`. Returns `None` if they are
+    /// ambiguous, or if a linearizability model also supports them (as with sets), because that is
+    /// the stronger check.
     pub fn suggest(history: &History) -> Option<Collection> {
         let usage = FunctionUsage::of(history);
         let has_only = |name: &str| usage.has_only(Collection::operations(name));
@@ -160,7 +163,8 @@ impl Collection {
         } else if has_only("echo") {
             Some(Collection::Echo)
         } else if has_only("log")
-            && (usage.has(log::SENDS) && usage.has(log::POLLS) || log::has_transactions(history))
+            && (usage.has(log::SEND_FUNCTIONS) && usage.has(log::POLL_FUNCTIONS)
+                || log::has_transactions(history))
         {
             Some(Collection::Log)
         } else if has_only("watch") && usage.has(&["watch"]) {
@@ -172,8 +176,7 @@ impl Collection {
         }
     }
 
-    /// Returns the names of the collections that support every operation in `history`, ignoring
-    /// values.
+    /// Returns the names of the collection checkers that support every operation name in `history`.
     pub fn candidates(history: &History) -> Vec<&'static str> {
         let fits = |name: &&str| history.functions().all(|f| Self::operations(name).contains(&f));
         Self::NAMES.into_iter().filter(fits).collect()
@@ -187,8 +190,8 @@ impl Collection {
         self.check_within(history, &Budget::unlimited())
     }
 
-    /// Like [`check`](Self::check), but a property is unknown if deciding it exceeds `budget`. Only `log` and `watch`
-    /// have properties that take more than sorting and a few passes.
+    /// Like [`check`](Self::check), but a property is unknown if deciding it exceeds `budget`. Only
+    /// the `log` and `watch` checkers use the budget; the others just sort and scan the history.
     pub(crate) fn check_within(
         &self,
         history: &History,
@@ -315,7 +318,7 @@ fn invalid_operation(operation: Operation<'_>, what: String) -> CollectionError 
 }
 
 /// Groups the operations by key, with the keys in order of first use.
-fn by_key(history: &History) -> Vec<(Option<Value>, Vec<Operation<'_>>)> {
+fn group_by_key(history: &History) -> Vec<(Option<Value>, Vec<Operation<'_>>)> {
     let mut keys: IndexMap<Option<ValueId>, Vec<Operation<'_>>, FxBuildHasher> =
         IndexMap::default();
     for operation in history.operations() {
@@ -325,10 +328,10 @@ fn by_key(history: &History) -> Vec<(Option<Value>, Vec<Operation<'_>>)> {
     keys.into_iter().map(|(key, operations)| (name(key), operations)).collect()
 }
 
-/// Counts the tests and violations of one property over all keys, and keeps the first
+/// Counts how often one property was checked and violated, over all keys, and keeps the first
 /// counterexample.
 #[derive(Debug)]
-struct Tally {
+struct PropertyTally {
     name: &'static str,
     is_required: bool,
     tested: u64,
@@ -337,12 +340,13 @@ struct Tally {
     unknown: Option<String>,
 }
 
-impl Tally {
+impl PropertyTally {
     fn new(name: &'static str, is_required: bool) -> Self {
-        Tally { name, is_required, tested: 0, violations: 0, first: None, unknown: None }
+        PropertyTally { name, is_required, tested: 0, violations: 0, first: None, unknown: None }
     }
 
-    /// Records a violation. `explain` is called only for the first one.
+    /// Counts a violation. `explain` builds the counterexample, and is called only for the first
+    /// violation.
     fn record_violation(
         &mut self,
         key: Option<&Value>,
@@ -357,12 +361,13 @@ impl Tally {
         }
     }
 
-    /// Counts `units` of work. Returns `false`, and leaves the property undecided, if the deadline has passed.
-    fn work(&mut self, units: usize, budget: &Budget) -> bool {
+    /// Counts `units` of work. Returns `false`, and leaves the property undecided, if the deadline
+    /// has passed.
+    fn charge_work(&mut self, units: usize, budget: &Budget) -> bool {
         budget.work(units).map_err(|limit| self.unknown = Some(limit.undecided())).is_ok()
     }
 
-    fn finish(self) -> Property {
+    fn into_property(self) -> Property {
         let finding = match (self.first, self.unknown) {
             (Some((mut sentence, proof)), _) => {
                 if self.violations > 1 {
@@ -378,7 +383,7 @@ impl Tally {
 }
 
 /// Describes an operation for a message, in the form `process 3 <action> (line 7)`.
-fn describe(operation: Operation<'_>, action: &str) -> String {
+fn describe_operation(operation: Operation<'_>, action: &str) -> String {
     let place = operation.return_place().unwrap_or(operation.call_place());
     format!("{} {action} ({place})", operation.client())
 }
@@ -392,10 +397,13 @@ mod tests {
     use super::*;
     use crate::history::read_bytes;
 
-    /// Checks a Jepsen log. Returns the names of the violated properties, and of those that were
-    /// tested and held.
-    pub(super) fn check_log(collection: &str, log: &str) -> (Vec<&'static str>, Vec<&'static str>) {
-        let properties = properties(collection, log);
+    /// Checks a history in Jepsen's log format. Returns the names of the violated properties, and
+    /// the names of the properties that were tested and held.
+    pub(super) fn violated_and_held(
+        collection: &str,
+        log: &str,
+    ) -> (Vec<&'static str>, Vec<&'static str>) {
+        let properties = check_properties(collection, log);
         let names = |matching: fn(&Finding) -> bool| {
             let matching = properties.iter().filter(|property| matching(&property.finding));
             matching.map(|property| property.name).collect()
@@ -406,28 +414,29 @@ mod tests {
         )
     }
 
-    pub(super) fn properties(collection: &str, log: &str) -> Vec<Property> {
-        let collection: Collection = collection.parse().expect("a collection");
-        collection.check(&history(log)).unwrap_or_else(|error| panic!("{error}\n{log}"))
+    pub(super) fn check_properties(collection: &str, log: &str) -> Vec<Property> {
+        let collection: Collection = collection.parse().expect("the collection name is valid");
+        collection.check(&parse_history(log)).unwrap_or_else(|error| panic!("{error}\n{log}"))
     }
 
-    /// Returns the message of the violated property `name`.
-    pub(super) fn sentence(collection: &str, name: &str, log: &str) -> String {
-        let property = properties(collection, log).into_iter().find(|it| it.name == name);
+    /// Checks a history, and returns the violation message of the property `name`. Panics if that
+    /// property is not violated.
+    pub(super) fn violation_message(collection: &str, name: &str, log: &str) -> String {
+        let property = check_properties(collection, log).into_iter().find(|it| it.name == name);
         match property.map(|property| property.finding) {
             Some(Finding::Violated(violation)) => violation.sentence,
             other => panic!("{name}: {other:?}"),
         }
     }
 
-    pub(super) fn history(log: &str) -> History {
+    pub(super) fn parse_history(log: &str) -> History {
         let recording = read_bytes(log.as_bytes(), "history", None);
         let recording = recording.unwrap_or_else(|error| panic!("{error}\n{log}"));
         History::from_events(&recording.events).unwrap_or_else(|error| panic!("{error}\n{log}"))
     }
 
     #[test]
-    fn names_with_options_round_trip() {
+    fn collection_names_with_options_round_trip() {
         for text in [
             "bank",
             "bank(total=100)",
@@ -454,8 +463,8 @@ mod tests {
     }
 
     #[test]
-    fn a_collection_is_suggested_where_no_model_has_its_operations() {
-        let suggested = |log: &str| Collection::suggest(&history(log)).map(|it| it.name());
+    fn collection_is_suggested_only_if_no_model_supports_the_operations() {
+        let suggested = |log: &str| Collection::suggest(&parse_history(log)).map(|it| it.name());
         let read = "0 :invoke :read nil\n0 :ok :read {1 5, 2 5}\n";
         let transfer = "0 :invoke :transfer {:from 1 :to 2 :amount 1}\n";
         assert_eq!(suggested(&format!("{read}{transfer}")), Some("bank"));
@@ -469,7 +478,7 @@ mod tests {
     #[test]
     fn unsupported_operation_is_named_in_the_error() {
         let log = "0 :invoke :read nil\n0 :ok :read {1 5}\n0 :invoke :deposit 7\n";
-        let error = Collection::Bank { total: None, negative: false }.check(&history(log));
+        let error = Collection::Bank { total: None, negative: false }.check(&parse_history(log));
         let error = error.unwrap_err().to_string();
         assert_eq!(error, "line 3: bank has no operation `deposit`, only read, transfer");
     }

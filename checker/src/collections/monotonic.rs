@@ -14,21 +14,24 @@
 
 use rustc_hash::FxHashMap;
 
-use super::integer::integer;
-use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
+use super::integer::parse_integer;
+use super::{
+    CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
+    succeeded,
+};
 use crate::history::{History, Operation, Value, ValueId};
 
 pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, CollectionError> {
-    let mut global = Tally::new("monotonic", !session);
-    let mut per_process = Tally::new("monotonic-per-process", true);
-    for (key, operations) in by_key(history) {
+    let mut global = PropertyTally::new("monotonic", !session);
+    let mut per_process = PropertyTally::new("monotonic-per-process", true);
+    for (key, operations) in group_by_key(history) {
         let key = key.as_ref();
         let mut results = Vec::new();
         for &operation in
             operations.iter().filter(|it| succeeded(it) && it.output_id() != ValueId::NIL)
         {
             let value = operation.output();
-            let result = integer(&value).map_err(|why| {
+            let result = parse_integer(&value).map_err(|why| {
                 invalid_operation(operation, format!("the value is {value}, {why}"))
             })?;
             results.push((operation, result));
@@ -36,7 +39,7 @@ pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, C
         let mut last: FxHashMap<u64, (Operation<'_>, i128)> = FxHashMap::default();
         for &(operation, result) in &results {
             if let Some(&before) = last.get(&operation.process()) {
-                compare(&mut per_process, key, before, (operation, result));
+                check_not_lower(&mut per_process, key, before, (operation, result));
             }
             last.insert(operation.process(), (operation, result));
         }
@@ -51,15 +54,15 @@ pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, C
                 highest = highest.filter(|(_, highest)| *highest >= before.1).or(Some(before));
             }
             if let Some(highest) = highest {
-                compare(&mut global, key, highest, result);
+                check_not_lower(&mut global, key, highest, result);
             }
         }
     }
-    Ok(vec![global.finish(), per_process.finish()])
+    Ok(vec![global.into_property(), per_process.into_property()])
 }
 
-fn compare(
-    tally: &mut Tally,
+fn check_not_lower(
+    tally: &mut PropertyTally,
     key: Option<&Value>,
     (before, higher): (Operation<'_>, i128),
     (after, lower): (Operation<'_>, i128),
@@ -67,8 +70,8 @@ fn compare(
     tally.tested += 1;
     if lower < higher {
         tally.record_violation(key, || {
-            let got = describe(after, &format!("got {lower}"));
-            let earlier = describe(before, &format!("got {higher}"));
+            let got = describe_operation(after, &format!("got {lower}"));
+            let earlier = describe_operation(before, &format!("got {higher}"));
             (format!("{got} after {earlier}"), vec![before.id(), after.id()])
         });
     }
@@ -76,9 +79,9 @@ fn compare(
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{check_log, sentence};
+    use super::super::tests::{violated_and_held, violation_message};
 
-    fn log(results: &[(u8, i64)]) -> String {
+    fn history_of_reads(results: &[(u8, i64)]) -> String {
         let read = |(process, result): &(u8, i64)| {
             format!("{process} :invoke :read nil\n{process} :ok :read {result}\n")
         };
@@ -87,19 +90,22 @@ mod tests {
 
     #[test]
     fn result_must_not_be_lower_than_an_earlier_one() {
-        let good = log(&[(0, 1), (1, 1), (0, 4), (1, 4)]);
-        assert_eq!(check_log("monotonic", &good).0, [""; 0]);
-        let stale = log(&[(0, 1), (1, 1), (0, 4), (1, 3)]);
-        assert_eq!(check_log("monotonic", &stale).0, ["monotonic"]);
-        let message = sentence("monotonic", "monotonic", &stale);
+        let good = history_of_reads(&[(0, 1), (1, 1), (0, 4), (1, 4)]);
+        assert_eq!(violated_and_held("monotonic", &good).0, [""; 0]);
+        let stale = history_of_reads(&[(0, 1), (1, 1), (0, 4), (1, 3)]);
+        assert_eq!(violated_and_held("monotonic", &stale).0, ["monotonic"]);
+        let message = violation_message("monotonic", "monotonic", &stale);
         assert_eq!(message, "process 1 got 3 (line 8) after process 0 got 4 (line 6)");
-        let per_process = log(&[(0, 4), (0, 3)]);
-        assert_eq!(check_log("monotonic", &per_process).0, ["monotonic", "monotonic-per-process"]);
+        let per_process = history_of_reads(&[(0, 4), (0, 3)]);
+        assert_eq!(
+            violated_and_held("monotonic", &per_process).0,
+            ["monotonic", "monotonic-per-process"]
+        );
     }
 
     #[test]
     fn concurrent_results_are_not_compared() {
         let log = "0 :invoke :read nil\n1 :invoke :read nil\n0 :ok :read 5\n1 :ok :read 4\n";
-        assert_eq!(check_log("monotonic", log).0, [""; 0]);
+        assert_eq!(violated_and_held("monotonic", log).0, [""; 0]);
     }
 }

@@ -21,22 +21,25 @@
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
+use super::{
+    CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
+    succeeded,
+};
 use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 
-/// The enqueues and deliveries of the messages with one value.
+/// All enqueues and deliveries of one message value, which may be enqueued more than once.
 #[derive(Debug, Default)]
-struct Messages<'h> {
+struct MessageOperations<'h> {
     /// The enqueues that did not fail, ordered by invocation.
     enqueues: Vec<Operation<'h>>,
     /// The operations that returned the value, once per delivery, ordered by completion.
     deliveries: Vec<Operation<'h>>,
 }
 
-impl Messages<'_> {
-    /// Returns the position of the first delivery that exceeds the number of enqueues invoked
-    /// before it completed.
-    fn first_surplus(&self) -> Option<usize> {
+impl MessageOperations<'_> {
+    /// Returns the index of the first delivery that no enqueue accounts for: by its completion, the
+    /// value had been delivered more often than enqueued.
+    fn first_unmatched_delivery(&self) -> Option<usize> {
         (0..self.deliveries.len()).find(|&position| {
             self.enqueues
                 .get(position)
@@ -44,9 +47,9 @@ impl Messages<'_> {
         })
     }
 
-    /// Returns the acknowledged enqueues that remain after matching each with a delivery that
-    /// completed after it was invoked.
-    fn missing(&self) -> impl Iterator<Item = OpId> {
+    /// Returns the acknowledged enqueues that have no matching delivery. Each delivery matches at
+    /// most one enqueue, which must have been invoked before the delivery completed.
+    fn undelivered_enqueues(&self) -> impl Iterator<Item = OpId> {
         let mut deliveries = self.deliveries.iter();
         let acknowledged = self.enqueues.iter().filter(|put| succeeded(put));
         acknowledged
@@ -55,29 +58,31 @@ impl Messages<'_> {
     }
 }
 
-type MessagesByValue<'h> = IndexMap<ValueId, Messages<'h>, FxBuildHasher>;
+type MessagesByValue<'h> = IndexMap<ValueId, MessageOperations<'h>, FxBuildHasher>;
 
 pub(super) fn check(history: &History, once: bool) -> Result<Vec<Property>, CollectionError> {
-    let mut lost = Tally::new("no-lost-messages", true);
-    let mut unexpected = Tally::new("no-messages-from-nowhere", true);
-    let mut duplicates = Tally::new("no-duplicates", once);
-    for (key, operations) in by_key(history) {
-        let (key, was_emptied) = (key.as_ref(), was_emptied(&operations));
+    let mut lost = PropertyTally::new("no-lost-messages", true);
+    let mut unexpected = PropertyTally::new("no-messages-from-nowhere", true);
+    let mut duplicates = PropertyTally::new("no-duplicates", once);
+    for (key, operations) in group_by_key(history) {
+        let (key, was_emptied) = (key.as_ref(), queue_was_emptied(&operations));
         let mut missing = Vec::new();
-        let describe_id = |id: &OpId, what: String| describe(history.operation(*id), &what);
+        let describe_id =
+            |id: &OpId, what: String| describe_operation(history.operation(*id), &what);
         for (id, messages) in group_by_value(history, &operations)? {
             let message = || history.values().get(id);
-            let Messages { enqueues, deliveries } = &messages;
-            let first_delivery = || describe(deliveries[0], &format!("dequeued {}", message()));
+            let MessageOperations { enqueues, deliveries } = &messages;
+            let first_delivery =
+                || describe_operation(deliveries[0], &format!("dequeued {}", message()));
             let consumers = || deliveries.iter().map(|it| it.id()).collect();
             unexpected.tested += u64::from(!deliveries.is_empty());
             duplicates.tested += u64::from(!deliveries.is_empty());
             lost.tested += u64::from(was_emptied && enqueues.iter().any(succeeded));
-            match (messages.first_surplus(), enqueues.first()) {
+            match (messages.first_unmatched_delivery(), enqueues.first()) {
                 (None, _) => {}
                 (Some(_), None) => unexpected.record_violation(key, || {
                     let what = format!("dequeued {}, which was never enqueued", message());
-                    (describe(deliveries[0], &what), consumers())
+                    (describe_operation(deliveries[0], &what), consumers())
                 }),
                 (Some(0), Some(put)) => unexpected.record_violation(key, || {
                     let (client, place) = (put.client(), put.call_place());
@@ -88,24 +93,25 @@ pub(super) fn check(history: &History, once: bool) -> Result<Vec<Property>, Coll
                     (sentence, vec![deliveries[0].id(), put.id()])
                 }),
                 (Some(surplus), Some(_)) => duplicates.record_violation(key, || {
-                    let again = describe(deliveries[surplus], "dequeued it again");
+                    let again = describe_operation(deliveries[surplus], "dequeued it again");
                     (format!("{}, and {again}", first_delivery()), consumers())
                 }),
             }
-            missing.extend(messages.missing());
+            missing.extend(messages.undelivered_enqueues());
         }
         let put =
             |id: &OpId| describe_id(id, format!("enqueued {}", history.operation(*id).input()));
         let max_unobserved = was_emptied.then(|| max_indeterminate_dequeues(&operations));
-        check_missing(&mut lost, key, &missing, max_unobserved, put);
+        check_missing_messages(&mut lost, key, &missing, max_unobserved, put);
     }
-    Ok(vec![lost.finish(), unexpected.finish(), duplicates.finish()])
+    Ok(vec![lost.into_property(), unexpected.into_property(), duplicates.into_property()])
 }
 
-/// Decides whether the `missing` messages are lost. `max_unobserved` is the number that
-/// indeterminate operations may have removed, or `None` if the queue may not be empty.
-fn check_missing(
-    lost: &mut Tally,
+/// Decides whether the `missing` messages are lost. `max_unobserved` is how many messages
+/// indeterminate dequeues and drains may have removed, or `None` if the queue was never seen empty
+/// at the end.
+fn check_missing_messages(
+    lost: &mut PropertyTally,
     key: Option<&Value>,
     missing: &[OpId],
     max_unobserved: Option<usize>,
@@ -133,7 +139,7 @@ fn check_missing(
             });
         }
         Some(_) => "and it is missing, but an indeterminate operation may have dequeued it",
-        None => "and it was never dequeued, but nothing shows that the queue was emptied",
+        None => "and it was never dequeued, but no operation proves that the queue was emptied",
     };
     lost.unknown.get_or_insert_with(|| format!("{}, {why}", put(first)));
 }
@@ -157,7 +163,7 @@ fn group_by_value<'h>(
                     let found = operation.output();
                     invalid_operation(
                         operation,
-                        format!("a drain needs a list of messages, but the value is {found}"),
+                        format!("a drain must return a list of messages, but the value is {found}"),
                     )
                 })?;
                 for message in messages {
@@ -185,7 +191,7 @@ fn max_indeterminate_dequeues(operations: &[Operation<'_>]) -> usize {
 
 /// Returns whether a dequeue failed because the queue was empty, as Jepsen's clients report it, and
 /// not for a reason such as a timeout.
-fn reports_empty(operation: &Operation<'_>) -> bool {
+fn failed_because_empty(operation: &Operation<'_>) -> bool {
     // Match whole phrases, because errors such as "empty reply" or "pool exhausted" are not about
     // the queue.
     let phrases =
@@ -196,11 +202,13 @@ fn reports_empty(operation: &Operation<'_>) -> bool {
     })
 }
 
-/// Returns whether the queue was observed empty after the last acknowledged enqueue. If the history
-/// has a drain, or a dequeue that failed for another reason, an empty dequeue does not count: an
-/// unacknowledged message may still be redelivered.
-fn was_emptied(operations: &[Operation<'_>]) -> bool {
-    let failed_otherwise = |it: &Operation<'_>| it.outcome() == Outcome::Fail && !reports_empty(it);
+/// Returns whether the queue was observed empty after the last acknowledged enqueue.
+///
+/// An empty dequeue does not count as proof if the history has a drain, or a dequeue that failed
+/// with an error such as a timeout. The queue may then still redeliver an unacknowledged message.
+fn queue_was_emptied(operations: &[Operation<'_>]) -> bool {
+    let failed_otherwise =
+        |it: &Operation<'_>| it.outcome() == Outcome::Fail && !failed_because_empty(it);
     let allows_redelivery = |it: &Operation<'_>| match it.f() {
         "drain" => true,
         f => f == "dequeue" && failed_otherwise(it),
@@ -212,7 +220,7 @@ fn was_emptied(operations: &[Operation<'_>]) -> bool {
     let found_nothing = |operation: &Operation<'_>| match (operation.f(), operation.outcome()) {
         ("drain", outcome) => outcome == Outcome::Ok,
         _ if may_redeliver => false,
-        ("dequeue", Outcome::Fail) => reports_empty(operation),
+        ("dequeue", Outcome::Fail) => failed_because_empty(operation),
         ("dequeue", Outcome::Ok) => operation.output_id() == ValueId::NIL,
         _ => false,
     };
@@ -221,10 +229,10 @@ fn was_emptied(operations: &[Operation<'_>]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{check_log, properties, sentence};
+    use super::super::tests::{check_properties, violated_and_held, violation_message};
     use crate::consistency::Finding;
 
-    fn log(steps: &[&str]) -> String {
+    fn history_text(steps: &[&str]) -> String {
         let step = |step: &&str| match step.strip_prefix('+') {
             Some(message) => format!("0 :invoke :enqueue {message}\n0 :ok :enqueue {message}\n"),
             None if step.starts_with('[') => format!("1 :invoke :drain nil\n1 :ok :drain {step}\n"),
@@ -235,46 +243,46 @@ mod tests {
 
     #[test]
     fn every_message_must_be_delivered_in_any_order() {
-        let good = log(&["+1", "+2", "+3", "2", "[3 1]"]);
+        let good = history_text(&["+1", "+2", "+3", "2", "[3 1]"]);
         let all = vec!["no-lost-messages", "no-messages-from-nowhere", "no-duplicates"];
-        assert_eq!(check_log("total-queue(once)", &good), (vec![], all));
-        let lost = log(&["+1", "+2", "2", "nil"]);
-        assert_eq!(check_log("total-queue", &lost).0, ["no-lost-messages"]);
-        let message = sentence("total-queue", "no-lost-messages", &lost);
+        assert_eq!(violated_and_held("total-queue(once)", &good), (vec![], all));
+        let lost = history_text(&["+1", "+2", "2", "nil"]);
+        assert_eq!(violated_and_held("total-queue", &lost).0, ["no-lost-messages"]);
+        let message = violation_message("total-queue", "no-lost-messages", &lost);
         assert_eq!(message, "process 0 enqueued 1 (line 2), but it was never dequeued");
     }
 
     #[test]
     fn message_that_may_still_be_queued_is_not_lost() {
-        for still in [log(&["+1", "+2", "2"]), log(&["+1", "nil", "+2", "2"])] {
-            let lost = &properties("total-queue", &still)[0];
+        for still in [history_text(&["+1", "+2", "2"]), history_text(&["+1", "nil", "+2", "2"])] {
+            let lost = &check_properties("total-queue", &still)[0];
             assert!(
                 matches!(&lost.finding, Finding::Unknown { why } if why.contains("was emptied"))
             );
         }
-        // The drain is indeterminate.
-        let tried = log(&["+1", "nil"]) + "2 :invoke :drain nil\n2 :info :drain nil\n";
-        assert_eq!(check_log("total-queue", &tried).0, [""; 0]);
+        // An indeterminate drain may have removed the message.
+        let tried = history_text(&["+1", "nil"]) + "2 :invoke :drain nil\n2 :info :drain nil\n";
+        assert_eq!(violated_and_held("total-queue", &tried).0, [""; 0]);
     }
 
     #[test]
     fn indeterminate_dequeue_may_have_removed_one_message() {
         let unknown = "2 :invoke :dequeue nil\n2 :info :dequeue nil\n";
-        let one = log(&["+1", "+2", "2"]) + unknown + &log(&["[]"]);
-        let lost = &properties("total-queue", &one)[0];
+        let one = history_text(&["+1", "+2", "2"]) + unknown + &history_text(&["[]"]);
+        let lost = &check_properties("total-queue", &one)[0];
         assert!(matches!(&lost.finding, Finding::Unknown { why } if why.contains("indeterminate")));
-        let two = log(&["+1", "+2", "+3", "2"]) + unknown + &log(&["[]"]);
-        let message = sentence("total-queue", "no-lost-messages", &two);
+        let two = history_text(&["+1", "+2", "+3", "2"]) + unknown + &history_text(&["[]"]);
+        let message = violation_message("total-queue", "no-lost-messages", &two);
         assert!(message.contains("2 messages are missing"), "{message}");
     }
 
     #[test]
     fn timed_out_dequeue_does_not_prove_an_empty_queue() {
         let failed = |error: &str, then: &[&str]| {
-            let sent = log(&["+1", "+2", "2"]);
+            let sent = history_text(&["+1", "+2", "2"]);
             let lines: String =
                 sent + "2 :invoke :dequeue nil\n" + &format!("2 :fail :dequeue nil {error}\n");
-            properties("total-queue", &(lines + &log(then))).remove(0).finding
+            check_properties("total-queue", &(lines + &history_text(then))).remove(0).finding
         };
         assert!(matches!(failed(":exhausted", &[]), Finding::Violated(_)));
         assert!(matches!(failed(":timeout", &[]), Finding::Unknown { .. }));
@@ -286,20 +294,27 @@ mod tests {
     #[test]
     fn failed_enqueue_must_not_be_delivered() {
         let failed = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n";
-        assert_eq!(check_log("total-queue", &(failed.to_owned() + &log(&["[]"]))).0, [""; 0]);
-        let result = check_log("total-queue", &(failed.to_owned() + &log(&["[1]"])));
+        assert_eq!(
+            violated_and_held("total-queue", &(failed.to_owned() + &history_text(&["[]"]))).0,
+            [""; 0]
+        );
+        let result =
+            violated_and_held("total-queue", &(failed.to_owned() + &history_text(&["[1]"])));
         assert_eq!(result.0, ["no-messages-from-nowhere"]);
     }
 
     #[test]
     fn duplicate_and_unexpected_messages_are_detected() {
-        let duplicates = log(&["+1", "1", "1", "[]"]);
-        assert_eq!(check_log("total-queue(once)", &duplicates).0, ["no-duplicates"]);
-        assert!(!properties("total-queue", &duplicates)[2].is_required);
+        let duplicates = history_text(&["+1", "1", "1", "[]"]);
+        assert_eq!(violated_and_held("total-queue(once)", &duplicates).0, ["no-duplicates"]);
+        assert!(!check_properties("total-queue", &duplicates)[2].is_required);
         assert_eq!(
-            check_log("total-queue", &log(&["+1", "[1 7]"])).0,
+            violated_and_held("total-queue", &history_text(&["+1", "[1 7]"])).0,
             ["no-messages-from-nowhere"]
         );
-        assert_eq!(check_log("total-queue(once)", &log(&["+1", "+1", "1", "1", "[]"])).0, [""; 0]);
+        assert_eq!(
+            violated_and_held("total-queue(once)", &history_text(&["+1", "+1", "1", "1", "[]"])).0,
+            [""; 0]
+        );
     }
 }

@@ -15,15 +15,20 @@
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
+use super::{
+    CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
+    succeeded,
+};
 use crate::history::{History, Operation, Outcome, ValueId};
 
-/// The operations that determine the status of one element.
+/// The operations that determine whether one set element is present, stale, lost or was never
+/// added.
 #[derive(Clone, Copy, Debug)]
-struct Element<'h> {
+struct ElementStatus<'h> {
     /// The earliest-invoked `add` of the element that did not fail.
     added: Option<Operation<'h>>,
-    /// The first operation to complete that proves that the element is in the set.
+    /// The earliest-completing operation that proves that the element is in the set: an
+    /// acknowledged `add`, or a read that returned it.
     known: Option<Operation<'h>>,
     /// The last-invoked read that contains the element.
     present: Option<Operation<'h>>,
@@ -31,21 +36,21 @@ struct Element<'h> {
     absent: Option<Operation<'h>>,
 }
 
-type Elements<'h> = IndexMap<ValueId, Element<'h>, FxBuildHasher>;
+type StatusByElement<'h> = IndexMap<ValueId, ElementStatus<'h>, FxBuildHasher>;
 
 pub(super) fn check(
     history: &History,
     linearizable: bool,
 ) -> Result<Vec<Property>, CollectionError> {
-    let mut lost = Tally::new("no-lost-elements", true);
-    let mut unexpected = Tally::new("no-elements-from-nowhere", true);
-    let mut duplicates = Tally::new("no-duplicates", true);
-    let mut stale = Tally::new("no-stale-reads", linearizable);
-    for (key, operations) in by_key(history) {
+    let mut lost = PropertyTally::new("no-lost-elements", true);
+    let mut unexpected = PropertyTally::new("no-elements-from-nowhere", true);
+    let mut duplicates = PropertyTally::new("no-duplicates", true);
+    let mut stale = PropertyTally::new("no-stale-reads", linearizable);
+    for (key, operations) in group_by_key(history) {
         let key = key.as_ref();
         let mut reads = Vec::new();
         for read in operations.iter().filter(|it| it.f() == "read" && succeeded(it)) {
-            reads.push((*read, elements(history, *read)?));
+            reads.push((*read, returned_elements(history, *read)?));
         }
         crate::sort::by_key(&mut reads, |(read, _)| read.call());
         for (read, elements) in &reads {
@@ -53,7 +58,7 @@ pub(super) fn check(
             if let Some(element) = find_duplicate(elements) {
                 let element = history.values().get(element);
                 duplicates.record_violation(key, || {
-                    (describe(*read, &format!("read {element} twice")), vec![read.id()])
+                    (describe_operation(*read, &format!("read {element} twice")), vec![read.id()])
                 });
             }
         }
@@ -63,13 +68,13 @@ pub(super) fn check(
             let Some(added) = element.added else {
                 unexpected.record_violation(key, || {
                     let what = format!("read {}, which was never added", name());
-                    (describe(known, &what), vec![known.id()])
+                    (describe_operation(known, &what), vec![known.id()])
                 });
                 continue;
             };
             if known.ret() < added.call() {
                 unexpected.record_violation(key, || {
-                    let read = describe(known, &format!("read {}", name()));
+                    let read = describe_operation(known, &format!("read {}", name()));
                     let (client, place) = (added.client(), added.call_place());
                     let sentence = format!("{read} before {client} began to add it ({place})");
                     (sentence, vec![known.id(), added.id()])
@@ -88,32 +93,43 @@ pub(super) fn check(
             let tally = if seen_since(missed) { &mut stale } else { &mut lost };
             tally.record_violation(key, || {
                 let action = if is_add(&known) { "added" } else { "had read" };
-                let before = describe(known, &format!("{action} {}", name()));
+                let before = describe_operation(known, &format!("{action} {}", name()));
                 (
-                    format!("{before}, but {}", describe(missed, "read the set without it")),
+                    format!(
+                        "{before}, but {}",
+                        describe_operation(missed, "read the set without it")
+                    ),
                     vec![known.id(), missed.id()],
                 )
             });
         }
     }
-    Ok(vec![lost.finish(), unexpected.finish(), duplicates.finish(), stale.finish()])
+    Ok(vec![
+        lost.into_property(),
+        unexpected.into_property(),
+        duplicates.into_property(),
+        stale.into_property(),
+    ])
 }
 
 fn is_add(operation: &Operation<'_>) -> bool {
     matches!(operation.f(), "add" | "broadcast")
 }
 
-fn elements<'h>(
+fn returned_elements<'h>(
     history: &'h History,
     read: Operation<'h>,
 ) -> Result<&'h [ValueId], CollectionError> {
     match read.output_id() {
-        // `nil` is a set that was never written.
+        // A read of a set that was never written returns `nil`.
         ValueId::NIL => Ok(&[]),
         output => history.values().items(output).ok_or_else(|| {
             invalid_operation(
                 read,
-                format!("a read needs a list of all elements, but the value is {}", read.output()),
+                format!(
+                    "a read must return a list of elements, but the value is {}",
+                    read.output()
+                ),
             )
         }),
     }
@@ -125,13 +141,14 @@ fn find_duplicate(elements: &[ValueId]) -> Option<ValueId> {
     sorted.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }
 
-/// Returns the status of every element. `reads` must be in invocation order.
+/// Returns, for every element, the adds and reads that determine whether it was lost or stale.
+/// `reads` must be in invocation order.
 fn track_elements<'h>(
     operations: &[Operation<'h>],
     reads: &[(Operation<'h>, &[ValueId])],
-) -> Elements<'h> {
-    let mut elements = Elements::default();
-    let unknown = Element { added: None, known: None, present: None, absent: None };
+) -> StatusByElement<'h> {
+    let mut elements = StatusByElement::default();
+    let unknown = ElementStatus { added: None, known: None, present: None, absent: None };
     let earlier = |known: &mut Option<Operation<'h>>, operation: Operation<'h>| {
         if known.is_none_or(|known| operation.ret() < known.ret()) {
             *known = Some(operation);
@@ -153,8 +170,8 @@ fn track_elements<'h>(
             element.present = Some(*read);
         }
     }
-    // Scan the reads backwards, and drop each element once a read lacks it. This keeps the work
-    // linear in the total size of the reads.
+    // Find the last read that lacks each element: scan the reads backwards, and stop tracking an
+    // element once a read lacks it. This keeps the work linear in the total size of the reads.
     let mut remaining: Vec<usize> = (0..elements.len()).collect();
     let mut seen: FxHashMap<ValueId, usize> = FxHashMap::default();
     for (number, (read, present)) in reads.iter().enumerate().rev() {
@@ -173,12 +190,12 @@ fn track_elements<'h>(
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{check_log, properties, sentence};
+    use super::super::tests::{check_properties, violated_and_held, violation_message};
 
     const LOST: &str = "no-lost-elements";
     const STALE: &str = "no-stale-reads";
 
-    fn log(steps: &[&str]) -> String {
+    fn history_text(steps: &[&str]) -> String {
         let step = |step: &&str| match step.strip_prefix("add ") {
             Some(element) => format!("0 :invoke :add {element}\n0 :ok :add {element}\n"),
             None => format!("1 :invoke :read nil\n1 :ok :read {step}\n"),
@@ -188,12 +205,12 @@ mod tests {
 
     #[test]
     fn acknowledged_element_must_not_be_lost() {
-        let good = log(&["nil", "add 1", "add 2", "[1 2]", "add 3", "[3 2 1]"]);
-        let (violated, held) = check_log("set-full(linearizable)", &good);
+        let good = history_text(&["nil", "add 1", "add 2", "[1 2]", "add 3", "[3 2 1]"]);
+        let (violated, held) = violated_and_held("set-full(linearizable)", &good);
         assert_eq!((violated, held.len()), (vec![], 4));
-        let lost = log(&["add 1", "add 2", "[1 2]", "[2]", "[2]"]);
-        assert_eq!(check_log("set-full", &lost).0, [LOST]);
-        let message = sentence("set-full", LOST, &lost);
+        let lost = history_text(&["add 1", "add 2", "[1 2]", "[2]", "[2]"]);
+        assert_eq!(violated_and_held("set-full", &lost).0, [LOST]);
+        let message = violation_message("set-full", LOST, &lost);
         assert_eq!(
             message,
             "process 0 added 1 (line 2), but process 1 read the set without it (line 10)"
@@ -201,34 +218,42 @@ mod tests {
     }
 
     #[test]
-    fn late_element_is_stale_not_lost() {
-        let late = log(&["add 1", "[]", "[1]"]);
-        assert_eq!(check_log("set-full", &late).0, [STALE]);
-        assert!(properties("set-full", &late).iter().all(|it| it.name != STALE || !it.is_required));
-        assert!(properties("set-full(linearizable)", &late).iter().all(|it| it.is_required));
+    fn element_that_appears_late_is_stale_not_lost() {
+        let late = history_text(&["add 1", "[]", "[1]"]);
+        assert_eq!(violated_and_held("set-full", &late).0, [STALE]);
+        assert!(
+            check_properties("set-full", &late)
+                .iter()
+                .all(|it| it.name != STALE || !it.is_required)
+        );
+        assert!(check_properties("set-full(linearizable)", &late).iter().all(|it| it.is_required));
     }
 
     /// A read invoked before the `add` completed may miss the element, and a failed or
     /// indeterminate `add` need not be visible.
     #[test]
-    fn only_known_elements_can_be_lost() {
+    fn element_is_lost_only_if_acknowledged_or_read_before() {
         let concurrent = "0 :invoke :add 1\n1 :invoke :read nil\n0 :ok :add 1\n1 :ok :read []\n";
-        assert_eq!(check_log("set-full", concurrent).0, [""; 0]);
+        assert_eq!(violated_and_held("set-full", concurrent).0, [""; 0]);
         let indeterminate =
             "0 :invoke :add 1\n0 :info :add 1\n1 :invoke :read nil\n1 :ok :read []\n";
-        assert_eq!(check_log("set-full", indeterminate).0, [""; 0]);
-        let shown = log(&["[1]", "[]"]).replacen("1 :invoke", "2 :invoke :add 1\n1 :invoke", 1);
-        assert_eq!(check_log("set-full", &shown).0, [LOST]);
+        assert_eq!(violated_and_held("set-full", indeterminate).0, [""; 0]);
+        let shown =
+            history_text(&["[1]", "[]"]).replacen("1 :invoke", "2 :invoke :add 1\n1 :invoke", 1);
+        assert_eq!(violated_and_held("set-full", &shown).0, [LOST]);
     }
 
     #[test]
     fn duplicate_and_unexpected_elements_are_detected() {
-        assert_eq!(check_log("set-full", &log(&["add 1", "[1 1]"])).0, ["no-duplicates"]);
         assert_eq!(
-            check_log("set-full", &log(&["add 1", "[1 7]"])).0,
+            violated_and_held("set-full", &history_text(&["add 1", "[1 1]"])).0,
+            ["no-duplicates"]
+        );
+        assert_eq!(
+            violated_and_held("set-full", &history_text(&["add 1", "[1 7]"])).0,
             ["no-elements-from-nowhere"]
         );
-        let failed = "0 :invoke :add 1\n0 :fail :add 1\n".to_owned() + &log(&["[1]"]);
-        assert_eq!(check_log("set-full", &failed).0, ["no-elements-from-nowhere"]);
+        let failed = "0 :invoke :add 1\n0 :fail :add 1\n".to_owned() + &history_text(&["[1]"]);
+        assert_eq!(violated_and_held("set-full", &failed).0, ["no-elements-from-nowhere"]);
     }
 }

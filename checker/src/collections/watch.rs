@@ -29,56 +29,66 @@
 //! deadline for delivery. A `put` explains a change only if it did not fail, was invoked before the
 //! watch ended, and returned no other revision.
 
-mod sources;
+mod put_matching;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{CollectionError, Property, Tally, describe, invalid_operation, succeeded};
+use super::{
+    CollectionError, Property, PropertyTally, describe_operation, invalid_operation, succeeded,
+};
 use crate::history::{History, Operation, Value};
 use crate::linearizability::Budget;
 
-/// The allowed fields of a request: first those that the check uses, then those that do not affect
-/// which events are sent.
+/// The fields allowed in a watch request, separated by spaces. The checker uses the first four; the
+/// others do not affect which events are sent.
 const REQUEST_FIELDS: &str =
     "key prefix revision start_revision id watch_id node timeout prev_kv progress_notify";
 
-/// A change, identified by its revision and key.
-type Change = (i64, String);
+/// A change to a key in the store, identified by (revision, key).
+type ChangeId = (i64, String);
 
-/// A change that was acknowledged or delivered.
+/// A change to a key that is known to have happened, because a put was acknowledged or a watch
+/// received it.
 struct KnownChange<'a> {
     value: &'a Value,
     /// The first operation that reported the change.
     first: Operation<'a>,
-    /// Another operation that reported it, if there is one.
+    /// A second operation that reported the change, if there is one.
     second: Option<Operation<'a>>,
 }
 
 /// A completed watch: its request and the messages it received.
-struct Watch<'a> {
+struct CompletedWatch<'a> {
     operation: Operation<'a>,
     key: Option<String>,
     prefix: String,
     /// The requested start revision.
     from: Option<i64>,
-    messages: Vec<Message>,
+    messages: Vec<WatchResponse>,
 }
 
-struct Message {
-    events: Vec<(Change, Value)>,
+struct WatchResponse {
+    events: Vec<(ChangeId, Value)>,
     /// For a progress notification, the revision up to which all changes have been sent.
     revision: i64,
 }
 
 pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>, CollectionError> {
     let (puts, watches): (Vec<_>, Vec<_>) = history.operations().partition(is_put);
-    let watches: Vec<Watch<'_>> =
-        watches.into_iter().filter(succeeded).map(Watch::of).collect::<Result<_, _>>()?;
-    let put_events: Vec<_> =
-        puts.iter().copied().filter(succeeded).map(put_event).collect::<Result<_, _>>()?;
+    let watches: Vec<CompletedWatch<'_>> = watches
+        .into_iter()
+        .filter(succeeded)
+        .map(CompletedWatch::from_operation)
+        .collect::<Result<_, _>>()?;
+    let put_events: Vec<_> = puts
+        .iter()
+        .copied()
+        .filter(succeeded)
+        .map(expected_event_for_put)
+        .collect::<Result<_, _>>()?;
     let seen = watches.iter().flat_map(|watch| watch.events().map(|it| (it, watch.operation)));
-    let mut tallies = Tallies::new();
-    let mut known: BTreeMap<&Change, KnownChange<'_>> = BTreeMap::new();
+    let mut tallies = PropertyTallies::new();
+    let mut known: BTreeMap<&ChangeId, KnownChange<'_>> = BTreeMap::new();
     for ((change, value), by) in put_events.iter().map(|(event, put)| (event, *put)).chain(seen) {
         let entry = known.entry(change).or_insert(KnownChange { value, first: by, second: None });
         let (before, other) = (entry.value, entry.first);
@@ -90,7 +100,7 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
             tallies.same.record_violation(None, || {
                 let of = |it: Operation<'_>, value| {
                     let verb = if is_put(&it) { "put" } else { "saw" };
-                    describe(it, &format!("{verb} {value} in {}", change.1))
+                    describe_operation(it, &format!("{verb} {value} in {}", change.1))
                 };
                 let (one, two) = (of(other, before), of(by, value));
                 (format!("at revision {} {one}, but {two}", change.0), vec![other.id(), by.id()])
@@ -98,7 +108,7 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
         }
     }
     for watch in &watches {
-        watch.check_stream(&mut tallies);
+        watch.check_own_events(&mut tallies);
     }
     for watch in &watches {
         watch.check_completeness(&known, &mut tallies.complete, budget);
@@ -106,19 +116,21 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
             break;
         }
     }
-    let Tallies { ordered, unique, atomic, bookmarks, requested, complete, same } = tallies;
-    let sources = (!puts.is_empty()).then(|| sources::check(&puts, &put_events, &watches));
+    let PropertyTallies { ordered, unique, atomic, bookmarks, requested, complete, same } = tallies;
+    let sources = (!puts.is_empty()).then(|| put_matching::check(&puts, &put_events, &watches));
     let all =
         [ordered, unique, atomic, bookmarks, requested, complete, same].into_iter().chain(sources);
-    Ok(all.map(Tally::finish).collect())
+    Ok(all.map(PropertyTally::into_property).collect())
 }
 
 fn is_put(operation: &Operation<'_>) -> bool {
     operation.f() == "put"
 }
 
-/// Returns the event that an acknowledged `put` causes.
-fn put_event(put: Operation<'_>) -> Result<((Change, Value), Operation<'_>), CollectionError> {
+/// Returns the watch event that an acknowledged `put` must produce, paired with the put.
+fn expected_event_for_put(
+    put: Operation<'_>,
+) -> Result<((ChangeId, Value), Operation<'_>), CollectionError> {
     match (put.key(), put.output().as_list()) {
         (Some(key), Some([Value::Int(revision), _])) => {
             Ok((((*revision, key.name()), put.input()), put))
@@ -130,20 +142,20 @@ fn put_event(put: Operation<'_>) -> Result<((Change, Value), Operation<'_>), Col
     }
 }
 
-struct Tallies {
-    ordered: Tally,
-    unique: Tally,
-    atomic: Tally,
-    bookmarks: Tally,
-    requested: Tally,
-    complete: Tally,
-    same: Tally,
+struct PropertyTallies {
+    ordered: PropertyTally,
+    unique: PropertyTally,
+    atomic: PropertyTally,
+    bookmarks: PropertyTally,
+    requested: PropertyTally,
+    complete: PropertyTally,
+    same: PropertyTally,
 }
 
-impl Tallies {
+impl PropertyTallies {
     fn new() -> Self {
-        let of = |name| Tally::new(name, true);
-        Tallies {
+        let of = |name| PropertyTally::new(name, true);
+        PropertyTallies {
             ordered: of("in-order"),
             unique: of("no-duplicates"),
             atomic: of("revisions-whole"),
@@ -155,51 +167,54 @@ impl Tallies {
     }
 }
 
-impl<'a> Watch<'a> {
-    fn of(operation: Operation<'a>) -> Result<Self, CollectionError> {
+impl<'a> CompletedWatch<'a> {
+    fn from_operation(operation: Operation<'a>) -> Result<Self, CollectionError> {
         let request = operation.input();
         let may_select = |value: &Value| !matches!(value, Value::Nil | Value::Bool(false));
-        if let Some(name) = unknown_field(&request, REQUEST_FIELDS, may_select) {
+        if let Some(name) = find_unknown_field(&request, REQUEST_FIELDS, may_select) {
             let what = format!(
-                "the field {name:?} of a watch would be ignored; rename it to key, prefix or \
-                 revision, or remove it"
+                "unknown field {name:?} in a watch request; rename it to `key`, `prefix` or \
+                 `revision`, or remove it"
             );
             return Err(invalid_operation(operation, what));
         }
-        let text = |name| field(&request, name).map(Value::name);
-        let start = ["revision", "start_revision"].iter().find_map(|name| field(&request, name));
+        let text = |name| map_field(&request, name).map(Value::name);
+        let start =
+            ["revision", "start_revision"].iter().find_map(|name| map_field(&request, name));
         let from = start.unwrap_or(&request).as_int().filter(|from| *from > 0);
         let (key, prefix) = match (text("key"), text("prefix")) {
             (None, None) => (operation.key().map(|key| key.name()), String::new()),
             (key, prefix) => (key, prefix.unwrap_or_default()),
         };
         let output = operation.output();
-        // Reject events under another field name, because the message would be mistaken for a
-        // progress notification.
+        // A message without an `events` field is treated as a progress notification. If such a
+        // message has a non-empty list in another field, that list is probably misnamed events, so
+        // return an error rather than ignore it.
         let is_non_empty_list =
             |value: &Value| value.as_list().is_some_and(|items| !items.is_empty());
         let messages = output.as_list().unwrap_or_default().iter();
-        let mut without_events = messages.filter(|message| field(message, "events").is_none());
-        if let Some(name) =
-            without_events.find_map(|message| unknown_field(message, "events", is_non_empty_list))
+        let mut without_events = messages.filter(|message| map_field(message, "events").is_none());
+        if let Some(name) = without_events
+            .find_map(|message| find_unknown_field(message, "events", is_non_empty_list))
         {
             let what = format!(
-                "a message has no events, and its field {name:?} would be ignored; rename it to \
-                 events, or remove it"
+                "a watch response has a list in the unknown field {name:?}; rename that field to \
+                 `events`, or remove it"
             );
             return Err(invalid_operation(operation, what));
         }
-        let messages = output.as_list().map(|messages| messages.iter().map(message).collect());
-        let messages: Option<Vec<Message>> = messages.flatten();
+        let messages =
+            output.as_list().map(|messages| messages.iter().map(parse_response).collect());
+        let messages: Option<Vec<WatchResponse>> = messages.flatten();
         let messages = messages.ok_or_else(|| {
-            let what = "a watch needs a list of messages, each with events [revision, key, value], but \
-                        the value is";
+            let what = "a watch must return a list of messages whose events have the form \
+                        [revision, key, value], but the value is";
             invalid_operation(operation, format!("{what} {output}"))
         })?;
-        Ok(Watch { operation, key, prefix, from, messages })
+        Ok(CompletedWatch { operation, key, prefix, from, messages })
     }
 
-    fn events(&self) -> impl Iterator<Item = &(Change, Value)> {
+    fn events(&self) -> impl Iterator<Item = &(ChangeId, Value)> {
         self.messages.iter().flat_map(|message| &message.events)
     }
 
@@ -207,17 +222,22 @@ impl<'a> Watch<'a> {
         self.key.as_ref().map_or_else(|| key.starts_with(&self.prefix), |own| own == key)
     }
 
-    /// Checks the properties that depend only on this watch.
-    fn check_stream(&self, tallies: &mut Tallies) {
-        let proof = |action: String| (describe(self.operation, &action), vec![self.operation.id()]);
+    /// Checks the properties that need no other operation: this watch's events must be ordered,
+    /// unique, within the requested keys and revisions, not split across messages, and not late.
+    fn check_own_events(&self, tallies: &mut PropertyTallies) {
+        let proof = |action: String| {
+            (describe_operation(self.operation, &action), vec![self.operation.id()])
+        };
         let (mut last, mut sent) = (i64::MIN, 0);
-        let mut seen: BTreeSet<&Change> = BTreeSet::new();
+        let mut seen: BTreeSet<&ChangeId> = BTreeSet::new();
         for message in &self.messages {
             let first = message.events.first().map(|((revision, _), _)| *revision);
             if let Some(first) = first {
                 tallies.atomic.tested += 1;
                 if first == last {
-                    let what = format!("got the changes of revision {first} in two messages");
+                    let what = format!(
+                        "received the changes of revision {first} split across two messages"
+                    );
                     tallies.atomic.record_violation(None, || proof(what));
                 }
             }
@@ -261,14 +281,15 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Checks that the watch got every change in its range that another operation reported.
+    /// Checks that the watch received every change to its keys, within its range of revisions, that
+    /// a put or another watch reported.
     fn check_completeness(
         &self,
-        known: &BTreeMap<&Change, KnownChange<'_>>,
-        tally: &mut Tally,
+        known: &BTreeMap<&ChangeId, KnownChange<'_>>,
+        tally: &mut PropertyTally,
         budget: &Budget,
     ) {
-        let own: BTreeSet<&Change> = self.events().map(|(change, _)| change).collect();
+        let own: BTreeSet<&ChangeId> = self.events().map(|(change, _)| change).collect();
         let progress = self.messages.iter().filter(|it| it.events.is_empty() && it.revision > 0);
         let progress = progress.map(|message| message.revision);
         // Without a start revision, the watch covers changes from its first event, or from just
@@ -278,12 +299,13 @@ impl<'a> Watch<'a> {
         let to = own.last().map(|change| change.0).into_iter().chain(progress).max();
         let Some((from, to)) = self.from.or(start).zip(to) else { return };
         for (change, KnownChange { value, first, second }) in
-            known.range::<Change, _>((from, String::new())..)
+            known.range::<ChangeId, _>((from, String::new())..)
         {
-            if change.0 > to || !tally.work(1, budget) {
+            if change.0 > to || !tally.charge_work(1, budget) {
                 break;
             }
-            // A change that only this watch reported could not have been found missing.
+            // Skip changes that only this watch reported: there is no other operation to compare it
+            // with.
             let other =
                 if first.id() == self.operation.id() { second.as_ref() } else { Some(first) };
             let Some(other) = other.filter(|_| self.covers_key(&change.1)) else { continue };
@@ -296,12 +318,12 @@ impl<'a> Watch<'a> {
                         "never got the {kind} of {} at revision {revision}",
                         crate::text::one_line(key)
                     );
-                    let action = describe(self.operation, &action);
+                    let action = describe_operation(self.operation, &action);
                     let ids = vec![other.id(), self.operation.id()];
                     (
                         format!(
                             "{action}, which {}",
-                            describe(*other, if is_put(other) { "made" } else { "got" })
+                            describe_operation(*other, if is_put(other) { "made" } else { "got" })
                         ),
                         ids,
                     )
@@ -311,7 +333,7 @@ impl<'a> Watch<'a> {
     }
 }
 
-fn field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
+fn map_field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     let Value::Map(pairs) = value else { return None };
     let found = pairs
         .iter()
@@ -319,87 +341,97 @@ fn field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     found.map(|(_, value)| value).filter(|value| !value.is_nil())
 }
 
-/// Returns a field of `value` that is not among the `known` names and whose value `matters`.
-fn unknown_field(value: &Value, known: &str, matters: impl Fn(&Value) -> bool) -> Option<String> {
+/// Returns the name of a field of the map `value` that is not in the space-separated list `known`.
+/// Fields for whose value `matters` returns false are ignored.
+fn find_unknown_field(
+    value: &Value,
+    known: &str,
+    matters: impl Fn(&Value) -> bool,
+) -> Option<String> {
     let Value::Map(pairs) = value else { return None };
     let mut names = pairs.iter().filter(|(_, value)| matters(value)).map(|(name, _)| name.name());
     names.find(|name| !known.split(' ').any(|known| known.eq_ignore_ascii_case(name)))
 }
 
-fn message(value: &Value) -> Option<Message> {
+fn parse_response(value: &Value) -> Option<WatchResponse> {
     let Value::Map(_) = value else { return None };
-    let events = field(value, "events").map_or(Some(&[][..]), Value::as_list)?;
+    let events = map_field(value, "events").map_or(Some(&[][..]), Value::as_list)?;
     let event = |event: &Value| match event.as_list() {
         Some([revision, key, value]) => Some(((revision.as_int()?, key.name()), value.clone())),
         _ => None,
     };
     let events: Option<Vec<_>> = events.iter().map(event).collect();
-    let revision = field(value, "revision").map_or(Some(0), Value::as_int)?;
-    Some(Message { events: events?, revision })
+    let revision = map_field(value, "revision").map_or(Some(0), Value::as_int)?;
+    Some(WatchResponse { events: events?, revision })
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::Collection;
-    use super::super::tests::{check_log, history, sentence};
+    use super::super::tests::{parse_history, violated_and_held, violation_message};
 
     /// Builds a history of sequential watches from (request, messages) pairs.
-    fn watches(watches: &[(&str, &str)]) -> String {
+    fn history_of_watches(watches: &[(&str, &str)]) -> String {
         let watch = |(request, received): &(&str, &str)| {
             format!("0 :invoke :watch {request}\n0 :ok :watch [{received}]\n")
         };
         watches.iter().map(watch).collect()
     }
 
-    fn violated(all: &[(&str, &str)]) -> Vec<&'static str> {
-        check_log("watch", &watches(all)).0
+    fn violated_properties(all: &[(&str, &str)]) -> Vec<&'static str> {
+        violated_and_held("watch", &history_of_watches(all)).0
     }
 
-    const ALL: (&str, &str) =
+    const COMPLETE_WATCH: (&str, &str) =
         ("{:revision 2}", "{:events [[2 :a 1] [3 :b 1]]} {:events [[4 :a 2]]} {:revision 6}");
 
     #[test]
     fn consistent_watches_have_no_violations() {
         let only_a = ("{:key :a}", "{:events [[2 :a 1]]} {:events [[4 :a 2]]}");
         let later = ("{:prefix \"b\" :revision 3}", "{:events [[3 :b 1]]}");
-        let (violated, held) = check_log("watch", &watches(&[ALL, only_a, later]));
+        let (violated, held) =
+            violated_and_held("watch", &history_of_watches(&[COMPLETE_WATCH, only_a, later]));
         assert_eq!(violated, [""; 0]);
         assert_eq!(held.len(), 6, "{held:?}");
     }
 
     #[test]
-    fn a_field_that_may_change_the_verdict_is_not_ignored() {
+    fn unknown_field_that_may_change_the_verdict_is_an_error() {
         for (watch, name) in [
-            (("{:rev 2}", ALL.1), "\"rev\""),
-            (("{:key :a :range_end :c}", ALL.1), "\"range_end\""),
-            ((ALL.0, "{:changes [[2 :a 1]] :revision 2}"), "\"changes\""),
+            (("{:rev 2}", COMPLETE_WATCH.1), "\"rev\""),
+            (("{:key :a :range_end :c}", COMPLETE_WATCH.1), "\"range_end\""),
+            ((COMPLETE_WATCH.0, "{:changes [[2 :a 1]] :revision 2}"), "\"changes\""),
         ] {
-            let error = Collection::Watch.check(&history(&watches(&[watch]))).unwrap_err();
+            let error =
+                Collection::Watch.check(&parse_history(&history_of_watches(&[watch]))).unwrap_err();
             assert!(error.to_string().contains(name), "{error}");
         }
         let harmless =
             ("{:revision 2 :watch_id 7}", "{:created true} {:events [[2 :a 1]] :time 5}");
-        assert_eq!(violated(&[ALL, harmless]), [""; 0]);
+        assert_eq!(violated_properties(&[COMPLETE_WATCH, harmless]), [""; 0]);
     }
 
     #[test]
     fn violation_of_each_etcd_guarantee_is_detected() {
-        let case = |received| violated(&[("{}", received)]);
+        let case = |received| violated_properties(&[("{}", received)]);
         assert_eq!(case("{:events [[3 :a 1] [2 :b 1]]}"), ["in-order"]);
         assert_eq!(case("{:events [[3 :a 1] [3 :a 1]]}"), ["no-duplicates"]);
         assert_eq!(case("{:events [[3 :a 1]]} {:events [[3 :b 1]]}"), ["revisions-whole"]);
         assert_eq!(case("{:revision 5} {:events [[5 :a 1]]}"), ["nothing-late"]);
         let gap = ("{}", "{:events [[2 :a 1] [4 :a 2]]}");
-        assert_eq!(violated(&[ALL, gap]), ["nothing-skipped"]);
+        assert_eq!(violated_properties(&[COMPLETE_WATCH, gap]), ["nothing-skipped"]);
         assert_eq!(
-            violated(&[ALL, ("{:revision 3}", "{:events [[4 :a 2]]}")]),
+            violated_properties(&[COMPLETE_WATCH, ("{:revision 3}", "{:events [[4 :a 2]]}")]),
             ["nothing-skipped"]
         );
         assert_eq!(
-            violated(&[ALL, ("{:revision 3 :key :a}", "{:revision 5}")]),
+            violated_properties(&[COMPLETE_WATCH, ("{:revision 3 :key :a}", "{:revision 5}")]),
             ["nothing-skipped"]
         );
-        assert_eq!(violated(&[ALL, ("{}", "{:events [[4 :a 3]]}")]), ["same-events"]);
+        assert_eq!(
+            violated_properties(&[COMPLETE_WATCH, ("{}", "{:events [[4 :a 3]]}")]),
+            ["same-events"]
+        );
     }
 
     #[test]
@@ -413,7 +445,7 @@ mod tests {
             let head = "{:process 0 :f :watch :type";
             let watch =
                 format!("{head} :invoke :value 2}}\n{head} :ok :value [{{:events {events}}}]}}\n");
-            check_log("watch", &format!("{puts}{watch}")).0
+            violated_and_held("watch", &format!("{puts}{watch}")).0
         };
         assert_eq!(case("[[2 :a 1] [3 :a 2]]"), [""; 0]);
         assert_eq!(case("[[3 :a 2]]"), ["nothing-skipped"]);
@@ -423,13 +455,19 @@ mod tests {
     }
 
     #[test]
-    fn gap_message_names_the_watch_that_got_the_change() {
-        let log = watches(&[ALL, ("{}", "{:events [[2 :a 1] [4 :a 2]]}")]);
+    fn skipped_change_message_cites_the_watch_that_received_it() {
+        let log = history_of_watches(&[COMPLETE_WATCH, ("{}", "{:events [[2 :a 1] [4 :a 2]]}")]);
         assert_eq!(
-            sentence("watch", "nothing-skipped", &log),
+            violation_message("watch", "nothing-skipped", &log),
             "process 0 never got the change of b at revision 3 (line 4), which process 0 got (line 2)"
         );
-        let log = watches(&[("{}", "{:events [[3 :b nil]]}"), ("{:revision 2}", "{:revision 4}")]);
-        assert!(sentence("watch", "nothing-skipped", &log).contains("never got the deletion of b"));
+        let log = history_of_watches(&[
+            ("{}", "{:events [[3 :b nil]]}"),
+            ("{:revision 2}", "{:revision 4}"),
+        ]);
+        assert!(
+            violation_message("watch", "nothing-skipped", &log)
+                .contains("never got the deletion of b")
+        );
     }
 }

@@ -1,32 +1,33 @@
-//! Groups the operations of a history by log, and splits each process's reads into contiguous runs.
+//! Groups the operations of a history by log, and splits the records that each consumer read into
+//! sequences whose offsets must be contiguous.
 
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::super::{CollectionError, invalid_operation, succeeded};
-use super::decode::{self, Step};
-use super::{POLLS, SENDS};
+use super::decode::{self, TransactionStep};
+use super::{POLL_FUNCTIONS, SEND_FUNCTIONS};
 use crate::history::{History, Operation, Outcome, Value};
 
 /// A send that was acknowledged or is indeterminate.
 #[derive(Clone, Debug)]
-pub(super) struct Sent<'h> {
+pub(super) struct SentMessage<'h> {
     pub(super) by: Operation<'h>,
     pub(super) offset: Option<i64>,
     pub(super) message: Value,
 }
 
-impl Sent<'_> {
+impl SentMessage<'_> {
     /// Describes the send, such as `sent 5 at offset 7`.
-    pub(super) fn described(&self) -> String {
+    pub(super) fn describe_send(&self) -> String {
         let at = self.offset.map_or(String::new(), |offset| format!(" at offset {offset}"));
         format!("sent {}{at}", self.message)
     }
 }
 
-/// A record that a successful operation returned.
+/// A log record that a successful poll or read returned.
 #[derive(Clone, Debug)]
-pub(super) struct Read<'h> {
+pub(super) struct ReadRecord<'h> {
     pub(super) by: Operation<'h>,
     pub(super) offset: i64,
     pub(super) message: Value,
@@ -37,60 +38,66 @@ pub(super) struct Read<'h> {
 
 /// Records that one process read in sequence, and that must be contiguous in the log.
 #[derive(Debug)]
-pub(super) struct Run<'h> {
-    pub(super) start: Start<'h>,
-    pub(super) read: Vec<Read<'h>>,
+pub(super) struct ReadSequence<'h> {
+    pub(super) start: StartPosition<'h>,
+    pub(super) read: Vec<ReadRecord<'h>>,
 }
 
-/// The start position of a run.
+/// The position in the log at which a consumer started a sequence of reads.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Start<'h> {
-    /// The history does not record the position.
-    Anywhere,
-    /// At the offset that an `assign` returned.
+pub(super) enum StartPosition<'h> {
+    /// The history does not record where the consumer started.
+    Unknown,
+    /// The consumer started at this offset, which this `assign` returned.
     At(i64, Operation<'h>),
-    /// At the beginning: the operation read the whole log.
-    Whole(Operation<'h>),
+    /// The consumer started at the beginning, because this operation read the whole log.
+    FullRead(Operation<'h>),
 }
 
 /// The operations on one log, such as a partition or a stream.
 #[derive(Debug, Default)]
 pub(super) struct Log<'h> {
     /// The sends in invocation order and, within a transaction, in step order.
-    pub(super) sent: Vec<Sent<'h>>,
+    pub(super) sent: Vec<SentMessage<'h>>,
     /// The first failed send of each message.
     pub(super) failed: FxHashMap<Value, Operation<'h>>,
-    pub(super) runs: Vec<Run<'h>>,
+    pub(super) sequences: Vec<ReadSequence<'h>>,
     pub(super) commits: Vec<(i64, Operation<'h>)>,
     /// Indeterminate polls that address only this log.
     pub(super) indeterminate_polls: Vec<Operation<'h>>,
 }
 
 impl<'h> Log<'h> {
-    /// Returns every record that was read, run by run.
-    pub(super) fn reads(&self) -> impl Iterator<Item = &Read<'h>> {
-        self.runs.iter().flat_map(|run| &run.read)
+    /// Returns every record that any consumer read from this log.
+    pub(super) fn reads(&self) -> impl Iterator<Item = &ReadRecord<'h>> {
+        self.sequences.iter().flat_map(|sequence| &sequence.read)
     }
 
-    /// Adds an empty run and returns a cursor at it.
-    fn begin(&mut self, start: Start<'h>) -> Cursor {
-        self.runs.push(Run { start, read: Vec::new() });
-        Cursor { run: self.runs.len() - 1, follows_assign: false }
+    /// Starts a new, empty sequence of reads at `start`, and returns a cursor for appending records
+    /// to it.
+    fn start_sequence(&mut self, start: StartPosition<'h>) -> SequenceCursor {
+        self.sequences.push(ReadSequence { start, read: Vec::new() });
+        SequenceCursor { sequence: self.sequences.len() - 1, follows_assign: false }
     }
 
-    fn extend(&mut self, cursor: &mut Cursor, by: Operation<'h>, records: Vec<(i64, &Value)>) {
+    fn append_records(
+        &mut self,
+        cursor: &mut SequenceCursor,
+        by: Operation<'h>,
+        records: Vec<(i64, &Value)>,
+    ) {
         for (offset, message) in records {
             let follows_assign = std::mem::take(&mut cursor.follows_assign);
-            let read = Read { by, offset, message: message.clone(), follows_assign };
-            self.runs[cursor.run].read.push(read);
+            let read = ReadRecord { by, offset, message: message.clone(), follows_assign };
+            self.sequences[cursor.sequence].read.push(read);
         }
     }
 }
 
-/// The run that a process's next poll of a log continues.
+/// Identifies the sequence of reads to which a consumer's next poll of a log appends its records.
 #[derive(Debug)]
-struct Cursor {
-    run: usize,
+struct SequenceCursor {
+    sequence: usize,
     follows_assign: bool,
 }
 
@@ -100,48 +107,52 @@ struct Consumer {
     /// Whether the consumer is in a consumer group, where a rebalance may change its position
     /// before any poll.
     is_subscribed: bool,
-    cursors: FxHashMap<Value, Cursor>,
+    cursors: FxHashMap<Value, SequenceCursor>,
 }
 
 /// All logs of a history.
 #[derive(Debug, Default)]
-pub(super) struct Logs<'h> {
+pub(super) struct LogsByName<'h> {
     pub(super) by_name: IndexMap<Value, Log<'h>, FxBuildHasher>,
     /// Indeterminate polls that may have read any log.
     pub(super) indeterminate_polls: Vec<Operation<'h>>,
     consumers: FxHashMap<u64, Consumer>,
 }
 
-impl<'h> Logs<'h> {
-    pub(super) fn of(history: &'h History) -> Result<Self, CollectionError> {
-        let mut logs = Logs::default();
-        history.operations().try_for_each(|operation| logs.add(operation))?;
+impl<'h> LogsByName<'h> {
+    pub(super) fn new(history: &'h History) -> Result<Self, CollectionError> {
+        let mut logs = LogsByName::default();
+        history.operations().try_for_each(|operation| logs.record_operation(operation))?;
         Ok(logs)
     }
 
-    fn log(&mut self, name: Value) -> &mut Log<'h> {
+    fn log_mut(&mut self, name: Value) -> &mut Log<'h> {
         self.by_name.entry(name).or_default()
     }
 
-    fn add(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+    fn record_operation(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
         let is_ok = succeeded(&operation);
         match operation.f() {
-            "assign" | "subscribe" if is_ok => self.assign(operation)?,
+            "assign" | "subscribe" if is_ok => self.record_assignment(operation)?,
             "commit" if is_ok => {
-                for (name, offset) in decode::offsets(operation)? {
-                    self.log(name).commits.push((offset, operation));
+                for (name, offset) in decode::returned_offsets(operation)? {
+                    self.log_mut(name).commits.push((offset, operation));
                 }
             }
             "crash" if is_ok => drop(self.consumers.remove(&operation.process())),
             "read" if is_ok => {
-                for (name, records) in decode::by_log(operation, &operation.output()) {
-                    let log = self.log(name);
-                    let mut cursor = log.begin(Start::Whole(operation));
-                    log.extend(&mut cursor, operation, decode::records(operation, records)?);
+                for (name, records) in decode::split_by_log(operation, &operation.output()) {
+                    let log = self.log_mut(name);
+                    let mut cursor = log.start_sequence(StartPosition::FullRead(operation));
+                    log.append_records(
+                        &mut cursor,
+                        operation,
+                        decode::polled_records(operation, records)?,
+                    );
                 }
             }
-            f if f == "txn" || SENDS.contains(&f) || POLLS.contains(&f) => {
-                self.add_send_or_poll(operation)?;
+            f if f == "txn" || SEND_FUNCTIONS.contains(&f) || POLL_FUNCTIONS.contains(&f) => {
+                self.record_send_or_poll(operation)?;
             }
             _ => {}
         }
@@ -149,74 +160,95 @@ impl<'h> Logs<'h> {
     }
 
     /// Adds a send, a poll or a transaction of them.
-    fn add_send_or_poll(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+    fn record_send_or_poll(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
         let input = operation.input();
         let output = if succeeded(&operation) { operation.output() } else { Value::Nil };
-        let invoked = decode::steps(&input);
-        if let Some(steps) = decode::steps(&output).as_ref().or(invoked.as_ref()) {
-            return self.transaction(operation, invoked.as_deref().unwrap_or_default(), steps);
+        let invoked = decode::transaction_steps(&input);
+        if let Some(steps) = decode::transaction_steps(&output).as_ref().or(invoked.as_ref()) {
+            return self.record_transaction(
+                operation,
+                invoked.as_deref().unwrap_or_default(),
+                steps,
+            );
         }
         let name = decode::log_name(operation, None);
         match operation.f() {
             "txn" => {
                 let is_empty = |value: &&Value| value.is_nil() || value.as_list() == Some(&[]);
                 if let Some(value) = [&input, &output].into_iter().find(|it| !is_empty(it)) {
-                    let what = "a txn needs a list of [send key message] and [poll]";
+                    let what = "a txn must be a list of [send key message] and [poll] steps";
                     return Err(invalid_operation(
                         operation,
                         format!("{what}, but the value is {value}"),
                     ));
                 }
             }
-            f if SENDS.contains(&f) => self.send(operation, name, &input, &output),
-            _ if operation.outcome() != Outcome::Info => self.poll(operation, &output)?,
+            f if SEND_FUNCTIONS.contains(&f) => self.record_send(operation, name, &input, &output),
+            _ if operation.outcome() != Outcome::Info => self.record_poll(operation, &output)?,
             _ if name.is_nil() => self.indeterminate_polls.push(operation),
-            _ => self.log(name).indeterminate_polls.push(operation),
+            _ => self.log_mut(name).indeterminate_polls.push(operation),
         }
         Ok(())
     }
 
-    /// Adds `steps`, which come from the completion if it was successful, and else from the invocation.
-    fn transaction(
+    /// Records the sends and polls of a transaction. `steps` come from the completion if the
+    /// transaction succeeded, and otherwise from the invocation.
+    fn record_transaction(
         &mut self,
         operation: Operation<'h>,
-        invoked: &[Step<'_>],
-        steps: &[Step<'_>],
+        invoked: &[TransactionStep<'_>],
+        steps: &[TransactionStep<'_>],
     ) -> Result<(), CollectionError> {
         for (index, step) in steps.iter().enumerate() {
             match (*step, operation.outcome()) {
-                (Step::Send(key, output), _) => {
+                (TransactionStep::Send(key, output), _) => {
                     let sent = match invoked.get(index) {
-                        Some(Step::Send(_, sent)) => sent,
+                        Some(TransactionStep::Send(_, sent)) => sent,
                         _ => &Value::Nil,
                     };
-                    self.send(operation, decode::log_name(operation, Some(key)), sent, output);
+                    self.record_send(
+                        operation,
+                        decode::log_name(operation, Some(key)),
+                        sent,
+                        output,
+                    );
                 }
-                (Step::Poll(Some(output)), Outcome::Ok) => self.poll(operation, output)?,
-                (Step::Poll(_), Outcome::Info) => self.indeterminate_polls.push(operation),
-                (Step::Poll(_), _) => {}
+                (TransactionStep::Poll(Some(output)), Outcome::Ok) => {
+                    self.record_poll(operation, output)?
+                }
+                (TransactionStep::Poll(_), Outcome::Info) => {
+                    self.indeterminate_polls.push(operation)
+                }
+                (TransactionStep::Poll(_), _) => {}
             }
         }
         Ok(())
     }
 
-    fn send(&mut self, by: Operation<'h>, name: Value, sent: &Value, output: &Value) {
-        let (offset, message) = decode::acknowledged(sent, output);
-        let log = self.log(name);
+    fn record_send(&mut self, by: Operation<'h>, name: Value, sent: &Value, output: &Value) {
+        let (offset, message) = decode::send_result(sent, output);
+        let log = self.log_mut(name);
         if by.outcome() == Outcome::Fail {
             log.failed.entry(message.clone()).or_insert(by);
         } else {
-            log.sent.push(Sent { by, offset, message: message.clone() });
+            log.sent.push(SentMessage { by, offset, message: message.clone() });
         }
     }
 
-    fn poll(&mut self, operation: Operation<'h>, output: &Value) -> Result<(), CollectionError> {
+    fn record_poll(
+        &mut self,
+        operation: Operation<'h>,
+        output: &Value,
+    ) -> Result<(), CollectionError> {
         let consumer = self.consumers.entry(operation.process()).or_default();
-        for (name, records) in decode::by_log(operation, output) {
-            let records = decode::records(operation, records)?;
+        for (name, records) in decode::split_by_log(operation, output) {
+            let records = decode::polled_records(operation, records)?;
             let log = self.by_name.entry(name.clone()).or_default();
-            let cursor = consumer.cursors.entry(name).or_insert_with(|| log.begin(Start::Anywhere));
-            log.extend(cursor, operation, records);
+            let cursor = consumer
+                .cursors
+                .entry(name)
+                .or_insert_with(|| log.start_sequence(StartPosition::Unknown));
+            log.append_records(cursor, operation, records);
         }
         if consumer.is_subscribed {
             consumer.cursors.clear();
@@ -224,8 +256,9 @@ impl<'h> Logs<'h> {
         Ok(())
     }
 
-    /// Applies a successful `assign` or `subscribe`. Only an `assign` keeps positions, in the logs that it names.
-    fn assign(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+    /// Updates a consumer's state after a successful `assign` or `subscribe`. An `assign` keeps the
+    /// consumer's positions in the logs that it names; all other positions are forgotten.
+    fn record_assignment(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
         let consumer = self.consumers.entry(operation.process()).or_default();
         consumer.is_subscribed = operation.f() == "subscribe";
         let mut previous = std::mem::take(&mut consumer.cursors);
@@ -238,12 +271,12 @@ impl<'h> Logs<'h> {
                 _ => Vec::new(),
             };
             for (name, cursor) in names.iter().filter_map(|name| previous.remove_entry(name)) {
-                consumer.cursors.insert(name, Cursor { follows_assign: true, ..cursor });
+                consumer.cursors.insert(name, SequenceCursor { follows_assign: true, ..cursor });
             }
         }
-        for (name, offset) in decode::offsets(operation)? {
+        for (name, offset) in decode::returned_offsets(operation)? {
             let log = self.by_name.entry(name.clone()).or_default();
-            consumer.cursors.insert(name, log.begin(Start::At(offset, operation)));
+            consumer.cursors.insert(name, log.start_sequence(StartPosition::At(offset, operation)));
         }
         Ok(())
     }

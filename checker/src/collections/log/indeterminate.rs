@@ -1,17 +1,17 @@
 //! Decides whether an indeterminate poll may have consumed a message.
 //!
-//! A history keeps no result for such a poll. Its client may have received records and committed their
-//! offsets, so the next consumer is right to start after them.
+//! A history has no result for such a poll. Its client may nevertheless have received records and
+//! committed their offsets, so the next consumer may legitimately start after those records.
 
 use crate::history::Operation;
 
 /// A set of indeterminate or unfinished polls.
 pub(super) struct IndeterminatePolls {
-    /// For each poll, in invocation order: its invocation rank, and the latest end of it and all
-    /// earlier polls.
+    /// For each poll, in invocation order: the position of its invocation in the history, and the
+    /// latest end time of this poll and all earlier ones.
     polls: Vec<(u32, u64)>,
-    /// Whether ends are timestamps. Otherwise they are event numbers, because an `info` completion
-    /// has no rank.
+    /// Whether the end times in `polls` are timestamps. Otherwise they are the event numbers of the
+    /// `info` completions.
     is_timed: bool,
 }
 
@@ -32,8 +32,8 @@ impl IndeterminatePolls {
         IndeterminatePolls { polls, is_timed }
     }
 
-    /// Returns whether some poll was invoked before rank `before` and had not ended when `send` was
-    /// invoked.
+    /// Returns whether some poll may have consumed the message of `send`: the poll was invoked
+    /// before history position `before`, and had not ended when `send` was invoked.
     pub(super) fn may_have_read(&self, send: Operation<'_>, before: u32) -> bool {
         let sent = match self.is_timed {
             true => send.call_time().unwrap_or(0),

@@ -2,29 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use super::{Change, Watch};
-use crate::collections::{Tally, describe};
+use super::{ChangeId, CompletedWatch};
+use crate::collections::{PropertyTally, describe_operation};
 use crate::history::{Operation, Outcome, Value};
 
 /// The puts of one value to one key.
 #[derive(Default)]
-struct Puts<'h> {
-    /// The puts whose revision is known, from their result or from an event.
+struct PutsOfValue<'h> {
+    /// The puts whose revision is known, either from the put's result or from a watch event matched
+    /// to it.
     by_revision: BTreeMap<i64, Operation<'h>>,
-    /// The indeterminate puts not yet matched to an event, in reverse invocation order.
+    /// The indeterminate puts that no watch event has been matched to yet, in reverse invocation
+    /// order.
     unused: Vec<Operation<'h>>,
-    /// A put that explains some event, and the revision of that event.
+    /// One put whose revision is known, with that revision. It is cited if a watch reports the
+    /// value at another revision.
     used: Option<(i64, Operation<'h>)>,
 }
 
-/// Checks that every change other than a deletion matches a distinct put that was invoked before
-/// the watch ended. `put_events` holds the changes of the acknowledged `puts`.
+/// Checks that every change that a watch received, other than a deletion, matches a distinct put
+/// that was invoked before the watch ended. `put_events` holds the changes made by the acknowledged
+/// `puts`.
 pub(super) fn check<'h>(
     puts: &[Operation<'h>],
-    put_events: &[((Change, Value), Operation<'h>)],
-    watches: &[Watch<'h>],
-) -> Tally {
-    let mut sources: BTreeMap<(String, Value), Puts<'h>> = BTreeMap::new();
+    put_events: &[((ChangeId, Value), Operation<'h>)],
+    watches: &[CompletedWatch<'h>],
+) -> PropertyTally {
+    let mut sources: BTreeMap<(String, Value), PutsOfValue<'h>> = BTreeMap::new();
     for (((revision, key), value), put) in put_events {
         let source = sources.entry((key.clone(), value.clone())).or_default();
         let first = source.by_revision.entry(*revision).or_insert(*put);
@@ -42,16 +46,17 @@ pub(super) fn check<'h>(
         }
     }
 
-    // The watch that ends first has the fewest puts to choose from, so it chooses first.
+    // Match the watches in completion order, because the watch that ends first has the fewest puts
+    // that could explain its events.
     let mut watches: Vec<_> = watches.iter().collect();
     crate::sort::by_key(&mut watches, |watch| watch.operation.ret());
-    let mut tally = Tally::new("no-events-from-nowhere", true);
+    let mut tally = PropertyTally::new("no-events-from-nowhere", true);
     for watch in watches {
         let reader = watch.operation;
         for ((revision, key), value) in watch.events().filter(|(_, value)| !value.is_nil()) {
             tally.tested += 1;
             let source = sources.entry((key.clone(), value.clone())).or_default();
-            if source.explains(*revision, reader) {
+            if source.match_event(*revision, reader) {
                 continue;
             }
             tally.record_violation(None, || {
@@ -60,19 +65,22 @@ pub(super) fn check<'h>(
                 match (late, source.used) {
                     (Some(put), _) => {
                         let (saw, client, place) =
-                            (describe(reader, &saw), put.client(), put.call_place());
+                            (describe_operation(reader, &saw), put.client(), put.call_place());
                         let sentence = format!("{saw} before {client} began to put it ({place})");
                         (sentence, vec![reader.id(), put.id()])
                     }
                     (None, Some((other, put))) => {
-                        let put_it = describe(put, "put it");
-                        let sentence =
-                            format!("{}, but {put_it} at revision {other}", describe(reader, &saw));
+                        let put_it = describe_operation(put, "put it");
+                        let sentence = format!(
+                            "{}, but {put_it} at revision {other}",
+                            describe_operation(reader, &saw)
+                        );
                         (sentence, vec![put.id(), reader.id()])
                     }
-                    (None, None) => {
-                        (describe(reader, &format!("{saw}, which no put wrote")), vec![reader.id()])
-                    }
+                    (None, None) => (
+                        describe_operation(reader, &format!("{saw}, which no put wrote")),
+                        vec![reader.id()],
+                    ),
                 }
             });
         }
@@ -80,10 +88,11 @@ pub(super) fn check<'h>(
     tally
 }
 
-impl<'h> Puts<'h> {
-    /// Returns whether a put explains the event at `revision` that `reader` received. If no put has
-    /// that revision yet, assigns the revision to an indeterminate put.
-    fn explains(&mut self, revision: i64, reader: Operation<'h>) -> bool {
+impl<'h> PutsOfValue<'h> {
+    /// Returns whether one of these puts can have caused the event at `revision` that the watch
+    /// `reader` received. If no put has that revision yet, assigns the revision to an indeterminate
+    /// put.
+    fn match_event(&mut self, revision: i64, reader: Operation<'h>) -> bool {
         if let Some(put) = self.by_revision.get(&revision) {
             return put.call() < reader.ret();
         }
