@@ -15,7 +15,7 @@ use crate::link_fault::LinkFault;
 use crate::node_fault::{NodeFault, Part};
 use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
-use crate::text::{Cursor, ParseError, text_form};
+use crate::syntax::{Cursor, ParseError, impl_from_str_and_serde};
 
 /// A fault that has been resolved to concrete links and nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,11 +34,11 @@ pub enum Action {
     Remove(BTreeSet<Node>),
     /// Removes these nodes from the cluster, then stops their processes permanently.
     Retire(BTreeSet<Node>),
-    /// Transfers leadership to a node. The set has at most one element.
+    /// Transfers leadership to the node in this set, which has at most one element.
     Transfer(BTreeSet<Node>),
     /// Injects a process, clock or disk fault on these nodes.
     Node(NodeFault, BTreeSet<Node>),
-    /// Heals all process, clock or disk faults on every node.
+    /// Heals one category of node fault (process, clock or disk) on every node.
     Cure(Part),
     /// Corrupts, saves or rolls back the data files of these nodes.
     File(FileFault, BTreeSet<Node>),
@@ -47,14 +47,14 @@ pub enum Action {
 /// A scheduled fault together with the action that it resolved to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resolved {
-    /// The fault as written in the schedule.
+    /// The fault as written in the schedule, before roles such as `leader` were resolved.
     pub asked: Fault,
     /// The resolved action.
     pub action: Action,
     /// The leader when the fault was resolved, if known.
     pub leader: Option<Node>,
-    /// The node chosen at random in place of the leader, if the fault targets the leader and none
-    /// was known.
+    /// The node chosen at random as the target, if the fault targets the leader but no leader was
+    /// known.
     pub stand_in: Option<Node>,
 }
 
@@ -115,15 +115,15 @@ impl Action {
                 Action::Link(link_fault, concrete_links(&partition)?)
             }
             Fault::Heal => Action::Heal,
-            Fault::Shutdown(shutdown, set) => Action::Shutdown(shutdown, concrete(&set)?),
-            Fault::Restart(set) => Action::Restart(concrete(&set?)?),
+            Fault::Shutdown(shutdown, set) => Action::Shutdown(shutdown, concrete_nodes(&set)?),
+            Fault::Restart(set) => Action::Restart(concrete_nodes(&set?)?),
             Fault::Add(set) => Action::Add(set?),
-            Fault::Remove(set) => Action::Remove(concrete(&set)?),
-            Fault::Retire(set) => Action::Retire(concrete(&set)?),
-            Fault::Transfer(set) => Action::Transfer(concrete(&set)?),
-            Fault::Node(node_fault, set) => Action::Node(node_fault, concrete(&set)?),
+            Fault::Remove(set) => Action::Remove(concrete_nodes(&set)?),
+            Fault::Retire(set) => Action::Retire(concrete_nodes(&set)?),
+            Fault::Transfer(set) => Action::Transfer(concrete_nodes(&set)?),
+            Fault::Node(node_fault, set) => Action::Node(node_fault, concrete_nodes(&set)?),
             Fault::Cure(part) => Action::Cure(part),
-            Fault::File(file_fault, set) => Action::File(file_fault, concrete(&set)?),
+            Fault::File(file_fault, set) => Action::File(file_fault, concrete_nodes(&set)?),
         })
     }
 }
@@ -132,13 +132,13 @@ fn concrete_links(partition: &Partition) -> Option<Grudge> {
     let Partition::Splits(splits) = partition else { return None };
     let mut grudge = Grudge::default();
     for Split { from, to, ways } in splits {
-        grudge.extend(&Grudge::between(&concrete(from)?, &concrete(to)?, *ways));
+        grudge.extend(&Grudge::between(&concrete_nodes(from)?, &concrete_nodes(to)?, *ways));
     }
     Some(grudge)
 }
 
 /// Returns the nodes of `set`, or `None` if it contains a role such as `leader`.
-pub(crate) fn concrete(set: &NodeSet) -> Option<BTreeSet<Node>> {
+pub(crate) fn concrete_nodes(set: &NodeSet) -> Option<BTreeSet<Node>> {
     set.0
         .iter()
         .map(|pick| match pick {
@@ -154,7 +154,7 @@ impl fmt::Display for Action {
     }
 }
 
-text_form!(Action);
+impl_from_str_and_serde!(Action);
 
 impl Resolved {
     /// Describes the action, for example `no messages between n3 (leader) and n1, n2, n4, n5`.
@@ -163,20 +163,20 @@ impl Resolved {
             Action::Link(link_fault, grudge) => self.describe_links(*link_fault, grudge),
             Action::Heal => "all links open again".to_owned(),
             Action::Shutdown(shutdown, nodes) => {
-                format!("{} {}", self.names(nodes), shutdown.past_tense())
+                format!("{} {}", self.format_nodes(nodes), shutdown.past_tense())
             }
-            Action::Restart(nodes) => format!("{} restarted", self.names(nodes)),
-            Action::Add(nodes) => format!("{} to be added", self.names(nodes)),
+            Action::Restart(nodes) => format!("{} restarted", self.format_nodes(nodes)),
+            Action::Add(nodes) => format!("{} to be added", self.format_nodes(nodes)),
             Action::Remove(nodes) => {
-                format!("{} to be removed and left running", self.names(nodes))
+                format!("{} to be removed and left running", self.format_nodes(nodes))
             }
             Action::Retire(nodes) => {
-                format!("{} to be removed and shut down", self.names(nodes))
+                format!("{} to be removed and shut down", self.format_nodes(nodes))
             }
-            Action::Transfer(nodes) => format!("{} to lead", self.names(nodes)),
-            Action::Node(node_fault, nodes) => node_fault.sentence(&self.names(nodes)),
+            Action::Transfer(nodes) => format!("{} to lead", self.format_nodes(nodes)),
+            Action::Node(node_fault, nodes) => node_fault.sentence(&self.format_nodes(nodes)),
             Action::Cure(part) => part.healed_sentence().to_owned(),
-            Action::File(file_fault, nodes) => file_fault.sentence(&self.names(nodes)),
+            Action::File(file_fault, nodes) => file_fault.sentence(&self.format_nodes(nodes)),
         };
         if let Some(node) = self.stand_in {
             sentence += &format!("; no leader, {node} chosen at random");
@@ -192,7 +192,7 @@ impl Resolved {
         let parts: Vec<String> = blocks
             .iter()
             .map(|block| {
-                let (from, to) = (self.names(&block.from), self.names(&block.to));
+                let (from, to) = (self.format_nodes(&block.from), self.format_nodes(&block.to));
                 match block.ways {
                     Direction::Both => format!("between {from} and {to}"),
                     Direction::One => format!("from {from} to {to}"),
@@ -202,7 +202,7 @@ impl Resolved {
         format!("{} {}", link_fault.sentence(), parts.join("; "))
     }
 
-    fn names(&self, nodes: &BTreeSet<Node>) -> String {
+    fn format_nodes(&self, nodes: &BTreeSet<Node>) -> String {
         if nodes.is_empty() {
             return "nobody".to_owned();
         }

@@ -1,4 +1,5 @@
-//! Spawns and waits for child processes, optionally confined or supervised.
+//! Spawns and waits for child processes, optionally with restricted file access or under a ptrace
+//! supervisor.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -14,16 +15,17 @@ use crate::process::Launch;
 #[cfg(target_os = "linux")]
 use crate::supervisor::Supervisor;
 
-/// The confinement and supervisor, if any, under which a node's processes start.
+/// The isolation (network namespace and read-only file system) and the ptrace supervisor with which
+/// a node's processes start. Both are optional.
 #[derive(Debug, Default)]
-pub(crate) struct Environment {
+pub(crate) struct SpawnEnvironment {
     #[cfg(target_os = "linux")]
     pub(crate) host: Option<ConfinedHost>,
     #[cfg(target_os = "linux")]
     pub(crate) supervisor: Option<Supervisor>,
 }
 
-impl Environment {
+impl SpawnEnvironment {
     pub(crate) fn command(&self, launch: &Launch) -> Command {
         #[cfg(target_os = "linux")]
         if self.supervisor.is_some() {
@@ -34,11 +36,11 @@ impl Environment {
         command
     }
 
-    /// Starts a [command](Self::command), and returns the child with its standard input.
+    /// Spawns a command built by [`Self::command`], and returns the child with its standard input.
     pub(crate) fn spawn(&self, mut command: Command) -> io::Result<(Child, Option<ChildStdin>)> {
         #[cfg(target_os = "linux")]
         if let Some(supervisor) = &self.supervisor {
-            let mut child = self.on_host(|| command.spawn())?;
+            let mut child = self.spawn_in_namespaces(|| command.spawn())?;
             let mut input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
             return match supervisor.attach(child.id(), &mut input) {
                 Ok(exit) => {
@@ -48,15 +50,18 @@ impl Environment {
             };
         }
         let mut command = tokio::process::Command::from(command);
-        let mut child = self.on_host(|| command.kill_on_drop(true).spawn())?;
+        let mut child = self.spawn_in_namespaces(|| command.kill_on_drop(true).spawn())?;
         // Take the standard input now, because `wait` would close it.
         let input = child.stdin.take();
         Ok((Child::Plain(child), input))
     }
 
-    /// Calls `spawn` on a short-lived thread that has entered the host, whose namespaces the child
-    /// inherits.
-    fn on_host<T: Send>(&self, spawn: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    /// Calls `spawn` on a short-lived thread that has entered the node's network and mount
+    /// namespaces, so that the child inherits them.
+    fn spawn_in_namespaces<T: Send>(
+        &self,
+        spawn: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
         #[cfg(target_os = "linux")]
         if let Some(host) = &self.host {
             let runtime = tokio::runtime::Handle::current();
@@ -81,7 +86,7 @@ pub(crate) enum Child {
 }
 
 impl Child {
-    /// Returns the id of the process until it has been reaped.
+    /// Returns the process id, or `None` once the process has been reaped.
     pub(crate) fn id(&self) -> Option<u32> {
         match self {
             Child::Plain(child) => child.id(),

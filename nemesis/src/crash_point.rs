@@ -1,13 +1,15 @@
-//! Crash points: named locations in a program at which a thread can be held.
+//! Crash points: places in a program's execution (a disk call, a function entry or a log line) at
+//! which a thread is suspended so that a fault can be injected.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::nodes::Node;
-use crate::text::{Cursor, ParseError, from_quotes, in_quotes};
+use crate::syntax::{Cursor, ParseError, quote_token, unquote_token};
 
-/// A location in a program at which a thread can be held. In file patterns, `*` matches any text.
+/// A place in a program's execution at which a thread can be suspended so that a fault can be
+/// injected. In file patterns, `*` matches any text.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -18,7 +20,7 @@ pub enum CrashPoint {
         call: String,
         /// A pattern for the file's path, relative to the node's data directory.
         files: String,
-        /// A function that must be on the stack.
+        /// If set, the call matches only while this function is on the stack.
         within: Option<String>,
     },
     /// The start of a function: `enters backend.defrag`.
@@ -43,44 +45,48 @@ impl CrashPoint {
         "write",
     ];
 
-    /// The first write to a file that the node has just created or truncated. A crash there leaves
-    /// an empty file.
+    /// Name of the pseudo-call that matches the first write to a file that the node has just
+    /// created or truncated. A crash before that write leaves an empty file.
     pub const FIRST_WRITE: &'static str = "first-write";
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let name = |cursor: &mut Cursor<'_>, what: &str| {
-            let expected = format!("{what}, made of letters, digits and `{PUNCTUATION}`");
-            cursor.word(&expected, |word| is_word(word).then(|| word.to_owned()))
+            let expected = format!("{what}, made of letters, digits and `{NAME_PUNCTUATION}`");
+            cursor.parse_token(&expected, |word| is_valid_name(word).then(|| word.to_owned()))
         };
-        if cursor.take("enters") {
+        if cursor.consume_if("enters") {
             return name(cursor, "a function name").map(CrashPoint::Function);
         }
-        if cursor.take("logs") {
+        if cursor.consume_if("logs") {
             let expected = r#"text in double quotes, with `\"` for `"` and `\\` for `\`"#;
-            let text = cursor.word(expected, |word| from_quotes(word).filter(|it| !it.is_empty()));
+            let text = cursor
+                .parse_token(expected, |word| unquote_token(word).filter(|it| !it.is_empty()));
             return text.map(CrashPoint::Log);
         }
-        cursor.word("`calls`, `enters` or `logs`", |word| (word == "calls").then_some(()))?;
+        cursor
+            .parse_token("`calls`, `enters` or `logs`", |word| (word == "calls").then_some(()))?;
         let call = cursor.peek();
         let calls = [&Self::CALLS[..], &[Self::FIRST_WRITE]].concat();
         if !calls.contains(&call) {
-            return Err(cursor.unknown("disk call", &calls));
+            return Err(cursor.unknown_name_error("disk call", &calls));
         }
         cursor.advance();
-        cursor
-            .word("`on` and a file pattern, as in `on *`", |word| (word == "on").then_some(()))?;
+        cursor.parse_token("`on` and a file pattern, as in `on *`", |word| {
+            (word == "on").then_some(())
+        })?;
         let files = name(cursor, "a file pattern")?;
-        let within = cursor.take("in").then(|| name(cursor, "a function name")).transpose()?;
+        let within =
+            cursor.consume_if("in").then(|| name(cursor, "a function name")).transpose()?;
         Ok(CrashPoint::Call { call: call.to_owned(), files, within })
     }
 }
 
 /// Characters allowed in names and patterns, in addition to letters and digits.
-const PUNCTUATION: &str = "_.*/$@:+-";
+const NAME_PUNCTUATION: &str = "_.*/$@:+-";
 
 /// Returns `true` if `text` is a valid file pattern, function name or action name.
-pub(crate) fn is_word(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || PUNCTUATION.contains(c))
+pub(crate) fn is_valid_name(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || NAME_PUNCTUATION.contains(c))
 }
 
 impl std::str::FromStr for CrashPoint {
@@ -89,7 +95,7 @@ impl std::str::FromStr for CrashPoint {
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let mut cursor = Cursor::new(text);
         let point = Self::parse(&mut cursor)?;
-        cursor.end("end of input").map(|()| point)
+        cursor.expect_end("end of input").map(|()| point)
     }
 }
 
@@ -101,7 +107,7 @@ impl fmt::Display for CrashPoint {
                 within.iter().try_for_each(|function| write!(f, " in {function}"))
             }
             CrashPoint::Function(function) => write!(f, "enters {function}"),
-            CrashPoint::Log(text) => write!(f, "logs {}", in_quotes(text)),
+            CrashPoint::Log(text) => write!(f, "logs {}", quote_token(text)),
         }
     }
 }
@@ -118,7 +124,7 @@ pub enum CallError {
 
 impl CallError {
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        cursor.word("`EIO` or `ENOSPC`", |word| {
+        cursor.parse_token("`EIO` or `ENOSPC`", |word| {
             [CallError::Io, CallError::NoSpace].into_iter().find(|it| it.to_string() == word)
         })
     }
@@ -133,10 +139,10 @@ impl fmt::Display for CallError {
     }
 }
 
-/// A thread that is held at a crash point. Dropping this releases it.
+/// A thread that is suspended at a crash point. Dropping this resumes the thread.
 #[non_exhaustive]
 pub struct Hit {
-    /// The node that reached the point.
+    /// The node that reached the crash point.
     pub node: Node,
     /// The functions on the thread's stack, innermost first, as far as they are known.
     pub stack: Vec<String>,
@@ -171,7 +177,8 @@ impl fmt::Debug for Hit {
     }
 }
 
-/// A crash point that supervised nodes reached, and how often in each phase of a run.
+/// A crash point that was observed in traced nodes, and how often it was reached in each phase of a
+/// run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SeenPoint {

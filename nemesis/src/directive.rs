@@ -14,19 +14,19 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::crash_point::{CallError, CrashPoint, is_word};
+use crate::crash_point::{CallError, CrashPoint, is_valid_name};
 use crate::fault::Fault;
 use crate::nodes::{Node, NodeSet, Pick};
-use crate::text::{Cursor, ParseError, display_short_time, display_time};
+use crate::syntax::{Cursor, ParseError, display_short_time, display_time};
 
-/// The part of a step that works only on real processes. Returned by
-/// [`Schedule::directive`](crate::Schedule::directive).
+/// An extension of a schedule step that needs real processes: a crash point, an administrative
+/// action or a custom fault. Returned by [`Schedule::directive`](crate::Schedule::directive).
 ///
 /// If the step injects no [`Fault`], its `fault` is the no-op `restart nobody`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Directive {
-    /// Waits for a crash point.
+    /// Delays the step until a node reaches a crash point.
     When(When),
     /// Performs an administrative action: `admin compact on leader`.
     Admin {
@@ -35,7 +35,8 @@ pub enum Directive {
         /// The nodes that perform the action.
         nodes: NodeSet,
     },
-    /// Injects a fault that the store defines: `inject slow-disk on leader for 2s`.
+    /// Injects a custom fault that is defined in the `store.toml` file: `inject slow-disk on leader
+    /// for 2s`.
     #[non_exhaustive]
     Inject {
         /// The name of the fault.
@@ -47,37 +48,37 @@ pub enum Directive {
     },
 }
 
-/// The crash point that a step waits for, and the response when it is reached.
+/// The crash point that triggers a step, and the action to take when a node reaches it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct When {
-    /// The nodes on which the point is armed. The first to reach it triggers the step.
+    /// The nodes that are watched for the crash point. The first to reach it triggers the step.
     pub nodes: NodeSet,
     /// The crash point.
     pub point: CrashPoint,
-    /// Time for which the point stays armed, from the step's time. `None` means until the workload
-    /// ends.
+    /// How long the nodes are watched for the crash point, counted from the step's scheduled time.
+    /// `None` means until the workload ends.
     pub window: Option<Duration>,
-    /// Time for which the thread is held before `then`.
+    /// How long the thread stays suspended at the crash point before the action `then` is taken.
     pub hold: Duration,
-    /// The action to take after the hold.
+    /// The action to take once the thread has been suspended for `hold`.
     pub then: Then,
     /// Time from injecting the fault to healing it.
     pub lasts: Option<Duration>,
-    /// Whether this is an `at start` step, which is armed during the cluster's first start and
-    /// restarts the node immediately.
+    /// Whether this is an `at start` step. Such a step watches for the crash point while the
+    /// cluster first starts, and restarts the crashed node immediately.
     pub is_first_start: bool,
 }
 
-/// The action to take after a thread has been held at a crash point.
+/// The action to take after a thread has been suspended at a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Then {
-    /// The step's fault is injected, and then the thread is released.
+    /// The step's fault is injected, and then the thread resumes.
     Fault,
     /// The disk call returns this error.
     Fail(CallError),
-    /// The thread is released.
+    /// The thread resumes, and no fault is injected.
     Continue,
 }
 
@@ -95,21 +96,23 @@ impl Directive {
     /// directive. The caller parses the `for` clause of a crash point.
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Option<(Self, Fault)>, ParseError> {
         let named = |cursor: &mut Cursor<'_>, expected: &str| {
-            let name = cursor.word(expected, |word| is_word(word).then(|| word.to_owned()))?;
-            cursor
-                .word("`on` and nodes, as in `on leader`", |word| (word == "on").then_some(()))?;
+            let name = cursor
+                .parse_token(expected, |word| is_valid_name(word).then(|| word.to_owned()))?;
+            cursor.parse_token("`on` and nodes, as in `on leader`", |word| {
+                (word == "on").then_some(())
+            })?;
             Ok::<_, ParseError>((name, NodeSet::parse(cursor)?))
         };
-        if cursor.take("admin") {
+        if cursor.consume_if("admin") {
             let (action, nodes) = named(cursor, "the name of an action, such as `compact`")?;
             return Ok(Some((Directive::Admin { action, nodes }, no_fault())));
         }
-        if cursor.take("inject") {
+        if cursor.consume_if("inject") {
             let (fault, nodes) = named(cursor, "the name of a fault that the store file defines")?;
-            let lasts = cursor.take("for").then(|| cursor.time()).transpose()?;
+            let lasts = cursor.consume_if("for").then(|| cursor.parse_time()).transpose()?;
             return Ok(Some((Directive::Inject { fault, nodes, lasts }, no_fault())));
         }
-        if !When::begins(cursor) {
+        if !When::is_at_crash_point(cursor) {
             return Ok(None);
         }
         cursor.advance();
@@ -118,10 +121,15 @@ impl Directive {
                 .error("`leader changes`, or nodes and a crash point, as in `n1 calls fsync on *`")
         })?;
         let point = CrashPoint::parse(cursor)?;
-        // `hold` is also a link fault. A duration starts like a number, and a node set never does.
+        // `hold` is ambiguous: `hold 30ms` suspends the thread, and `hold n1 | n2` is a link fault.
+        // Only a duration starts like a number.
         let has_time = cursor.peek_at(1).starts_with(|c: char| matches!(c, '0'..='9' | '.' | '+'));
-        let hold = if has_time && cursor.take("hold") { cursor.time()? } else { Duration::ZERO };
-        cursor.take("then");
+        let hold = if has_time && cursor.consume_if("hold") {
+            cursor.parse_time()?
+        } else {
+            Duration::ZERO
+        };
+        cursor.consume_if("then");
         let (then, fault) = match cursor.peek() {
             "" | "\n" | ";" => {
                 return Err(cursor.error("a fault, `fail EIO`, `fail ENOSPC` or `continue`"));
@@ -145,7 +153,7 @@ impl Directive {
         Ok(Some((Directive::When(when), fault)))
     }
 
-    /// Formats a step that has this directive, the time `at` and `fault`.
+    /// Formats the schedule step that consists of the time `at`, this directive and `fault`.
     pub(crate) fn write(
         &self,
         at: Duration,
@@ -183,12 +191,12 @@ impl Directive {
 impl When {
     /// Returns `true` if the cursor is at the `when` of a crash point rather than at `when leader
     /// changes`.
-    pub(crate) fn begins(cursor: &Cursor<'_>) -> bool {
+    pub(crate) fn is_at_crash_point(cursor: &Cursor<'_>) -> bool {
         cursor.peek() == "when" && cursor.peek_at(2) != "changes"
     }
 
-    /// Returns a copy of `fault` in which each armed role, such as `leader`, is replaced by `node`,
-    /// the node that reached the crash point.
+    /// Returns a copy of `fault` that targets `node`, the node that reached the crash point. Each
+    /// role that also appears in [`When::nodes`], such as `leader`, is replaced by `node`.
     pub fn aim(&self, fault: &Fault, node: Node) -> Fault {
         let mut fault = fault.clone();
         for pick in fault.sets_mut().into_iter().flat_map(|set| &mut set.0) {
@@ -295,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_keep_directives() {
+    fn editing_a_schedule_keeps_its_directives() {
         let parsed =
             schedule("list crash-points; at 0s heal; at 1s until 2s when n1 enters f continue");
         let delay =
@@ -305,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn plans_account_for_crash_point_faults() {
+    fn plan_requirements_include_crash_point_faults() {
         let needs = |text| {
             let plan = FaultPlan::Given(schedule(text));
             (plan.needs_supervisor(), plan.needs_disks(), plan.kinds().to_string())

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-/// The accepted forms, for error messages.
-pub(crate) const FORMS: &str = "write 30s, 500ms, 2m or 1h; a plain number is seconds";
+/// Examples of valid durations, for error messages.
+pub(crate) const DURATION_SYNTAX_HINT: &str =
+    "write 30s, 500ms, 2m or 1h; a plain number is seconds";
 
 /// Nanoseconds per second.
-const SECOND: u64 = 1_000_000_000;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// An error from [`parse_duration`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DurationError {
     /// The text is not a non-negative number with an optional unit.
-    #[error("invalid duration ({FORMS})")]
+    #[error("invalid duration ({DURATION_SYNTAX_HINT})")]
     Invalid,
     /// The value does not fit in a [`Duration`].
     #[error("the duration is too long")]
@@ -35,36 +36,37 @@ pub enum DurationError {
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let text = text.trim();
     let (number, unit) = text.split_at(text.trim_end_matches(char::is_alphabetic).len());
-    let unit = if unit.is_empty() { Some(SECOND) } else { unit_nanoseconds(unit) };
+    let unit = if unit.is_empty() { Some(NANOS_PER_SECOND) } else { unit_nanoseconds(unit) };
     let number = number.trim_end();
     let value = number.parse::<f64>().ok().filter(|it| it.is_finite() && it.is_sign_positive());
     let (value, unit) = value.zip(unit).ok_or(DurationError::Invalid)?;
-    let approximate = || Duration::try_from_secs_f64(value * (unit as f64 / SECOND as f64)).ok();
-    exact(number, unit).or_else(approximate).ok_or(DurationError::TooLong)
+    let approximate =
+        || Duration::try_from_secs_f64(value * (unit as f64 / NANOS_PER_SECOND as f64)).ok();
+    parse_exact(number, unit).or_else(approximate).ok_or(DurationError::TooLong)
 }
 
 /// Returns the length of `unit` in nanoseconds, or `None` if it is not a unit.
 pub(crate) fn unit_nanoseconds(unit: &str) -> Option<u64> {
     match unit {
-        "us" => Some(SECOND / 1_000_000),
-        "ms" => Some(SECOND / 1000),
-        "s" => Some(SECOND),
-        "m" | "min" => Some(60 * SECOND),
-        "h" => Some(3600 * SECOND),
+        "us" => Some(NANOS_PER_SECOND / 1_000_000),
+        "ms" => Some(NANOS_PER_SECOND / 1000),
+        "s" => Some(NANOS_PER_SECOND),
+        "m" | "min" => Some(60 * NANOS_PER_SECOND),
+        "h" => Some(3600 * NANOS_PER_SECOND),
         _ => None,
     }
 }
 
 /// Multiplies a decimal number by `unit` nanoseconds in integer arithmetic, so that every printed
 /// duration is read back exactly. Returns `None` if the number has an exponent or too many digits.
-fn exact(number: &str, unit: u64) -> Option<Duration> {
+fn parse_exact(number: &str, unit: u64) -> Option<Duration> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let fraction = fraction.trim_end_matches('0');
     let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
     let scaled = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit.into())?;
     let nanoseconds = scaled.checked_add(scale / 2)? / scale;
-    let seconds = u64::try_from(nanoseconds / u128::from(SECOND)).ok()?;
-    Some(Duration::new(seconds, (nanoseconds % u128::from(SECOND)) as u32))
+    let seconds = u64::try_from(nanoseconds / u128::from(NANOS_PER_SECOND)).ok()?;
+    Some(Duration::new(seconds, (nanoseconds % u128::from(NANOS_PER_SECOND)) as u32))
 }
 
 #[cfg(test)]
@@ -72,30 +74,30 @@ mod tests {
     use super::*;
     use crate::{Directive, Schedule, TextDuration};
 
-    /// Every accepted form, with its value in nanoseconds.
-    const VALID: [(&str, u64); 17] = [
-        ("30", 30 * SECOND),
+    /// An example of every accepted duration syntax, with its value in nanoseconds.
+    const VALID_DURATIONS: [(&str, u64); 17] = [
+        ("30", 30 * NANOS_PER_SECOND),
         ("0", 0),
         ("3.2", 3_200_000_000),
         ("3.2s", 3_200_000_000),
         ("3.2 s", 3_200_000_000),
         (".5s", 500_000_000),
         (".0s", 0),
-        ("3.s", 3 * SECOND),
+        ("3.s", 3 * NANOS_PER_SECOND),
         ("150us", 150_000),
         ("350ms", 350_000_000),
-        ("1.5m", 90 * SECOND),
-        ("2min", 120 * SECOND),
-        ("2h", 7200 * SECOND),
+        ("1.5m", 90 * NANOS_PER_SECOND),
+        ("2min", 120 * NANOS_PER_SECOND),
+        ("2h", 7200 * NANOS_PER_SECOND),
         ("0.000000001s", 1),
-        ("1.0000000006s", SECOND + 1),
-        ("1e3ms", SECOND),
-        ("+2s", 2 * SECOND),
+        ("1.0000000006s", NANOS_PER_SECOND + 1),
+        ("1e3ms", NANOS_PER_SECOND),
+        ("+2s", 2 * NANOS_PER_SECOND),
     ];
 
     #[test]
-    fn every_entry_point_accepts_every_form() {
-        for (text, nanoseconds) in VALID {
+    fn flags_and_schedules_accept_the_same_duration_syntax() {
+        for (text, nanoseconds) in VALID_DURATIONS {
             let time = Duration::from_nanos(nanoseconds);
             assert_eq!(parse_duration(text), Ok(time), "{text}");
             assert_eq!(text.parse(), Ok(TextDuration(time)), "{text}");
@@ -112,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn every_entry_point_rejects_invalid_forms() {
+    fn flags_and_schedules_reject_invalid_durations() {
         let too_long = "99999999999999999999h";
         assert_eq!(parse_duration(too_long), Err(DurationError::TooLong));
         for text in ["", "s", ".", "-1s", "-0", "3d", "1 day", "1..2s", "3,2s", "NaN", "inf s"] {

@@ -58,7 +58,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::child::Environment;
+    use crate::child::SpawnEnvironment;
     use crate::{Launch, Node, Supervisor};
 
     #[tokio::test]
@@ -67,7 +67,7 @@ mod tests {
         let (data, log) = (directory.path().join("data"), directory.path().join("log"));
         let launch = Launch { program: "cat".into(), args: Vec::new(), data, log: log.clone() };
         let supervisor = Some(Supervisor::new(Node(1), &launch).unwrap());
-        let environment = Environment { host: None, supervisor };
+        let environment = SpawnEnvironment { host: None, supervisor };
         let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
         let echoes = async |line: &str, polls: u32| {
             for _ in 0..polls {

@@ -12,17 +12,17 @@ use std::fmt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::action::{Action, Resolved, concrete};
+use crate::action::{Action, Resolved, concrete_nodes};
 use crate::file_fault::FileFault;
 use crate::grudge::{Direction, Grudge};
 use crate::link_fault::LinkFault;
 use crate::node_fault::{NodeFault, Part};
-use crate::nodes::{Cluster, Node, NodeSet, Resolver};
+use crate::nodes::{Cluster, Node, NodeSet, NodeSetResolver};
 use crate::shutdown::Shutdown;
-use crate::text::{Cursor, ParseError, text_form};
+use crate::syntax::{Cursor, ParseError, impl_from_str_and_serde};
 use crate::verbs;
 
-/// Two symbolic node sets that select the links between them.
+/// Selects the links between two sets of nodes. The sets may contain roles such as `leader`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Split {
     /// The senders.
@@ -36,7 +36,8 @@ pub struct Split {
 /// The links that a fault targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Partition {
-    /// The union of these splits: `leader | rest`, `n1 -> n2 and n3 | n4, n5`.
+    /// All links that any of these splits selects, as in `leader | rest` or `n1 -> n2 and n3 | n4,
+    /// n5`.
     Splits(Vec<Split>),
     /// Every node can reach a different majority (see [`Grudge::ring`]).
     Ring,
@@ -66,7 +67,7 @@ pub enum Fault {
     Transfer(NodeSet),
     /// Injects a process, clock or disk fault on running nodes.
     Node(NodeFault, NodeSet),
-    /// Heals all process, clock or disk faults on every node.
+    /// Heals one category of node fault (process, clock or disk) on every node.
     Cure(Part),
     /// Corrupts, saves or rolls back the data files of these nodes, if they are down.
     File(FileFault, NodeSet),
@@ -97,7 +98,7 @@ impl Partition {
         Partition::Splits(vec![Split { from, to, ways }])
     }
 
-    fn sets(&self) -> Vec<&NodeSet> {
+    fn node_sets(&self) -> Vec<&NodeSet> {
         match self {
             Partition::Splits(splits) => {
                 splits.iter().flat_map(|split| [&split.from, &split.to]).collect()
@@ -106,7 +107,7 @@ impl Partition {
         }
     }
 
-    fn resolve(&self, resolver: &mut Resolver<'_>) -> Grudge {
+    fn resolve(&self, resolver: &mut NodeSetResolver<'_>) -> Grudge {
         match self {
             Partition::Splits(splits) => {
                 let mut grudge = Grudge::default();
@@ -116,27 +117,27 @@ impl Partition {
                 }
                 grudge
             }
-            Partition::Ring => Grudge::ring(&shuffled(resolver)),
-            Partition::Bridge => Grudge::bridge(&shuffled(resolver)),
+            Partition::Ring => Grudge::ring(&shuffled_nodes(resolver)),
+            Partition::Bridge => Grudge::bridge(&shuffled_nodes(resolver)),
         }
     }
 
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        if cursor.take("ring") {
+        if cursor.consume_if("ring") {
             return Ok(Partition::Ring);
         }
-        if cursor.take("bridge") {
+        if cursor.consume_if("bridge") {
             return Ok(Partition::Bridge);
         }
         let mut splits = vec![Split::parse(cursor)?];
-        while cursor.take("and") {
+        while cursor.consume_if("and") {
             splits.push(Split::parse(cursor)?);
         }
         Ok(Partition::Splits(splits))
     }
 }
 
-fn shuffled(resolver: &mut Resolver<'_>) -> Vec<Node> {
+fn shuffled_nodes(resolver: &mut NodeSetResolver<'_>) -> Vec<Node> {
     let mut nodes: Vec<Node> = resolver.cluster.nodes.iter().copied().collect();
     nodes.shuffle(resolver.rng);
     nodes
@@ -145,7 +146,7 @@ fn shuffled(resolver: &mut Resolver<'_>) -> Vec<Node> {
 impl Split {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let from = NodeSet::parse(cursor)?;
-        let ways = cursor.word("`|`, `->` or `,`", |word| match word {
+        let ways = cursor.parse_token("`|`, `->` or `,`", |word| match word {
             "|" => Some(Direction::Both),
             "->" => Some(Direction::One),
             _ => None,
@@ -170,8 +171,8 @@ impl Fault {
         Fault::Shutdown(Shutdown::Kill, nodes.into())
     }
 
-    /// Returns the fault's verb in a schedule: `heal`, `restart`, `add`, `remove`, `retire`,
-    /// `transfer`, or the verb of a [`LinkFault`], [`Shutdown`], [`NodeFault`], [`Part`] or
+    /// Returns the fault's keyword in a schedule: `heal`, `restart`, `add`, `remove`, `retire`,
+    /// `transfer`, or the keyword of a [`LinkFault`], [`Shutdown`], [`NodeFault`], [`Part`] or
     /// [`FileFault`].
     pub fn name(&self) -> &'static str {
         match self {
@@ -226,39 +227,41 @@ impl Fault {
         let pool = match self {
             Fault::Shutdown(..) | Fault::Node(..) => cluster.up(),
             Fault::Restart(_) | Fault::File(..) => cluster.down.clone(),
-            // Explicitly named nodes are candidates even if they cannot become leader.
+            // A node that the schedule names explicitly is a valid transfer target even if it is
+            // down or already the leader.
             Fault::Transfer(set) => {
                 let candidates =
                     cluster.up().into_iter().filter(|node| Some(*node) != cluster.leader);
                 candidates.chain(set.named().filter(|node| cluster.nodes.contains(node))).collect()
             }
-            // A removed node may still act as leader, briefly or because of a bug.
+            // Include the leader even if it is not a member: a removed node may still act as
+            // leader, briefly or because of a bug.
             Fault::Link(..) => cluster.nodes.iter().copied().chain(cluster.leader).collect(),
             _ => cluster.nodes.clone(),
         };
-        let mut resolver = Resolver::new(cluster, pool, rng);
+        let mut resolver = NodeSetResolver::new(cluster, pool, rng);
         let action = match self {
             Fault::Link(link_fault, partition) => {
                 Action::Link(*link_fault, partition.resolve(&mut resolver))
             }
             Fault::Heal => Action::Heal,
             Fault::Shutdown(shutdown, set) => {
-                Action::Shutdown(*shutdown, single(resolver.resolve([set])))
+                Action::Shutdown(*shutdown, only_element(resolver.resolve([set])))
             }
-            Fault::Restart(Some(set)) => Action::Restart(single(resolver.resolve([set]))),
+            Fault::Restart(Some(set)) => Action::Restart(only_element(resolver.resolve([set]))),
             Fault::Restart(None) => Action::Restart(cluster.down.clone()),
             Fault::Add(named) => Action::Add(nodes_to_add(named.as_ref(), cluster)),
             Fault::Remove(set) => Action::Remove(nodes_to_remove(resolver.resolve([set]), cluster)),
             Fault::Retire(set) => Action::Retire(nodes_to_remove(resolver.resolve([set]), cluster)),
-            Fault::Transfer(set) => {
-                Action::Transfer(single(resolver.resolve([set])).into_iter().take(1).collect())
-            }
+            Fault::Transfer(set) => Action::Transfer(
+                only_element(resolver.resolve([set])).into_iter().take(1).collect(),
+            ),
             Fault::Node(node_fault, set) => {
-                Action::Node(*node_fault, single(resolver.resolve([set])))
+                Action::Node(*node_fault, only_element(resolver.resolve([set])))
             }
             Fault::Cure(part) => Action::Cure(*part),
             Fault::File(file_fault, set) => {
-                Action::File(*file_fault, single(resolver.resolve([set])))
+                Action::File(*file_fault, only_element(resolver.resolve([set])))
             }
         };
         let stand_in = resolver.stand_in;
@@ -271,7 +274,7 @@ impl Fault {
     /// Returns the first unknown node.
     pub fn check(&self, nodes: &BTreeSet<Node>) -> Result<(), UnknownNode> {
         let sets = match self {
-            Fault::Link(_, partition) => partition.sets(),
+            Fault::Link(_, partition) => partition.node_sets(),
             Fault::Shutdown(_, set)
             | Fault::Restart(Some(set))
             | Fault::Remove(set)
@@ -334,7 +337,7 @@ impl Fault {
             cursor.advance();
             return Ok(Fault::Cure(part));
         }
-        let unknown = cursor.unknown("fault", &names());
+        let unknown = cursor.unknown_name_error("fault", &fault_keywords());
         cursor.advance();
         let is_end_of_step = matches!(cursor.peek(), "" | "\n" | ";");
         Ok(match word {
@@ -346,7 +349,7 @@ impl Fault {
             "remove" => Fault::Remove(NodeSet::parse(cursor)?),
             "retire" => Fault::Retire(NodeSet::parse(cursor)?),
             "transfer" => {
-                cursor.word("`to`", |word| (word == "to").then_some(()))?;
+                cursor.parse_token("`to`", |word| (word == "to").then_some(()))?;
                 Fault::Transfer(NodeSet::parse(cursor)?)
             }
             _ => return Err(unknown),
@@ -354,8 +357,8 @@ impl Fault {
     }
 }
 
-/// Returns the verbs of all faults.
-fn names() -> Vec<&'static str> {
+/// Returns the keywords of all faults in the schedule syntax, such as `kill` and `heal`.
+fn fault_keywords() -> Vec<&'static str> {
     let links = LinkFault::names().into_iter().chain(["heal"]);
     let shutdowns = Shutdown::ALL.map(Shutdown::name).into_iter().chain(["restart"]);
     let nodes = NodeFault::names().into_iter().chain(Part::ALL.map(Part::heal_verb));
@@ -368,13 +371,13 @@ fn names() -> Vec<&'static str> {
         .collect()
 }
 
-fn single<T>([one]: [T; 1]) -> T {
+fn only_element<T>([one]: [T; 1]) -> T {
     one
 }
 
 fn parse_new_nodes(cursor: &mut Cursor<'_>) -> Result<BTreeSet<Node>, ParseError> {
     let error = cursor.error("new nodes such as `n6`, or nothing to add the next unused node");
-    concrete(&NodeSet::parse(cursor)?).ok_or(error)
+    concrete_nodes(&NodeSet::parse(cursor)?).ok_or(error)
 }
 
 /// Returns the nodes to add: `named`, or else the next unused node. Skips nodes that exist or were
@@ -431,4 +434,4 @@ impl fmt::Display for Fault {
     }
 }
 
-text_form!(Fault);
+impl_from_str_and_serde!(Fault);

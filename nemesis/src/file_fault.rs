@@ -12,7 +12,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::text::counted;
+use crate::syntax::count_with_noun;
 
 /// A fault that modifies the data files of a stopped node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -31,8 +31,8 @@ pub enum FileFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileChoice {
     Largest,
-    /// Picks a random [`kind`] of file, then a random file of that kind. Half of the time, kinds
-    /// are weighted by their total size.
+    /// Groups the files by [`name_pattern`], then picks a random group and a random file in it.
+    /// Half of the time, groups are weighted by their total size.
     ByKind,
 }
 
@@ -41,17 +41,17 @@ pub(crate) enum FileChoice {
 type CorruptFn = fn(&Path, &str, &mut ChaCha8Rng) -> io::Result<Option<String>>;
 
 impl FileChoice {
-    fn apply(
+    fn corrupt_one_file(
         self,
         damage: CorruptFn,
         directory: &Path,
         rng: &mut ChaCha8Rng,
     ) -> io::Result<Option<String>> {
         if self == FileChoice::Largest {
-            let Some(file) = largest(directory)? else { return Ok(None) };
-            return damage(&file, &name(&file), rng);
+            let Some(file) = largest_file(directory)? else { return Ok(None) };
+            return damage(&file, &file_name(&file), rng);
         }
-        let mut kinds = files_by_kind(directory)?;
+        let mut kinds = files_by_name_pattern(directory)?;
         let is_by_size = rng.random_bool(0.5);
         let size = |file: &PathBuf| fs::metadata(directory.join(file)).map_or(0, |it| it.len());
         let weight = |files: &[PathBuf]| match is_by_size {
@@ -78,7 +78,7 @@ impl FileFault {
     pub const ALL: [FileFault; 4] =
         [FileFault::Flip, FileFault::Truncate, FileFault::Save, FileFault::Rollback];
 
-    /// Returns the fault's verb in a schedule.
+    /// Returns the fault's keyword in a schedule, such as `flip`.
     pub fn name(self) -> &'static str {
         match self {
             FileFault::Flip => "flip",
@@ -116,15 +116,15 @@ impl FileFault {
     ) -> io::Result<Option<String>> {
         let saved = backup_directory(directory);
         match self {
-            FileFault::Flip => choice.apply(flip, directory, rng),
-            FileFault::Truncate => choice.apply(truncate, directory, rng),
+            FileFault::Flip => choice.corrupt_one_file(flip_random_bit, directory, rng),
+            FileFault::Truncate => choice.corrupt_one_file(truncate_randomly, directory, rng),
             FileFault::Save if directory.is_dir() => {
-                let files = copy(directory, &saved)?;
-                Ok(Some(format!("{} saved", counted(files, "file"))))
+                let files = copy_directory(directory, &saved)?;
+                Ok(Some(format!("{} saved", count_with_noun(files, "file"))))
             }
             FileFault::Rollback if saved.is_dir() => {
-                let files = copy(&saved, directory)?;
-                Ok(Some(format!("{} put back", counted(files, "file"))))
+                let files = copy_directory(&saved, directory)?;
+                Ok(Some(format!("{} put back", count_with_noun(files, "file"))))
             }
             FileFault::Save | FileFault::Rollback => Ok(None),
         }
@@ -137,39 +137,39 @@ fn backup_directory(directory: &Path) -> PathBuf {
 }
 
 /// Lists the files under `directory` recursively, sorted by path. Symbolic links are not followed.
-fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
+fn list_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
             files.push(entry.path());
         } else if entry.file_type()?.is_dir() {
-            files.extend(self::files(&entry.path())?);
+            files.extend(list_files(&entry.path())?);
         }
     }
     files.sort();
     Ok(files)
 }
 
-/// Returns the relative paths of the non-empty, writable files, grouped by [`kind`].
-fn files_by_kind(directory: &Path) -> io::Result<Vec<Vec<PathBuf>>> {
+/// Returns the relative paths of the non-empty, writable files, grouped by [`name_pattern`].
+fn files_by_name_pattern(directory: &Path) -> io::Result<Vec<Vec<PathBuf>>> {
     if !directory.is_dir() {
         return Ok(Vec::new());
     }
     let mut kinds: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
-    for file in files(directory)? {
+    for file in list_files(directory)? {
         let metadata = fs::metadata(&file)?;
         if metadata.len() > 0 && !metadata.permissions().readonly() {
             let relative = file.strip_prefix(directory).unwrap_or(&file);
-            kinds.entry(kind(relative)).or_default().push(relative.to_owned());
+            kinds.entry(name_pattern(relative)).or_default().push(relative.to_owned());
         }
     }
     Ok(kinds.into_values().collect())
 }
 
-/// Returns the kind of a file: its path without digits and hexadecimal numbers. For example,
-/// `wal/00-1f.wal` becomes `wal/-.wal`.
-fn kind(path: &Path) -> String {
+/// Returns a file's path without digits and hexadecimal numbers, so that numbered files fall into
+/// one group. For example, `wal/00-1f.wal` becomes `wal/-.wal`.
+fn name_pattern(path: &Path) -> String {
     let is_separator = |c: char| !c.is_ascii_alphanumeric();
     let mut kind = String::new();
     for part in path.to_string_lossy().split_inclusive(is_separator) {
@@ -182,14 +182,14 @@ fn kind(path: &Path) -> String {
     kind
 }
 
-/// Returns the largest file. Files that start with a page of zeros rank last, because they are
-/// probably preallocated.
-fn largest(directory: &Path) -> io::Result<Option<PathBuf>> {
+/// Returns the largest file. A file that starts with a page of zeros is probably preallocated, so
+/// it is chosen only if there is no other.
+fn largest_file(directory: &Path) -> io::Result<Option<PathBuf>> {
     if !directory.is_dir() {
         return Ok(None);
     }
     let mut largest: Option<((bool, u64), PathBuf)> = None;
-    for file in files(directory)? {
+    for file in list_files(directory)? {
         let mut head = Vec::new();
         File::open(&file)?.take(4096).read_to_end(&mut head)?;
         let rank = (head.iter().any(|byte| *byte != 0), fs::metadata(&file)?.len());
@@ -202,7 +202,7 @@ fn largest(directory: &Path) -> io::Result<Option<PathBuf>> {
 
 /// Flips one bit in a random non-zero byte. Zero bytes are skipped, because most were never
 /// written.
-fn flip(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
+fn flip_random_bit(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
     let mut file = OpenOptions::new().read(true).write(true).open(path)?;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
@@ -218,7 +218,7 @@ fn flip(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<Stri
 }
 
 /// Truncates a file to a random length, keeping at least one byte and removing at least one.
-fn truncate(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
+fn truncate_randomly(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
     let file = OpenOptions::new().write(true).open(path)?;
     let before = file.metadata()?.len();
     if before < 2 {
@@ -230,7 +230,7 @@ fn truncate(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<
 }
 
 /// Replaces the directory `to` with a copy of `from`. Returns the number of files copied.
-fn copy(from: &Path, to: &Path) -> io::Result<u64> {
+fn copy_directory(from: &Path, to: &Path) -> io::Result<u64> {
     if to.is_dir() {
         fs::remove_dir_all(to)?;
     }
@@ -242,7 +242,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<u64> {
         let entry = entry?;
         let (kind, copied) = (entry.file_type()?, to.join(entry.file_name()));
         if kind.is_dir() {
-            files += copy(&entry.path(), &copied)?;
+            files += copy_directory(&entry.path(), &copied)?;
         } else if kind.is_symlink() {
             std::os::unix::fs::symlink(fs::read_link(entry.path())?, &copied)?;
         } else if kind.is_file() {
@@ -254,7 +254,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<u64> {
     Ok(files)
 }
 
-fn name(path: &Path) -> String {
+fn file_name(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     /// Creates a data directory with one large and one small file.
-    fn data() -> (tempfile::TempDir, PathBuf) {
+    fn data_directory() -> (tempfile::TempDir, PathBuf) {
         let directory = tempfile::tempdir().expect("create a temporary directory");
         let data = directory.path().join("data");
         fs::create_dir(&data).expect("create the directory");
@@ -275,13 +275,13 @@ mod tests {
         (directory, data)
     }
 
-    fn read(data: &Path) -> [Vec<u8>; 2] {
+    fn read_both_files(data: &Path) -> [Vec<u8>; 2] {
         ["large", "small"].map(|name| fs::read(data.join(name)).expect("read the file"))
     }
 
     #[test]
     fn faults_reach_subdirectories_and_skip_preallocated_files() {
-        let (_directory, data) = data();
+        let (_directory, data) = data_directory();
         let (wal, log) = (data.join("member/wal"), vec![7; 5_000]);
         fs::create_dir_all(&wal).expect("create the directory");
         fs::create_dir(data.join("empty")).expect("create the directory");
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn small_kinds_of_file_are_damaged_often_and_large_ones_more_often() {
+    fn a_single_small_file_is_sometimes_corrupted_among_many_log_segments() {
         let directory = tempfile::tempdir().expect("create a temporary directory");
         let data = directory.path();
         fs::create_dir(data.join("wal")).expect("create the directory");
@@ -334,8 +334,8 @@ mod tests {
     #[test]
     fn flip_changes_one_bit_of_a_non_zero_byte() {
         for seed in 0..50 {
-            let (_directory, data) = data();
-            let [large, small] = read(&data);
+            let (_directory, data) = data_directory();
+            let [large, small] = read_both_files(&data);
             let description = FileFault::Flip.apply(
                 &data,
                 FileChoice::Largest,
@@ -346,7 +346,7 @@ mod tests {
                     .expect("apply the fault")
                     .is_some_and(|description| description.ends_with(" of large"))
             );
-            let [flipped, same] = read(&data);
+            let [flipped, same] = read_both_files(&data);
             let changed: Vec<usize> = (0..1000).filter(|at| flipped[*at] != large[*at]).collect();
             let [at] = changed[..] else { panic!("{} bytes changed", changed.len()) };
             assert_eq!((flipped[at] ^ large[at]).count_ones(), 1);
@@ -358,36 +358,36 @@ mod tests {
     #[test]
     fn truncate_keeps_a_prefix() {
         for seed in 0..20 {
-            let (_directory, data) = data();
-            let [large, _] = read(&data);
+            let (_directory, data) = data_directory();
+            let [large, _] = read_both_files(&data);
             let description = FileFault::Truncate.apply(
                 &data,
                 FileChoice::Largest,
                 &mut ChaCha8Rng::seed_from_u64(seed),
             );
             assert!(description.expect("apply the fault").is_some());
-            let [short, _] = read(&data);
+            let [short, _] = read_both_files(&data);
             assert!(!short.is_empty() && short.len() < large.len() && large.starts_with(&short));
         }
     }
 
     #[test]
     fn rollback_restores_the_copy_and_removes_newer_files() {
-        let (_directory, data) = data();
+        let (_directory, data) = data_directory();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut inject = |file_fault: FileFault| {
             file_fault.apply(&data, FileChoice::Largest, &mut rng).expect("apply the fault")
         };
         assert_eq!(inject(FileFault::Rollback), None, "nothing was saved");
-        let before = read(&data);
+        let before = read_both_files(&data);
         assert!(inject(FileFault::Save).is_some());
         fs::write(data.join("small"), "newer").expect("write the file");
         fs::write(data.join("new"), "newer").expect("write the file");
         assert!(inject(FileFault::Rollback).is_some());
-        assert_eq!(read(&data), before);
+        assert_eq!(read_both_files(&data), before);
         assert!(!data.join("new").exists());
         fs::write(data.join("small"), "newer").expect("write the file");
         assert!(inject(FileFault::Rollback).is_some(), "the same copy can be restored twice");
-        assert_eq!(read(&data), before);
+        assert_eq!(read_both_files(&data), before);
     }
 }

@@ -18,7 +18,7 @@ use crate::link_fault::{LinkFault, Rate};
 use crate::node_fault::{NodeFault, Part, Percent};
 use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
-use crate::text::{Cursor, ParseError, text_form};
+use crate::syntax::{Cursor, ParseError, impl_from_str_and_serde};
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ pub enum FaultKind {
     Link,
     /// Graceful restarts, rolling restarts and crash loops.
     Restart,
-    /// Membership changes and leadership transfers, each followed by adding a node.
+    /// Membership changes and leadership transfers. Each is healed by adding a node.
     Membership,
     /// CPU throttling.
     Cpu,
@@ -135,9 +135,9 @@ impl FaultKind {
             FaultKind::Partition => Fault::cut(Partition::both(Pick::Leader, Pick::Rest)),
             FaultKind::Kill => Fault::kill(Pick::Leader),
             FaultKind::Pause => Fault::Node(NodeFault::Pause, Pick::Leader.into()),
-            FaultKind::Clock => Fault::Node(drift(25), Pick::Leader.into()),
+            FaultKind::Clock => Fault::Node(clock_drift(25), Pick::Leader.into()),
             FaultKind::Disk => Fault::Node(SLOW_DISK, Pick::Leader.into()),
-            FaultKind::Link => slow(Partition::both(Pick::Leader, Pick::Rest), LINK_DELAY),
+            FaultKind::Link => slow_links(Partition::both(Pick::Leader, Pick::Rest), LINK_DELAY),
             FaultKind::Restart => Fault::Shutdown(Shutdown::Stop, Pick::Leader.into()),
             FaultKind::Membership => Fault::Retire(Pick::Leader.into()),
             FaultKind::Cpu => Fault::Node(NodeFault::Throttle(Percent(10)), Pick::Leader.into()),
@@ -146,16 +146,16 @@ impl FaultKind {
 
     /// Returns all faults of this kind other than [`FaultKind::leader_fault`], for a cluster of
     /// `nodes` nodes.
-    fn other_sequences(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<FaultSequence> {
+    fn non_default_sequences(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<FaultSequence> {
         let mut sequences: Vec<FaultSequence> =
-            self.other_faults(nodes).into_iter().map(single_step).collect();
+            self.non_default_faults(nodes).into_iter().map(single_step).collect();
         if self == FaultKind::Disk {
             let picks = [Pick::Leader, Pick::Random(1), Pick::Minority, Pick::Everyone];
             sequences.extend(picks.map(power_loss));
             sequences.extend([Pick::Leader, Pick::Everyone].map(power_loss_on_slow_disks));
         }
         if self == FaultKind::Membership {
-            sequences.extend(overlapping_changes());
+            sequences.extend(overlapping_membership_changes());
         }
         if self == FaultKind::Restart {
             sequences.push(rolling_restart(nodes));
@@ -164,8 +164,8 @@ impl FaultKind {
         sequences
     }
 
-    /// Returns the single-step faults among [`FaultKind::other_sequences`].
-    fn other_faults(self, nodes: u16) -> Vec<Fault> {
+    /// Returns the single-step faults of this kind, other than [`FaultKind::leader_fault`].
+    fn non_default_faults(self, nodes: u16) -> Vec<Fault> {
         // The largest number of followers that form a minority together with the leader.
         let followers = (nodes.saturating_sub(1) / 2).saturating_sub(1);
         match self {
@@ -200,8 +200,8 @@ impl FaultKind {
                 Fault::Node(NodeFault::Throttle(Percent(30)), Pick::Everyone.into()),
             ],
             FaultKind::Clock => vec![
-                Fault::Node(drift(400), Pick::Random(1).into()),
-                Fault::Node(drift(50), Pick::Minority.into()),
+                Fault::Node(clock_drift(400), Pick::Random(1).into()),
+                Fault::Node(clock_drift(50), Pick::Minority.into()),
                 Fault::Node(NodeFault::Strobe(STROBE_PERIOD), Pick::Leader.into()),
                 Fault::Node(NodeFault::Leap(CLOCK_JUMP), Pick::Random(1).into()),
                 Fault::Node(NodeFault::Leap(CLOCK_JUMP), Pick::Everyone.into()),
@@ -215,9 +215,9 @@ impl FaultKind {
                 Fault::Node(NodeFault::Balk, Pick::Minority.into()),
             ],
             FaultKind::Link => vec![
-                slow(Partition::one_way(Pick::Rest, Pick::Leader), LINK_DELAY),
-                slow(Partition::both(Pick::Random(1), Pick::Rest), 2 * LINK_DELAY),
-                slow(Partition::both(Pick::Everyone, Pick::Everyone), LINK_DELAY / 2),
+                slow_links(Partition::one_way(Pick::Rest, Pick::Leader), LINK_DELAY),
+                slow_links(Partition::both(Pick::Random(1), Pick::Rest), 2 * LINK_DELAY),
+                slow_links(Partition::both(Pick::Everyone, Pick::Everyone), LINK_DELAY / 2),
                 Fault::Link(LinkFault::Lose(LOSS_RATE), Partition::both(Pick::Leader, Pick::Rest)),
                 Fault::Link(
                     LinkFault::Lose(LOSS_RATE),
@@ -243,7 +243,8 @@ impl FaultKind {
     }
 }
 
-/// The steps of one fault, each with its start time as a fraction of the fault's duration.
+/// The steps of a multi-step fault such as a rolling restart. Each step has its start time as a
+/// fraction of the fault's duration.
 pub(crate) type FaultSequence = Vec<(f64, Fault)>;
 
 fn single_step(fault: Fault) -> FaultSequence {
@@ -264,7 +265,7 @@ fn rolling_restart(nodes: u16) -> FaultSequence {
 }
 
 /// Returns membership changes that overlap with each other or with a leadership transfer.
-fn overlapping_changes() -> [FaultSequence; 3] {
+fn overlapping_membership_changes() -> [FaultSequence; 3] {
     let remove = |pick: Pick| Fault::Remove(pick.into());
     let transfer = Fault::Transfer(Pick::Random(1).into());
     [
@@ -309,7 +310,8 @@ impl fmt::Display for FaultKind {
     }
 }
 
-/// Length of each fast or slow phase of a strobing clock: roughly one lease or election.
+/// Period of a clock that alternates between running fast and slow: each phase lasts roughly one
+/// lease or election.
 const STROBE_PERIOD: Duration = Duration::from_millis(200);
 
 /// Size of a clock jump: longer than an election.
@@ -326,11 +328,11 @@ const LOW_BANDWIDTH: Rate = Rate(20_000);
 /// Delay of a slow link: roughly the heartbeat timeout.
 const LINK_DELAY: Duration = Duration::from_millis(100);
 
-fn drift(percent: u16) -> NodeFault {
+fn clock_drift(percent: u16) -> NodeFault {
     NodeFault::Drift(Percent(percent))
 }
 
-fn slow(links: Partition, by: Duration) -> Fault {
+fn slow_links(links: Partition, by: Duration) -> Fault {
     Fault::Link(LinkFault::Slow(by), links)
 }
 
@@ -341,21 +343,22 @@ pub struct FaultKinds(pub BTreeSet<FaultKind>);
 
 impl FaultKinds {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        if cursor.take("none") {
+        if cursor.consume_if("none") {
             return Ok(FaultKinds::default());
         }
-        if cursor.take("all") {
+        if cursor.consume_if("all") {
             return Ok(FaultKinds(FaultKind::ALL.into()));
         }
         let mut kinds = BTreeSet::new();
         loop {
             let Some(kind) = FaultKind::from_name(cursor.peek()) else {
                 let names: Vec<&str> = FaultKind::ALL.map(FaultKind::name).into();
-                return Err(cursor.unknown("kind of fault", &[names, vec!["all", "none"]].concat()));
+                return Err(cursor
+                    .unknown_name_error("kind of fault", &[names, vec!["all", "none"]].concat()));
             };
             cursor.advance();
             kinds.insert(kind);
-            if !cursor.take(",") {
+            if !cursor.consume_if(",") {
                 return Ok(FaultKinds(kinds));
             }
         }
@@ -375,10 +378,10 @@ impl fmt::Display for FaultKinds {
     }
 }
 
-text_form!(FaultKinds);
+impl_from_str_and_serde!(FaultKinds);
 
-/// Probability of picking a fault other than the leader fault, as long as at least half still
-/// target the leader.
+/// Probability of picking a fault other than the kind's standard fault on the leader. It applies
+/// only while at least half of all picks remain leader faults.
 const NON_LEADER_PROBABILITY: f64 = 0.7;
 
 /// Picks random faults of one kind.
@@ -387,7 +390,7 @@ pub(crate) struct FaultPicker {
     kind: FaultKind,
     /// Number of leader faults picked so far, minus the number of other faults.
     leader_surplus: usize,
-    /// The last non-leader fault, which is excluded from the next pick.
+    /// The most recent fault other than the leader fault. It is not picked twice in a row.
     last: Option<FaultSequence>,
 }
 
@@ -401,7 +404,7 @@ impl FaultPicker {
     }
 
     pub(crate) fn pick_next(&mut self, nodes: u16, rng: &mut ChaCha8Rng) -> FaultSequence {
-        let mut others = self.kind.other_sequences(nodes, rng);
+        let mut others = self.kind.non_default_sequences(nodes, rng);
         others.retain(|sequence| Some(sequence) != self.last.as_ref());
         let other = others.choose(rng).filter(|_| rng.random_bool(NON_LEADER_PROBABILITY));
         match other.filter(|_| self.leader_surplus > 0) {

@@ -9,7 +9,7 @@ use std::fmt;
 
 use crate::nodes::{Node, NodeSet};
 
-/// The directions in which a split affects links.
+/// Whether a partition cuts links in both directions or only in one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
     /// Both directions, written `|`.
@@ -44,8 +44,8 @@ pub struct Block {
 }
 
 impl Grudge {
-    /// Returns all links from `from` to `to`, plus the reverse links for [`Direction::Both`]. Links from
-    /// a node to itself are excluded.
+    /// Returns all links from `from` to `to`, plus the reverse links for [`Direction::Both`]. Links
+    /// from a node to itself are excluded.
     pub fn between(from: &BTreeSet<Node>, to: &BTreeSet<Node>, ways: Direction) -> Self {
         let mut grudge = Grudge::default();
         for &a in from {
@@ -68,7 +68,7 @@ impl Grudge {
     /// odd number of nodes, the first half is the minority.
     pub fn halves(order: &[Node]) -> Self {
         let (first, second) = order.split_at(order.len() / 2);
-        Grudge::between(&set(first), &set(second), Direction::Both)
+        Grudge::between(&node_set(first), &node_set(second), Direction::Both)
     }
 
     /// Returns the links that separate the two halves of `order`, except for the middle node, which
@@ -76,7 +76,7 @@ impl Grudge {
     pub fn bridge(order: &[Node]) -> Self {
         let middle = order.len() / 2;
         let after = order.get(middle + 1..).unwrap_or_default();
-        Grudge::between(&set(&order[..middle]), &set(after), Direction::Both)
+        Grudge::between(&node_set(&order[..middle]), &node_set(after), Direction::Both)
     }
 
     /// Arranges the nodes in a ring and returns the links between all but near neighbours, so that
@@ -129,8 +129,9 @@ impl Grudge {
         self.0.is_empty()
     }
 
-    /// Groups the links into a few blocks whose union is exactly this set. Senders with the same
-    /// receivers share a block, and a block is merged with its reverse.
+    /// Groups the links into a few [`Block`]s (all links from one node set to another) whose union
+    /// is exactly this set. Senders with the same receivers share a block, and a block is merged
+    /// with its reverse.
     pub fn blocks(&self) -> Vec<Block> {
         let mut receivers: BTreeMap<Node, BTreeSet<Node>> = BTreeMap::new();
         for (from, to) in self.links() {
@@ -154,7 +155,7 @@ impl Grudge {
     }
 }
 
-fn set(nodes: &[Node]) -> BTreeSet<Node> {
+fn node_set(nodes: &[Node]) -> BTreeSet<Node> {
     nodes.iter().copied().collect()
 }
 

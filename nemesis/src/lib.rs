@@ -24,6 +24,7 @@ mod durable;
 mod duration;
 mod external_clock;
 mod fault;
+mod fault_rounds;
 mod file_fault;
 mod generate;
 mod grudge;
@@ -44,14 +45,13 @@ mod node_fault;
 mod nodes;
 mod plan;
 mod process;
-mod rounds;
 mod schedule;
 mod shutdown;
-mod steps;
+mod step_order;
 #[cfg(target_os = "linux")]
 mod supervisor;
 mod swarm;
-mod text;
+mod syntax;
 pub mod verbs;
 
 pub use action::{Action, Resolved};
@@ -87,4 +87,4 @@ pub use shutdown::Shutdown;
 #[cfg(target_os = "linux")]
 pub use supervisor::{PowerLoss, Supervisor};
 pub use swarm::Mixture;
-pub use text::{ParseError, TextDuration};
+pub use syntax::{ParseError, TextDuration};

@@ -1,13 +1,14 @@
 //! Faults of the links between nodes.
 //!
-//! They follow Jepsen's partitioner and Toxiproxy's toxics. A schedule selects the affected links
-//! with a [`Partition`](crate::Partition), which resolves to a [`Grudge`](crate::Grudge).
+//! They are modelled on Jepsen's partitioner and on Toxiproxy's faults. A schedule selects the
+//! affected links with a [`Partition`](crate::Partition), which resolves to a set of directed
+//! links, a [`Grudge`](crate::Grudge).
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::node_fault::Percent;
-use crate::text::{Cursor, ParseError, display_time};
+use crate::syntax::{Cursor, ParseError, display_time};
 
 /// A network fault on a link, which stays active until the link is healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -89,18 +90,18 @@ impl LinkFault {
         LinkFault::Strand,
     ];
 
-    /// Returns the verbs of all link faults.
+    /// Returns the schedule keywords of all link faults.
     pub(crate) fn names() -> [&'static str; 7] {
         LinkFault::KINDS.map(LinkFault::name)
     }
 
-    /// Returns the fault named by `verb`, with a placeholder parameter that
+    /// Returns the fault whose schedule keyword is `verb`, with a placeholder parameter that
     /// [`parse_argument`](Self::parse_argument) fills in.
     pub(crate) fn named(verb: &str) -> Option<Self> {
         LinkFault::KINDS.into_iter().find(|kind| kind.name() == verb)
     }
 
-    /// Returns the fault's verb in a schedule.
+    /// Returns the fault's keyword in a schedule, such as `cut`.
     pub fn name(self) -> &'static str {
         match self {
             LinkFault::Cut => "cut",
@@ -131,24 +132,27 @@ impl LinkFault {
         }
     }
 
-    /// Parses the fault's parameter, such as `by 3s`, which follows the links.
+    /// Parses the fault's parameter, such as `by 3s` in `slow n1 | n2 by 3s`.
     pub(crate) fn parse_argument(self, cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         Ok(match self {
             LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::Strand => self,
-            LinkFault::Slow(_) => LinkFault::Slow(cursor.by()?),
-            LinkFault::Lose(_) => LinkFault::Lose(cursor.at_percent(100)?),
+            LinkFault::Slow(_) => LinkFault::Slow(cursor.parse_by_duration()?),
+            LinkFault::Lose(_) => LinkFault::Lose(cursor.parse_at_percent(100)?),
             LinkFault::Limit(_) => {
-                cursor.word("`to` and a rate, as in `to 10kB/s`", |word| {
+                cursor.parse_token("`to` and a rate, as in `to 10kB/s`", |word| {
                     (word == "to").then_some(())
                 })?;
                 LinkFault::Limit(
-                    cursor.word("a rate such as `500B/s`, `10kB/s` or `2MB/s`", Rate::from_word)?,
+                    cursor.parse_token(
+                        "a rate such as `500B/s`, `10kB/s` or `2MB/s`",
+                        Rate::from_word,
+                    )?,
                 )
             }
         })
     }
 
-    /// Formats the fault's parameter, which follows the links.
+    /// Formats the fault's parameter, such as `by 3s` in `slow n1 | n2 by 3s`.
     pub(crate) fn write(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LinkFault::Slow(by) => write!(f, " by {}", display_time(by)),

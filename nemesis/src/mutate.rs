@@ -31,7 +31,7 @@ pub struct Breeder {
     pub orders: bool,
     /// Initial number of nodes. A step can name another node only after it has been added.
     pub nodes: u16,
-    /// Whether the store has a leader. If so, a step may wait for a leader change.
+    /// Whether the store has a leader. If so, a new step may be triggered by a leader change.
     pub leads: bool,
     /// Steps before this time are left unchanged.
     pub from: Duration,
@@ -40,7 +40,7 @@ pub struct Breeder {
 }
 
 /// Maximum number of steps that a schedule can grow to.
-const STEPS_MAX: usize = 400;
+const MAX_STEPS: usize = 400;
 
 impl Breeder {
     /// Returns `schedule` with one, two or four random mutations. Steps after `self.end` are
@@ -51,7 +51,7 @@ impl Breeder {
             self.mutate_once(&mut mutable, rng);
         }
         mutable.retain(|step| step.at <= self.end);
-        mutable.truncate(STEPS_MAX.saturating_sub(steps.len()));
+        mutable.truncate(MAX_STEPS.saturating_sub(steps.len()));
         steps.extend(mutable);
         Schedule::new(schedule.seed(), steps).without_unknown_nodes(self.nodes)
     }
@@ -68,7 +68,7 @@ impl Breeder {
         });
         let fits =
             |step: &Step| step.at <= self.end && (self.orders || !step.fault.is_reconfiguration());
-        let capacity = STEPS_MAX.saturating_sub(steps.len());
+        let capacity = MAX_STEPS.saturating_sub(steps.len());
         steps.extend(shifted.filter(fits).take(capacity));
         Schedule::new(schedule.seed(), steps).without_unknown_nodes(self.nodes)
     }
@@ -88,30 +88,30 @@ impl Breeder {
     fn mutate_once(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
         let chosen = biased_index(steps.len(), rng);
         match (rng.random_range(0..8), chosen) {
-            (0, Some(index)) => steps[index].at = self.shifted(steps[index].at, rng),
+            (0, Some(index)) => steps[index].at = self.shift_time(steps[index].at, rng),
             (1, Some(index)) => {
                 steps.remove(index);
             }
             (2, Some(index)) => {
                 let duplicate =
-                    Step { at: self.shifted(steps[index].at, rng), ..steps[index].clone() };
+                    Step { at: self.shift_time(steps[index].at, rng), ..steps[index].clone() };
                 steps.push(duplicate);
             }
-            (3, Some(index)) => self.alter(&mut steps[index], rng),
-            _ => self.insert(steps, rng),
+            (3, Some(index)) => self.alter_step(&mut steps[index], rng),
+            _ => self.insert_faults(steps, rng),
         }
         steps.sort_by_key(|step| step.at);
     }
 
     /// Returns a random time near `at`, clamped to the mutable range.
-    fn shifted(&self, at: Duration, rng: &mut ChaCha8Rng) -> Duration {
+    fn shift_time(&self, at: Duration, rng: &mut ChaCha8Rng) -> Duration {
         let by = random_duration(rng);
         let to = if rng.random() { at.saturating_add(by) } else { at.saturating_sub(by) };
         to.clamp(self.from, self.end.max(self.from))
     }
 
     /// Changes a step's trigger or replaces its fault, usually with one of the same kind.
-    fn alter(&self, step: &mut Step, rng: &mut ChaCha8Rng) {
+    fn alter_step(&self, step: &mut Step, rng: &mut ChaCha8Rng) {
         match (&mut step.trigger, rng.random_range(0..3)) {
             (Some(Trigger::LeaderChange(delay)), 0) => *delay = random_duration(rng),
             (Some(Trigger::Operations(count)), 0) => {
@@ -130,7 +130,7 @@ impl Breeder {
 
     /// Inserts one to three faults in quick succession shortly after `self.from`. Most are healed a
     /// little later.
-    fn insert(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
+    fn insert_faults(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
         let mut at = self.from;
         for _ in 0..rng.random_range(1..=3) {
             at = at.saturating_add(random_duration(rng));
@@ -201,10 +201,10 @@ fn random_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
     let amount = |rng: &mut ChaCha8Rng| Duration::from_millis(1 << rng.random_range(2..12));
     match kind {
         FaultKind::Partition if rng.random_bool(0.3) => {
-            Fault::Link(LinkFault::Hold, partition(rng))
+            Fault::Link(LinkFault::Hold, random_partition(rng))
         }
-        FaultKind::Partition => Fault::cut(partition(rng)),
-        FaultKind::Link => Fault::Link(link_fault(rng), partition(rng)),
+        FaultKind::Partition => Fault::cut(random_partition(rng)),
+        FaultKind::Link => Fault::Link(random_link_fault(rng), random_partition(rng)),
         FaultKind::Kill => Fault::kill(random_nodes(rng)),
         FaultKind::Membership => random_reconfiguration(rng),
         FaultKind::Restart => Fault::Shutdown(Shutdown::Stop, random_nodes(rng)),
@@ -237,7 +237,7 @@ fn random_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
 }
 
 /// Returns a random link fault that does not block all messages.
-fn link_fault(rng: &mut ChaCha8Rng) -> LinkFault {
+fn random_link_fault(rng: &mut ChaCha8Rng) -> LinkFault {
     match rng.random_range(0..8) {
         0 => LinkFault::Reset,
         1 => LinkFault::Strand,
@@ -258,7 +258,7 @@ fn random_nodes(rng: &mut ChaCha8Rng) -> NodeSet {
     }
 }
 
-fn partition(rng: &mut ChaCha8Rng) -> Partition {
+fn random_partition(rng: &mut ChaCha8Rng) -> Partition {
     use Pick::{Leader, Random, Rest};
     let one: NodeSet = [Leader, Leader, Random(1), Pick::Minority][rng.random_range(0..4)].into();
     match rng.random_range(0..12) {

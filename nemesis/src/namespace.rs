@@ -1,4 +1,4 @@
-//! Signals all processes in a host's network namespace. A database may run many processes in
+//! Signals all processes in a node's network namespace. A database may run many processes in
 //! separate sessions, so neither its first process nor its process group covers the whole node.
 
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Maximum number of scans for processes that were forked while the others were being stopped.
-const SCANS_MAX: usize = 100;
+const MAX_PROCESS_SCANS: usize = 100;
 
 /// A network namespace.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Namespace {
     id: (u64, u64),
 }
 
-fn id(file: &Metadata) -> (u64, u64) {
+fn device_and_inode(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }
 
@@ -29,22 +29,24 @@ impl Namespace {
     /// Opens the namespace that is mounted at `path`. The caller's own namespace is an error.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        let namespace = Namespace { id: id(&file.metadata()?), _file: Arc::new(file) };
-        if namespace.contains("self") {
+        let namespace =
+            Namespace { id: device_and_inode(&file.metadata()?), _file: Arc::new(file) };
+        if namespace.contains_process("self") {
             return Err(io::Error::other("cannot manage the namespace of the current process"));
         }
         Ok(namespace)
     }
 
-    fn contains(&self, process: &str) -> bool {
-        fs::metadata(format!("/proc/{process}/ns/net")).is_ok_and(|file| id(&file) == self.id)
+    fn contains_process(&self, process: &str) -> bool {
+        fs::metadata(format!("/proc/{process}/ns/net"))
+            .is_ok_and(|file| device_and_inode(&file) == self.id)
     }
 
-    /// Returns the ids of the processes that have not exited.
+    /// Returns the ids of the namespace's processes that have not exited.
     pub(crate) fn processes(&self) -> BTreeSet<i32> {
         let pid = |entry: fs::DirEntry| {
             let name = entry.file_name().into_string().ok()?;
-            name.parse().ok().filter(|_| self.contains(&name))
+            name.parse().ok().filter(|_| self.contains_process(&name))
         };
         fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(pid).collect()
     }
@@ -53,12 +55,12 @@ impl Namespace {
     /// ids. Does not wait.
     pub(crate) fn stop(&self) -> BTreeSet<i32> {
         let mut stopped = BTreeSet::new();
-        for _ in 0..SCANS_MAX {
+        for _ in 0..MAX_PROCESS_SCANS {
             let new = &self.processes() - &stopped;
             if new.is_empty() {
                 break;
             }
-            send(&new, Signal::STOP);
+            signal_all(&new, Signal::STOP);
             stopped.extend(new);
         }
         stopped
@@ -66,14 +68,14 @@ impl Namespace {
 
     /// Sends SIGCONT to every process.
     pub(crate) fn resume(&self) {
-        send(&self.processes(), Signal::CONT);
+        signal_all(&self.processes(), Signal::CONT);
     }
 
-    /// Kills every process, and does not wait. All are stopped first, so that none reacts to the
-    /// death of another. Returns whether there were any.
+    /// Kills every process in the namespace, without waiting. All are stopped first, so that none
+    /// reacts to the death of another. Returns whether there were any.
     pub(crate) fn kill(&self) -> bool {
         let stopped = self.stop();
-        send(&stopped, Signal::KILL);
+        signal_all(&stopped, Signal::KILL);
         !stopped.is_empty()
     }
 
@@ -86,7 +88,7 @@ impl Namespace {
     }
 }
 
-fn send(processes: &BTreeSet<i32>, signal: Signal) {
+fn signal_all(processes: &BTreeSet<i32>, signal: Signal) {
     for pid in processes.iter().copied().filter_map(Pid::from_raw) {
         // The process may have exited.
         let _ = kill_process(pid, signal);

@@ -14,7 +14,7 @@ use crate::node_fault::NodeFault;
 use crate::nodes::Node;
 use crate::shutdown::Shutdown;
 
-/// The network between the nodes: TCP proxies, or a virtual host for each node.
+/// The network between the nodes: either TCP proxies, or a network namespace for each node.
 pub trait Network: Send {
     /// Whether the processes are built-in nodes, which accept clock, disk and shutdown commands on
     /// their standard input. Other processes are stopped with SIGTERM.
@@ -147,7 +147,8 @@ impl Network for Hosts {
     }
 
     async fn shut(self) {
-        // Dropping blocks on external commands. If it fails, `rashomon heal` removes the rest.
+        // Drop on a blocking thread, because removing the namespaces runs external commands. If
+        // that fails, `rashomon heal` can remove what is left.
         let _ = tokio::task::spawn_blocking(|| drop(self)).await;
     }
 }

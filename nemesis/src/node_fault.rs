@@ -8,7 +8,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::nodes::{Node, NodeSet};
-use crate::text::{Cursor, ParseError, display_time};
+use crate::syntax::{Cursor, ParseError, display_time};
 
 /// A process, clock or disk fault of a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -63,7 +63,8 @@ impl fmt::Display for Percent {
     }
 }
 
-/// The faults that stay active when the other faults of a [`Part`] are healed.
+/// The node faults to leave active when a step heals only some of the process, clock or disk
+/// faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeptFaults(Vec<(Node, NodeFault)>);
 
@@ -73,14 +74,14 @@ impl KeptFaults {
         self.0.is_empty()
     }
 
-    /// Returns each fault with its node.
+    /// Returns each fault to leave active, with its node.
     pub fn iter(&self) -> impl Iterator<Item = (Node, NodeFault)> {
         self.0.iter().copied()
     }
 
-    /// Returns `true` if `node` keeps a fault of the same kind as `fault`, ignoring parameters.
-    /// `clock-drift` and `clock-strobe` count as one kind because they replace each other, and
-    /// `full-disk` and `fsync-failure` because both stop the node.
+    /// Returns `true` if a fault of the same kind as `fault` is to stay active on `node`.
+    /// Parameters are ignored. `clock-drift` and `clock-strobe` count as one kind, because they
+    /// replace each other. So do `full-disk` and `fsync-failure`, because both stop the node.
     pub fn contains(&self, node: Node, fault: NodeFault) -> bool {
         let kind = |fault| match fault {
             NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).name(),
@@ -97,8 +98,8 @@ impl FromIterator<(Node, NodeFault)> for KeptFaults {
     }
 }
 
-/// The component of a node that a fault affects. One step heals all faults of a component, unless
-/// the step has a [`Scope`](crate::Scope).
+/// The component of a node that a fault affects: its process, clock or disk. A healing step heals
+/// all faults of one component, unless a [`Scope`](crate::Scope) limits it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Part {
     /// The process. Healing resumes it and lifts CPU and memory limits.
@@ -110,10 +111,11 @@ pub enum Part {
 }
 
 impl Part {
-    /// All parts.
+    /// All node components that a fault can affect.
     pub const ALL: [Part; 3] = [Part::Process, Part::Clock, Part::Disk];
 
-    /// Returns the verb that heals this part's faults: `resume`, `steady` or `clear`.
+    /// Returns the schedule keyword that heals this component's faults: `resume`, `steady` or
+    /// `clear`.
     pub fn heal_verb(self) -> &'static str {
         match self {
             Part::Process => "resume",
@@ -122,7 +124,7 @@ impl Part {
         }
     }
 
-    /// Describes the state after this part's faults have been healed.
+    /// Returns the sentence that reports that this component's faults were healed.
     pub(crate) fn healed_sentence(self) -> &'static str {
         match self {
             Part::Process => "all go on",
@@ -146,18 +148,18 @@ impl NodeFault {
         NodeFault::Balk,
     ];
 
-    /// Returns the verbs of all node faults.
+    /// Returns the schedule keywords of all node faults.
     pub(crate) fn names() -> [&'static str; 9] {
         NodeFault::KINDS.map(NodeFault::name)
     }
 
-    /// Returns the fault named by `verb`, with a placeholder parameter that
+    /// Returns the fault whose schedule keyword is `verb`, with a placeholder parameter that
     /// [`parse_arguments`](Self::parse_arguments) fills in.
     pub(crate) fn named(verb: &str) -> Option<Self> {
         NodeFault::KINDS.into_iter().find(|kind| kind.name() == verb)
     }
 
-    /// Returns the fault's verb in a schedule.
+    /// Returns the fault's keyword in a schedule, such as `pause`.
     pub fn name(self) -> &'static str {
         match self {
             NodeFault::Pause => "pause",
@@ -172,7 +174,7 @@ impl NodeFault {
         }
     }
 
-    /// Returns the part of the node that the fault affects.
+    /// Returns the component of the node that the fault affects: its process, clock or disk.
     pub fn part(self) -> Part {
         match self {
             NodeFault::Pause | NodeFault::Throttle(_) | NodeFault::Squeeze => Part::Process,
@@ -181,15 +183,15 @@ impl NodeFault {
         }
     }
 
-    /// Returns `true` if the fault has no effect until the node needs the resource, and then makes
-    /// the node exit.
+    /// Returns `true` for out-of-memory, full-disk and fsync-failure faults. They have no effect
+    /// until the node next allocates, writes or syncs, and then make it exit.
     pub fn exhausts_resource(self) -> bool {
         matches!(self, NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk)
     }
 
     /// Describes the fault as applied to the nodes in `names`.
     pub(crate) fn sentence(self, names: &str) -> String {
-        // `clock of n2 runs`, but `clocks of n2, n3 run`.
+        // Choose singular or plural forms: `clock of n2 runs`, but `clocks of n2, n3 run`.
         let (noun_suffix, verb_suffix) = if names.contains(',') { ("s", "") } else { ("", "s") };
         match self {
             NodeFault::Pause => format!("{names} paused"),
@@ -224,7 +226,8 @@ impl NodeFault {
         }
     }
 
-    /// Parses the target nodes and the parameter that follow the verb.
+    /// Parses the target nodes and the parameter that follow the fault's keyword, such as `n1 by
+    /// 3s`.
     pub(crate) fn parse_arguments(
         self,
         cursor: &mut Cursor<'_>,
@@ -232,16 +235,17 @@ impl NodeFault {
         let set = NodeSet::parse(cursor)?;
         let node_fault = match self {
             NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => self,
-            NodeFault::Throttle(_) => NodeFault::Throttle(cursor.at_percent(99)?),
-            NodeFault::Leap(_) => NodeFault::Leap(cursor.by()?),
-            NodeFault::Drift(_) => NodeFault::Drift(cursor.at_percent(1000)?),
-            NodeFault::Strobe(_) => NodeFault::Strobe(cursor.period()?),
-            NodeFault::Stall(_) => NodeFault::Stall(cursor.by()?),
+            NodeFault::Throttle(_) => NodeFault::Throttle(cursor.parse_at_percent(99)?),
+            NodeFault::Leap(_) => NodeFault::Leap(cursor.parse_by_duration()?),
+            NodeFault::Drift(_) => NodeFault::Drift(cursor.parse_at_percent(1000)?),
+            NodeFault::Strobe(_) => NodeFault::Strobe(cursor.parse_period()?),
+            NodeFault::Stall(_) => NodeFault::Stall(cursor.parse_by_duration()?),
         };
         Ok((node_fault, set))
     }
 
-    /// Formats the target nodes and the parameter that follow the verb.
+    /// Formats the target nodes and the parameter that follow the fault's keyword, such as `n1 by
+    /// 3s`.
     pub(crate) fn write(self, set: &NodeSet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {set}")?;
         match self {

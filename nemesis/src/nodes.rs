@@ -10,7 +10,7 @@ use std::fmt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::text::{Cursor, ParseError, text_form};
+use crate::syntax::{Cursor, ParseError, impl_from_str_and_serde};
 
 /// A node of the cluster. Nodes are numbered from 1 and printed as `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -23,7 +23,7 @@ impl Node {
     }
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        cursor.word("a node such as `n1`", Self::from_word)
+        cursor.parse_token("a node such as `n1`", Self::from_word)
     }
 
     fn from_word(word: &str) -> Option<Self> {
@@ -39,7 +39,7 @@ impl fmt::Display for Node {
     }
 }
 
-text_form!(Node);
+impl_from_str_and_serde!(Node);
 
 /// The known state of the cluster when a fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,8 +95,8 @@ pub enum Pick {
     Node(Node),
     /// The leader, or a random node if the leader is not known.
     Leader,
-    /// This number of random nodes, chosen among those that the fault does not otherwise select, or
-    /// all of them if there are fewer.
+    /// This many random nodes, chosen among those that the fault does not already target. If fewer
+    /// are left, all of them.
     Random(u16),
     /// A random minority: the largest number of nodes that is less than half of the cluster.
     Minority,
@@ -109,9 +109,10 @@ pub enum Pick {
 }
 
 impl Pick {
-    /// Returns the pass in which this pick is resolved: named nodes, then the leader, then random
-    /// picks, then `rest`. This makes the result independent of which side is written first.
-    fn pass(self) -> u8 {
+    /// Returns the order in which this selector is resolved: named nodes first, then the leader,
+    /// then random nodes, then `rest`. The result of a partition therefore does not depend on which
+    /// side is written first.
+    fn resolution_order(self) -> u8 {
         match self {
             Pick::Node(_) | Pick::Everyone => 0,
             Pick::Leader => 1,
@@ -123,7 +124,7 @@ impl Pick {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         const EXPECTED: &str = "a node set: `leader`, `random 2`, `minority`, `majority`, \
                                 `everyone`, `rest`, `nobody` or nodes such as `n1, n2`";
-        let pick = cursor.word(EXPECTED, |word| match word {
+        let pick = cursor.parse_token(EXPECTED, |word| match word {
             "leader" => Some(Pick::Leader),
             "random" => Some(Pick::Random(0)),
             "minority" => Some(Pick::Minority),
@@ -133,7 +134,9 @@ impl Pick {
             _ => Node::from_word(word).map(Pick::Node),
         })?;
         match pick {
-            Pick::Random(_) => Ok(Pick::Random(cursor.number("a number of nodes, such as `1`")?)),
+            Pick::Random(_) => {
+                Ok(Pick::Random(cursor.parse_number("a number of nodes, such as `1`")?))
+            }
             pick => Ok(pick),
         }
     }
@@ -153,8 +156,8 @@ impl fmt::Display for Pick {
     }
 }
 
-/// A symbolic set of nodes, defined as the union of its picks. For example, `leader, random 1` is
-/// the leader and one other node.
+/// A set of nodes described by selectors that are resolved when a fault is injected. For example,
+/// `leader, random 1` is the leader and one other node.
 ///
 /// The text form is comma-separated, and the empty set is written `nobody`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -173,7 +176,7 @@ impl NodeSet {
         cluster: &Cluster,
         rng: &mut ChaCha8Rng,
     ) -> BTreeSet<Node> {
-        let [nodes] = Resolver::new(cluster, candidates, rng).resolve([self]);
+        let [nodes] = NodeSetResolver::new(cluster, candidates, rng).resolve([self]);
         nodes
     }
 
@@ -186,11 +189,11 @@ impl NodeSet {
     }
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        if cursor.take("nobody") {
+        if cursor.consume_if("nobody") {
             return Ok(NodeSet(Vec::new()));
         }
         let mut picks = vec![Pick::parse(cursor)?];
-        while cursor.take(",") {
+        while cursor.consume_if(",") {
             picks.push(Pick::parse(cursor)?);
         }
         Ok(NodeSet(picks))
@@ -216,11 +219,11 @@ impl From<Pick> for NodeSet {
     }
 }
 
-text_form!(NodeSet);
+impl_from_str_and_serde!(NodeSet);
 
 /// Resolves the symbolic node sets of one fault to concrete nodes.
 #[derive(Debug)]
-pub(crate) struct Resolver<'a> {
+pub(crate) struct NodeSetResolver<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) rng: &'a mut ChaCha8Rng,
     /// The nodes that the fault may affect.
@@ -229,21 +232,23 @@ pub(crate) struct Resolver<'a> {
     pub(crate) stand_in: Option<Node>,
 }
 
-impl<'a> Resolver<'a> {
+impl<'a> NodeSetResolver<'a> {
     /// Creates a resolver that chooses from `pool`.
     pub(crate) fn new(cluster: &'a Cluster, pool: BTreeSet<Node>, rng: &'a mut ChaCha8Rng) -> Self {
-        Resolver { cluster, rng, pool, stand_in: None }
+        NodeSetResolver { cluster, rng, pool, stand_in: None }
     }
 
-    /// Resolves each of `sets`. Random picks and `rest` skip nodes that another pick has selected.
+    /// Resolves each of `sets` to concrete nodes. Random selectors and `rest` skip nodes that
+    /// another selector has already chosen.
     pub(crate) fn resolve<const N: usize>(&mut self, sets: [&NodeSet; N]) -> [BTreeSet<Node>; N] {
         let mut resolved = [const { BTreeSet::new() }; N];
         let mut selected = BTreeSet::new();
         for pass in 0..=3 {
             for (set, nodes) in sets.iter().zip(&mut resolved) {
-                for pick in set.0.iter().filter(|pick| pick.pass() == pass) {
-                    let picked = self.pick(*pick, &selected);
-                    // `everyone` reserves no node, so random picks may still choose any.
+                for pick in set.0.iter().filter(|pick| pick.resolution_order() == pass) {
+                    let picked = self.resolve_pick(*pick, &selected);
+                    // `everyone` does not mark nodes as chosen, so random selectors may still
+                    // choose any node.
                     if *pick != Pick::Everyone {
                         selected.extend(&picked);
                     }
@@ -254,22 +259,22 @@ impl<'a> Resolver<'a> {
         resolved
     }
 
-    fn pick(&mut self, pick: Pick, selected: &BTreeSet<Node>) -> Vec<Node> {
+    fn resolve_pick(&mut self, pick: Pick, selected: &BTreeSet<Node>) -> Vec<Node> {
         let free = || self.pool.difference(selected).copied().collect::<Vec<_>>();
         match pick {
             Pick::Node(node) => self.pool.get(&node).copied().into_iter().collect(),
             Pick::Everyone => self.pool.iter().copied().collect(),
             Pick::Rest => free(),
-            Pick::Leader => self.leader(&free()).into_iter().collect(),
+            Pick::Leader => self.leader_or_stand_in(&free()).into_iter().collect(),
             Pick::Random(count) => self.sample(&free(), usize::from(count)),
             Pick::Minority => self.sample(&free(), self.cluster.minority()),
             Pick::Majority => self.sample(&free(), self.cluster.majority()),
         }
     }
 
-    /// Returns the leader or, if it is unknown, a random substitute that is used for the whole
-    /// fault.
-    fn leader(&mut self, free: &[Node]) -> Option<Node> {
+    /// Returns the leader. If it is unknown, returns a random node, which stands in for the leader
+    /// throughout this fault.
+    fn leader_or_stand_in(&mut self, free: &[Node]) -> Option<Node> {
         let known = self.cluster.leader.filter(|leader| self.pool.contains(leader));
         if known.is_some() {
             return known;

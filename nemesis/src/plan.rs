@@ -11,14 +11,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::directive::Directive;
 use crate::fault::Fault;
+use crate::fault_rounds::FaultRounds;
 use crate::generate::{FaultKind, FaultKinds};
 use crate::node_fault::NodeFault;
-use crate::rounds::Rounds;
 use crate::schedule::{Schedule, Scope, Step, rng_of_step};
 use crate::shutdown::Shutdown;
-use crate::steps::{Batch, InOrder, in_order};
-use crate::swarm::{Mixture, SwarmBatches};
-use crate::text::TextDuration;
+use crate::step_order::{FaultSteps, TimeOrderedSteps, in_time_order};
+use crate::swarm::{Mixture, SwarmFaults};
+use crate::syntax::TextDuration;
 
 /// The faults of a run and their timing.
 ///
@@ -40,8 +40,8 @@ pub enum FaultPlan {
     Drawn {
         /// The fault kinds to choose from.
         kinds: FaultKinds,
-        /// Whether to use swarm testing, in which the seed first selects a random [`Mixture`] of
-        /// the kinds.
+        /// Whether to use swarm testing, in which the seed first selects a random subset of the
+        /// kinds and their weights (a [`Mixture`]).
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         swarm: bool,
         /// The seed that determines the faults, their times and their targets.
@@ -63,17 +63,17 @@ impl FaultPlan {
     pub fn steps(&self) -> Steps {
         let source = match self {
             FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes } => {
-                Source::Rounds(Box::new(Rounds::new(kinds, *seed, *time, *nodes)))
+                StepSource::FaultRounds(Box::new(FaultRounds::new(kinds, *seed, *time, *nodes)))
             }
-            FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => Source::Swarm(Box::new(
-                Mixture::generate(kinds, *seed).batches(*seed, *time, *nodes),
-            )),
-            FaultPlan::Given(schedule) => Source::Given(schedule.steps().to_vec().into_iter()),
+            FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => StepSource::Swarm(
+                Box::new(Mixture::generate(kinds, *seed).lazy_faults(*seed, *time, *nodes)),
+            ),
+            FaultPlan::Given(schedule) => StepSource::Given(schedule.steps().to_vec().into_iter()),
         };
-        Steps(in_order(source).enumerate())
+        Steps(in_time_order(source).enumerate())
     }
 
-    /// Returns the generator that resolves the random targets of step `number`, like
+    /// Returns the random number generator that chooses the targets of step `number`, like
     /// [`Schedule::rng`].
     pub fn rng(&self, number: usize) -> ChaCha8Rng {
         match self {
@@ -82,7 +82,8 @@ impl FaultPlan {
         }
     }
 
-    /// Returns the scope of the step with this number, if it has one.
+    /// Returns the subset of active faults that step `number` heals, if the step is limited to
+    /// some.
     pub fn scope(&self, number: usize) -> Option<&Scope> {
         match self {
             FaultPlan::Drawn { .. } => None,
@@ -93,22 +94,23 @@ impl FaultPlan {
     /// Returns the crash point or administrative action of the step with this number, if it has
     /// one.
     pub fn directive(&self, number: usize) -> Option<&Directive> {
-        self.given()?.directive(number)
+        self.explicit_schedule()?.directive(number)
     }
 
     /// Returns the text of the step with this number, if the plan is an explicit schedule.
     pub fn step_text(&self, number: usize) -> Option<String> {
-        self.given()?.step_text(number)
+        self.explicit_schedule()?.step_text(number)
     }
 
-    fn given(&self) -> Option<&Schedule> {
+    fn explicit_schedule(&self) -> Option<&Schedule> {
         match self {
             FaultPlan::Drawn { .. } => None,
             FaultPlan::Given(schedule) => Some(schedule),
         }
     }
 
-    /// Returns the mixture from which faults are generated, if the plan uses swarm testing.
+    /// Returns the randomly chosen fault kinds and weights of this run, if the plan uses swarm
+    /// testing.
     pub fn mixture(&self) -> Option<Mixture> {
         match self {
             FaultPlan::Drawn { kinds, swarm: true, seed, .. } => {
@@ -118,14 +120,17 @@ impl FaultPlan {
         }
     }
 
-    /// Returns the fault kinds of the run. With swarm testing, these are the kinds in the mixture.
+    /// Returns the fault kinds of the run. With swarm testing, these are only the kinds that the
+    /// seed selected.
     pub fn kinds(&self) -> FaultKinds {
         match (self, self.mixture()) {
             (_, Some(mixture)) => mixture.kinds(),
             (FaultPlan::Drawn { kinds, .. }, None) => kinds.clone(),
             (FaultPlan::Given(schedule), None) => {
                 let kinds = schedule.steps().iter().filter_map(|step| FaultKind::of(&step.fault));
-                FaultKinds(kinds.chain(schedule.fails_calls().then_some(FaultKind::Disk)).collect())
+                FaultKinds(
+                    kinds.chain(schedule.fails_disk_calls().then_some(FaultKind::Disk)).collect(),
+                )
             }
         }
     }
@@ -141,26 +146,28 @@ impl FaultPlan {
         schedule.steps().iter().any(needs_disk)
     }
 
-    /// Returns `true` if the schedule uses or lists crash points, so that nodes must be supervised.
+    /// Returns `true` if the schedule uses or lists crash points, so that nodes must run under the
+    /// ptrace supervisor.
     pub fn needs_supervisor(&self) -> bool {
-        self.given().is_some_and(Schedule::needs_supervisor)
+        self.explicit_schedule().is_some_and(Schedule::needs_supervisor)
     }
 
     /// Returns `true` if the schedule has the line `list crash-points`.
     pub fn lists_crash_points(&self) -> bool {
-        self.given().is_some_and(Schedule::lists_crash_points)
+        self.explicit_schedule().is_some_and(Schedule::lists_crash_points)
     }
 
-    /// Returns the time of `space crash-points by`, if the schedule has that line.
+    /// Returns the minimum interval between crash points, if the schedule sets one with `space
+    /// crash-points by`.
     pub fn spacing(&self) -> Option<Duration> {
-        self.given()?.spacing()
+        self.explicit_schedule()?.spacing()
     }
 
     /// Returns `true` if an explicit schedule contains a power loss.
     pub fn has_power_loss(&self) -> bool {
         let is_power_loss =
             |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _));
-        self.given().is_some_and(|schedule| schedule.steps().iter().any(is_power_loss))
+        self.explicit_schedule().is_some_and(|schedule| schedule.steps().iter().any(is_power_loss))
     }
 
     /// Returns `true` if any step adds, removes or retires members.
@@ -168,8 +175,8 @@ impl FaultPlan {
         let changes = |(_, step): (usize, Step)| {
             matches!(step.fault, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_))
         };
-        // Check the kinds first, because a plan may have a billion steps. If it has membership
-        // changes, the first is within a few hundred steps.
+        // Check the fault kinds before scanning the steps, because a plan may have a billion steps.
+        // If the kinds include membership changes, the scan finds one within a few hundred steps.
         self.kinds().0.contains(&FaultKind::Membership) && self.steps().any(changes)
     }
 
@@ -190,7 +197,7 @@ impl FaultPlan {
 
 /// Iterator over the steps of a [`FaultPlan`] in time order, each with its index.
 #[derive(Clone, Debug)]
-pub struct Steps(std::iter::Enumerate<InOrder<Source>>);
+pub struct Steps(std::iter::Enumerate<TimeOrderedSteps<StepSource>>);
 
 impl Iterator for Steps {
     type Item = (usize, Step);
@@ -202,21 +209,21 @@ impl Iterator for Steps {
 
 /// The source of a plan's steps.
 #[derive(Clone, Debug)]
-enum Source {
-    Rounds(Box<Rounds>),
-    Swarm(Box<SwarmBatches>),
+enum StepSource {
+    FaultRounds(Box<FaultRounds>),
+    Swarm(Box<SwarmFaults>),
     Given(std::vec::IntoIter<Step>),
 }
 
-impl Iterator for Source {
-    type Item = Batch;
+impl Iterator for StepSource {
+    type Item = FaultSteps;
 
-    fn next(&mut self) -> Option<Batch> {
+    fn next(&mut self) -> Option<FaultSteps> {
         match self {
-            Source::Rounds(rounds) => rounds.next(),
-            Source::Swarm(batches) => batches.next(),
-            Source::Given(steps) => {
-                steps.next().map(|step| Batch { begins: step.at, steps: vec![step] })
+            StepSource::FaultRounds(rounds) => rounds.next(),
+            StepSource::Swarm(faults) => faults.next(),
+            StepSource::Given(steps) => {
+                steps.next().map(|step| FaultSteps { begins: step.at, steps: vec![step] })
             }
         }
     }

@@ -18,7 +18,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
 use tokio::task::JoinSet;
 
-use crate::child::{Child, Environment};
+use crate::child::{Child, SpawnEnvironment};
 use crate::journal::{CleanupJournal, Identity, JournalEntry, JournalError, Resource};
 use crate::namespace::Namespace;
 use crate::node_fault::Percent;
@@ -85,11 +85,12 @@ pub enum ProcessError {
 pub struct NodeProcess {
     node: Node,
     launch: Launch,
-    environment: Environment,
+    environment: SpawnEnvironment,
     /// The clean-up journal in which the process is recorded.
     journal: CleanupJournal,
     child: Child,
-    /// Declared after `child`, so that the process is killed before its entry is released.
+    /// The process's entry in the clean-up journal. Declared after `child`, so that on drop the
+    /// process is killed before the entry is released.
     entry: JournalEntry,
     /// The pipe to the process's standard input. Closing it makes the process exit.
     stdin_pipe: Option<ChildStdin>,
@@ -126,15 +127,15 @@ impl NodeProcess {
         launch: Launch,
         journal: &CleanupJournal,
     ) -> Result<Self, ProcessError> {
-        Self::new(node, launch, Environment::default(), journal)
+        Self::new(node, launch, SpawnEnvironment::default(), journal)
     }
 
-    /// Starts a node in `environment`.
+    /// Starts a node with the isolation and ptrace supervisor given by `environment`.
     #[cfg(target_os = "linux")]
     pub(crate) fn start_in(
         node: Node,
         launch: Launch,
-        environment: Environment,
+        environment: SpawnEnvironment,
     ) -> Result<Self, ProcessError> {
         Self::new(node, launch, environment, &CleanupJournal::none())
     }
@@ -142,10 +143,10 @@ impl NodeProcess {
     fn new(
         node: Node,
         launch: Launch,
-        environment: Environment,
+        environment: SpawnEnvironment,
         journal: &CleanupJournal,
     ) -> Result<Self, ProcessError> {
-        let (child, stdin_pipe, entry) = spawn(node, &launch, &environment, journal)?;
+        let (child, stdin_pipe, entry) = spawn_node(node, &launch, &environment, journal)?;
         let journal = journal.clone();
         Ok(NodeProcess {
             node,
@@ -171,7 +172,7 @@ impl NodeProcess {
 
     /// Waits until the other processes of a killed node have exited and released their ports and
     /// files.
-    pub(crate) async fn wait_for_others(&self) {
+    pub(crate) async fn wait_for_namespace_processes(&self) {
         let began = Instant::now();
         while self.namespace.as_ref().is_some_and(Namespace::kill)
             && began.elapsed() < SIGNAL_TIMEOUT
@@ -200,7 +201,7 @@ impl NodeProcess {
     /// # Errors
     /// Fails if the status cannot be queried.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>, ProcessError> {
-        let exited = self.child.try_wait().map_err(|source| self.failed(source))?;
+        let exited = self.child.try_wait().map_err(|source| self.control_error(source))?;
         if exited.is_some() {
             // The id may be reused from here on, so stop signalling it.
             self.throttle.abort_all();
@@ -230,7 +231,7 @@ impl NodeProcess {
         self.throttle.shutdown().await;
         let Some(pid) = self.running_pid()? else { return Ok(false) };
         let others = self.namespace.clone();
-        stop_all(pid, others.as_ref()).map_err(|error| self.failed(error))?;
+        stop_all(pid, others.as_ref()).map_err(|error| self.control_error(error))?;
         self.is_paused = true;
         let began = Instant::now();
         let is_running = |child: &Child| {
@@ -258,12 +259,12 @@ impl NodeProcess {
     pub fn resume(&mut self) -> Result<bool, ProcessError> {
         self.is_paused = false;
         self.namespace.iter().for_each(Namespace::resume);
-        self.signal(Signal::CONT)
+        self.send_signal(Signal::CONT)
     }
 
     /// Limits the process to `share` of the CPU time by alternating SIGSTOP and SIGCONT, until
-    /// [`NodeProcess::lift_limits`] is called. Returns `false` if it has exited. Must be called within a
-    /// tokio runtime.
+    /// [`NodeProcess::lift_limits`] is called. Returns `false` if it has exited. Must be called
+    /// within a tokio runtime.
     ///
     /// # Errors
     /// Fails if the status of the process cannot be queried.
@@ -294,7 +295,7 @@ impl NodeProcess {
     /// Fails if the limit cannot be set.
     pub fn limit_memory(&mut self) -> Result<bool, ProcessError> {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
-        let before = limit_memory(pid, None).map_err(|source| self.failed(source))?;
+        let before = limit_memory(pid, None).map_err(|source| self.control_error(source))?;
         self.original_memory_limit.get_or_insert(before);
         Ok(true)
     }
@@ -319,7 +320,7 @@ impl NodeProcess {
     pub(crate) fn lift_memory_limit(&mut self) -> Result<(), ProcessError> {
         let before = self.original_memory_limit.take();
         if let (Some(pid), Some(before)) = (self.running_pid()?, before) {
-            limit_memory(pid, Some(before)).map_err(|source| self.failed(source))?;
+            limit_memory(pid, Some(before)).map_err(|source| self.control_error(source))?;
         }
         Ok(())
     }
@@ -329,12 +330,12 @@ impl NodeProcess {
     /// # Errors
     /// Fails if the signal cannot be sent.
     pub fn terminate(&mut self) -> Result<bool, ProcessError> {
-        self.signal(Signal::TERM)
+        self.send_signal(Signal::TERM)
     }
 
-    fn signal(&mut self, signal: Signal) -> Result<bool, ProcessError> {
+    fn send_signal(&mut self, signal: Signal) -> Result<bool, ProcessError> {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
-        kill_process(pid, signal).map_err(|error| self.failed(error.into()))?;
+        kill_process(pid, signal).map_err(|error| self.control_error(error.into()))?;
         Ok(true)
     }
 
@@ -360,7 +361,7 @@ impl NodeProcess {
         match stdin_pipe.write_all(format!("{line}\n").as_bytes()).await {
             // The process has just exited.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-            Err(error) => Err(self.failed(error)),
+            Err(error) => Err(self.control_error(error)),
             Ok(()) => Ok(true),
         }
     }
@@ -371,7 +372,7 @@ impl NodeProcess {
     /// Fails if the exit status cannot be obtained.
     pub async fn wait(&mut self) -> Result<ExitStatus, ProcessError> {
         self.throttle.shutdown().await;
-        let status = self.child.wait().await.map_err(|source| self.failed(source))?;
+        let status = self.child.wait().await.map_err(|source| self.control_error(source))?;
         self.status = Some(status);
         Ok(status)
     }
@@ -388,7 +389,7 @@ impl NodeProcess {
         if let Some(namespace) = &self.namespace {
             namespace.kill();
         }
-        self.child.start_kill().map_err(|source| self.failed(source))
+        self.child.start_kill().map_err(|source| self.control_error(source))
     }
 
     /// Kills the process and waits for it. Returns its exit status, even if it had already exited.
@@ -441,13 +442,13 @@ impl NodeProcess {
         self.kill().await?;
         (self.is_paused, self.original_memory_limit) = (false, None);
         (self.child, self.stdin_pipe, self.entry) =
-            spawn(self.node, &self.launch, &self.environment, &self.journal)?;
+            spawn_node(self.node, &self.launch, &self.environment, &self.journal)?;
         self.status = None;
         self.set_exit_requested(false);
         Ok(())
     }
 
-    fn failed(&self, source: io::Error) -> ProcessError {
+    fn control_error(&self, source: io::Error) -> ProcessError {
         ProcessError::End { node: self.node, source }
     }
 }
@@ -477,10 +478,10 @@ fn limit_memory(_: Pid, _: Option<Rlimit>) -> io::Result<Rlimit> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "memory can be limited on Linux only"))
 }
 
-fn spawn(
+fn spawn_node(
     node: Node,
     launch: &Launch,
-    environment: &Environment,
+    environment: &SpawnEnvironment,
     journal: &CleanupJournal,
 ) -> Result<(Child, Option<ChildStdin>, JournalEntry), ProcessError> {
     let failed = |source| ProcessError::Log { node, path: launch.log.clone(), source };
@@ -488,7 +489,8 @@ fn spawn(
     let errors = log.try_clone().map_err(failed)?;
     let mut command: Command = environment.command(launch);
     command.stdin(Stdio::piped()).stdout(log).stderr(errors);
-    // The marker lets `heal` find the process if the harness is killed before recording its id.
+    // This environment variable lets `rashomon heal` find the process even if the harness is killed
+    // before recording the process id.
     command.envs(journal.mark());
     // A separate process group shields the node from Ctrl-C, so that the harness can shut it down
     // cleanly.

@@ -40,23 +40,25 @@ use crate::duration::parse_duration;
 use crate::fault::{Fault, UnknownNode};
 use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
-use crate::text::{Cursor, ParseError, display_short_time, display_time, text_form};
+use crate::syntax::{
+    Cursor, ParseError, display_short_time, display_time, impl_from_str_and_serde,
+};
 
-/// Maximum number of steps that `every` may expand a schedule to.
-const STEPS_MAX: usize = 1_000_000;
+/// Maximum number of steps in a schedule after its `every` lines are expanded.
+const MAX_STEPS: usize = 1_000_000;
 
 /// A fault and the time at which it is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Step {
     /// Time since the start of the run.
     pub at: Duration,
-    /// An event that the step waits for after `at`.
+    /// An event that must occur after the time `at` before the fault is injected.
     pub trigger: Option<Trigger>,
-    /// The fault.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
-/// An event that a step can wait for.
+/// An event that triggers a schedule step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Trigger {
     /// A leader is elected (another node, or the same one in a later term), and then this delay
@@ -82,18 +84,18 @@ impl Step {
 impl Trigger {
     /// Parses `when leader changes` or `after 1000 operations`.
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        if cursor.take("after") {
-            let count = cursor.number("a number of operations")?;
-            cursor.word("`operations`", |word| (word == "operations").then_some(()))?;
+        if cursor.consume_if("after") {
+            let count = cursor.parse_number("a number of operations")?;
+            cursor.parse_token("`operations`", |word| (word == "operations").then_some(()))?;
             return Ok(Trigger::Operations(count));
         }
         cursor.advance();
         for word in ["leader", "changes"] {
-            if !cursor.take(word) {
+            if !cursor.consume_if(word) {
                 return Err(cursor.error("`leader changes`"));
             }
         }
-        let delay = if cursor.take("+") { cursor.time()? } else { Duration::ZERO };
+        let delay = if cursor.consume_if("+") { cursor.parse_time()? } else { Duration::ZERO };
         Ok(Trigger::LeaderChange(delay))
     }
 }
@@ -110,48 +112,51 @@ impl fmt::Display for Trigger {
     }
 }
 
-/// Limits a `restart`, `resume`, `steady` or `clear` step to some of the active faults.
+/// Limits a healing step (`restart`, `resume`, `steady` or `clear`) to some of the active faults.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Scope {
-    /// Only the fault injected by the step with this index, on the nodes that it affected: `kill
-    /// leader for 1s`.
+    /// Heals only the fault that the step with this index injected, as at the end of `kill leader
+    /// for 1s`.
     Step(usize),
-    /// Only the faults of these nodes: `resume n1`.
+    /// Heals only the faults of these nodes, as in `resume n1`.
     Nodes(NodeSet),
 }
 
-/// A step as written in the text, before `for` is expanded.
+/// A step as written in the schedule text, before a `for DURATION` clause is expanded into a
+/// separate healing step.
 #[derive(Clone, Debug)]
-struct Line {
+struct ScheduleLine {
     step: Step,
-    /// The duration after `for`.
+    /// How long the fault lasts, from a `for DURATION` clause.
     lasts: Option<Duration>,
-    /// The nodes after `resume`, `steady` or `clear`.
+    /// The nodes that a healing step is limited to, as in `resume n1`.
     nodes: Option<NodeSet>,
     directive: Option<Directive>,
 }
 
-impl Line {
+impl ScheduleLine {
     /// Parses the rest of a step after `at` and its time.
     fn parse_at(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
-        if cursor.take("until") {
+        if cursor.consume_if("until") {
             let too_early = cursor.error("a time after that of `at`");
             let window =
-                cursor.time()?.checked_sub(at).filter(|it| !it.is_zero()).ok_or(too_early)?;
-            if !When::begins(cursor) {
-                return Err(cursor.error("`when` and a crash point, which `until` disarms"));
+                cursor.parse_time()?.checked_sub(at).filter(|it| !it.is_zero()).ok_or(too_early)?;
+            if !When::is_at_crash_point(cursor) {
+                return Err(cursor.error(
+                    "`when` and a crash point (`until` is only for steps with a crash point)",
+                ));
             }
-            let mut line = Line::parse_untriggered(cursor, at)?;
-            line.set_window(window);
+            let mut line = ScheduleLine::parse_untriggered(cursor, at)?;
+            line.set_crash_point_window(window);
             return Ok(line);
         }
-        if When::begins(cursor) || !matches!(cursor.peek(), "when" | "after") {
-            return Line::parse_untriggered(cursor, at);
+        if When::is_at_crash_point(cursor) || !matches!(cursor.peek(), "when" | "after") {
+            return ScheduleLine::parse_untriggered(cursor, at);
         }
         let trigger = Some(Trigger::parse(cursor)?);
         let fault = Fault::parse(cursor)?;
-        Line::parse(cursor, Step { at, trigger, fault })
+        ScheduleLine::parse(cursor, Step { at, trigger, fault })
     }
 
     /// Parses the rest of a step after `at start`.
@@ -159,7 +164,7 @@ impl Line {
         let unsuitable = cursor.error(
             "a step like `when n1 calls rename on * then kill n1`: one node by its name, `kill` or `power-loss`, and no `for`",
         );
-        let mut line = Line::parse_untriggered(cursor, Duration::ZERO)?;
+        let mut line = ScheduleLine::parse_untriggered(cursor, Duration::ZERO)?;
         match (&mut line.directive, &line.step.fault) {
             (
                 Some(Directive::When(when)),
@@ -179,19 +184,19 @@ impl Line {
     fn parse_untriggered(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
         let Some((mut directive, fault)) = Directive::parse(cursor)? else {
             let fault = Fault::parse(cursor)?;
-            return Line::parse(cursor, Step::at(at, fault));
+            return ScheduleLine::parse(cursor, Step::at(at, fault));
         };
-        let mut line = Line::parse(cursor, Step::at(at, fault))?;
-        // The healing time is unknown until the crash point is reached, so it cannot be a separate
-        // step.
+        let mut line = ScheduleLine::parse(cursor, Step::at(at, fault))?;
+        // A fault at a crash point is injected at an unknown time, so its healing cannot be a
+        // separate timed step. Keep the duration in the directive.
         if let Directive::When(when) = &mut directive {
             when.lasts = line.lasts.take();
         }
-        Ok(Line { directive: Some(directive), ..line })
+        Ok(ScheduleLine { directive: Some(directive), ..line })
     }
 
-    /// Sets how long the line's crash point stays armed, if it has one.
-    fn set_window(&mut self, window: Duration) {
+    /// Sets how long nodes are watched for the line's crash point, if it has one.
+    fn set_crash_point_window(&mut self, window: Duration) {
         if let Some(Directive::When(when)) = &mut self.directive {
             when.window = Some(window);
         }
@@ -205,22 +210,22 @@ impl Line {
         if cursor.peek() == "for" && (step.fault.healing_step().is_none() || step.trigger.is_some())
         {
             return Err(cursor.error(
-                "the end of the line or `;`: `for` is for faults that can be healed and have no trigger",
+                "the end of the line or `;` (`for` is for faults that can be healed, and cannot follow `when leader changes` or `after N operations`)",
             ));
         }
-        let lasts = cursor.take("for").then(|| cursor.time()).transpose()?;
-        Ok(Line { step, lasts, nodes, directive: None })
+        let lasts = cursor.consume_if("for").then(|| cursor.parse_time()).transpose()?;
+        Ok(ScheduleLine { step, lasts, nodes, directive: None })
     }
 
-    /// Returns the step that heals the fault, if the line has `for`.
-    fn end(&self) -> Option<Step> {
+    /// Returns the step that heals the fault, if the line has a `for DURATION` clause.
+    fn healing_step(&self) -> Option<Step> {
         Some(Step::at(self.step.at.checked_add(self.lasts?)?, self.step.fault.healing_step()?))
     }
 
     /// Appends the line to `lines`, and returns the number of steps that it expands to. Links can
     /// only be healed all at once, so a link fault with `for` is followed by an ordinary `heal`.
-    fn append_to(self, lines: &mut Vec<Line>) -> usize {
-        let end = self.end();
+    fn append_to(self, lines: &mut Vec<ScheduleLine>) -> usize {
+        let end = self.healing_step();
         let count = 1 + usize::from(end.is_some());
         match end.filter(|end| end.fault == Fault::Heal) {
             Some(heal) => lines.extend([self.step.into(), heal.into()]),
@@ -230,13 +235,13 @@ impl Line {
     }
 }
 
-impl From<Step> for Line {
+impl From<Step> for ScheduleLine {
     fn from(step: Step) -> Self {
-        Line { step, lasts: None, nodes: None, directive: None }
+        ScheduleLine { step, lasts: None, nodes: None, directive: None }
     }
 }
 
-impl fmt::Display for Line {
+impl fmt::Display for ScheduleLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.directive {
             Some(directive) => directive.write(self.step.at, &self.step.fault, f)?,
@@ -255,13 +260,14 @@ impl fmt::Display for Line {
 pub struct Schedule {
     seed: u64,
     steps: Vec<Step>,
-    /// The scopes, by the index of their step.
+    /// For each healing step that is limited to some faults, that limit, keyed by the step's index.
     scopes: BTreeMap<usize, Scope>,
-    /// The directives, by the index of their step.
+    /// The crash point, administrative action or custom fault of each step that has one, keyed by
+    /// the step's index.
     directives: BTreeMap<usize, Directive>,
     /// Whether the schedule has the line `list crash-points`.
     lists_crash_points: bool,
-    /// The duration given by `space crash-points by`.
+    /// The minimum interval between crash points, set by `space crash-points by`.
     spacing: Option<Duration>,
 }
 
@@ -275,12 +281,12 @@ impl Schedule {
 
     /// Expands `lines` to steps. If one fault expires when another starts, the healing step comes
     /// first.
-    fn from_lines(seed: u64, mut lines: Vec<Line>) -> Self {
+    fn from_lines(seed: u64, mut lines: Vec<ScheduleLine>) -> Self {
         lines.sort_by_key(|line| line.step.at);
         // Until the steps are sorted, `Scope::Step` holds the number of a line.
         let mut expanded = Vec::new();
         for (number, line) in lines.into_iter().enumerate() {
-            let end = line.end();
+            let end = line.healing_step();
             expanded.push((line.step, line.nodes.map(Scope::Nodes), line.directive));
             expanded.extend(end.map(|end| (end, Some(Scope::Step(number)), None)));
         }
@@ -303,9 +309,9 @@ impl Schedule {
 
     /// Converts the steps back to lines, the inverse of [`Schedule::from_lines`], after `edit` has
     /// changed or removed each step.
-    fn edited_lines(&self, mut edit: impl FnMut(&Step) -> Option<Step>) -> Vec<Line> {
-        let mut lines: Vec<Option<Line>> =
-            self.steps.iter().map(|step| edit(step).map(Line::from)).collect();
+    fn edited_lines(&self, mut edit: impl FnMut(&Step) -> Option<Step>) -> Vec<ScheduleLine> {
+        let mut lines: Vec<Option<ScheduleLine>> =
+            self.steps.iter().map(|step| edit(step).map(ScheduleLine::from)).collect();
         for (index, directive) in &self.directives {
             if let Some(line) = &mut lines[*index] {
                 line.directive = Some(directive.clone());
@@ -315,7 +321,7 @@ impl Schedule {
             let Some(line) = lines[*index].take() else { continue };
             match scope {
                 Scope::Nodes(nodes) => {
-                    lines[*index] = Some(Line { nodes: Some(nodes.clone()), ..line });
+                    lines[*index] = Some(ScheduleLine { nodes: Some(nodes.clone()), ..line });
                 }
                 Scope::Step(start) => {
                     if let Some(start) = &mut lines[*start] {
@@ -328,14 +334,14 @@ impl Schedule {
     }
 
     /// Returns a schedule of `lines` with the same seed and settings as this one.
-    fn with_lines(&self, lines: Vec<Line>) -> Self {
+    fn with_lines(&self, lines: Vec<ScheduleLine>) -> Self {
         let &Schedule { lists_crash_points, spacing, .. } = self;
         Schedule { lists_crash_points, spacing, ..Schedule::from_lines(self.seed, lines) }
     }
 
-    /// Returns the schedule with each step changed or removed by `edit`. Unlike [`Schedule::new`],
-    /// this keeps the scopes and directives. Removing a fault with `for` also removes its healing
-    /// step.
+    /// Returns the schedule with each step changed or removed by `edit`. Unlike rebuilding it with
+    /// [`Schedule::new`], this keeps each step's [`Scope`] and [`Directive`]. Removing a fault that
+    /// has a `for` clause also removes its healing step.
     #[must_use]
     pub fn filter_map(&self, edit: impl FnMut(&Step) -> Option<Step>) -> Self {
         self.with_lines(self.edited_lines(edit))
@@ -347,18 +353,19 @@ impl Schedule {
         Schedule { seed, ..self }
     }
 
-    /// Returns the text of each step, with its scope. A fault with `for` shares a line with its
-    /// healing step. `list crash-points` and `space crash-points` come first, if the schedule has
-    /// them.
+    /// Returns the schedule's lines as text, without the seed. A fault with a `for` clause and its
+    /// healing step form one line. `list crash-points` and `space crash-points` come first, if the
+    /// schedule has them.
     pub fn lines(&self) -> Vec<String> {
         let list = self.lists_crash_points.then(|| "list crash-points".to_owned());
         let space =
             self.spacing.map(|it| format!("space crash-points by {}", display_short_time(it)));
         let lines = self.edited_lines(|step| Some(step.clone()));
-        list.into_iter().chain(space).chain(lines.iter().map(Line::to_string)).collect()
+        list.into_iter().chain(space).chain(lines.iter().map(ScheduleLine::to_string)).collect()
     }
 
-    /// Returns the text of the step with this index, with its directive.
+    /// Returns the text of the step with this index, including any crash point or administrative
+    /// action.
     pub fn step_text(&self, step: usize) -> Option<String> {
         let nodes = match self.scope(step) {
             Some(Scope::Nodes(nodes)) => Some(nodes.clone()),
@@ -366,7 +373,8 @@ impl Schedule {
         };
         let directive = self.directive(step).cloned();
         Some(
-            Line { step: self.steps.get(step)?.clone(), lasts: None, nodes, directive }.to_string(),
+            ScheduleLine { step: self.steps.get(step)?.clone(), lasts: None, nodes, directive }
+                .to_string(),
         )
     }
 
@@ -375,17 +383,20 @@ impl Schedule {
         self.directives.get(&step)
     }
 
-    /// Returns the directives of all steps, in order of time.
+    /// Returns the crash points, administrative actions and custom faults of all steps, in time
+    /// order.
     pub fn directives(&self) -> impl Iterator<Item = &Directive> {
         self.directives.values()
     }
 
-    /// Returns `true` if a step waits for a crash point, or the schedule has `list crash-points`.
+    /// Returns `true` if nodes must run under the ptrace supervisor: a step has a crash point, or
+    /// the schedule has `list crash-points`.
     pub fn needs_supervisor(&self) -> bool {
         self.lists_crash_points || self.directives().any(|it| matches!(it, Directive::When(_)))
     }
 
-    /// Returns the time of `space crash-points by`, if the schedule has that line.
+    /// Returns the minimum interval between crash points, if the schedule sets one with `space
+    /// crash-points by`.
     pub fn spacing(&self) -> Option<Duration> {
         self.spacing
     }
@@ -408,17 +419,18 @@ impl Schedule {
     }
 
     /// Returns `true` if a step makes a disk call fail.
-    pub(crate) fn fails_calls(&self) -> bool {
+    pub(crate) fn fails_disk_calls(&self) -> bool {
         self.directives().any(|it| matches!(it, Directive::When(When { then: Then::Fail(_), .. })))
     }
 
-    /// Returns the scope of the step with this index, if it has one.
+    /// Returns the subset of active faults that the step with this index heals, if the step is
+    /// limited to some.
     pub fn scope(&self, step: usize) -> Option<&Scope> {
         self.scopes.get(&step)
     }
 
-    /// Returns `true` if a step may heal some faults of a [`Part`](crate::Part) while others stay
-    /// active. Steps without scopes cannot express that.
+    /// Returns `true` if a step may heal some process, clock or disk faults while others of the
+    /// same category stay active. Only a step with a [`Scope`] can do that.
     pub fn cures_partially(&self) -> bool {
         let mut active = Vec::new();
         self.steps.iter().enumerate().any(|(index, step)| {
@@ -450,8 +462,9 @@ impl Schedule {
         &self.steps
     }
 
-    /// Returns the generator that resolves the step with this index. It depends only on the seed
-    /// and the index, so the random choices of different steps are independent.
+    /// Returns the random number generator that chooses the targets of the step with this index. It
+    /// depends only on the seed and the index, so the random choices of different steps are
+    /// independent.
     pub fn rng(&self, step: usize) -> ChaCha8Rng {
         rng_of_step(self.seed, step)
     }
@@ -513,40 +526,45 @@ impl Schedule {
                 }
                 "seed" if seed.is_none() => {
                     cursor.advance();
-                    seed = Some(cursor.number("a whole number")?);
+                    seed = Some(cursor.parse_number("a whole number")?);
                 }
                 "at" => {
                     cursor.advance();
                     let line = if cursor.peek() == "start" {
                         if std::mem::replace(&mut has_first_start, true) {
-                            return Err(cursor.error("a time: only one step can be `at start`"));
+                            return Err(cursor.error("a time (only one step can be `at start`)"));
                         }
                         cursor.advance();
-                        Line::parse_first_start(cursor)?
+                        ScheduleLine::parse_first_start(cursor)?
                     } else {
-                        let at = cursor.time()?;
-                        Line::parse_at(cursor, at)?
+                        let at = cursor.parse_time()?;
+                        ScheduleLine::parse_at(cursor, at)?
                     };
                     steps += line.append_to(&mut lines);
                 }
-                "when" => steps += Line::parse_at(cursor, Duration::ZERO)?.append_to(&mut lines),
+                "when" => {
+                    steps += ScheduleLine::parse_at(cursor, Duration::ZERO)?.append_to(&mut lines)
+                }
                 "list" => {
                     cursor.advance();
-                    cursor.word("`crash-points`", |word| (word == "crash-points").then_some(()))?;
+                    cursor.parse_token("`crash-points`", |word| {
+                        (word == "crash-points").then_some(())
+                    })?;
                     lists_crash_points = true;
                 }
                 "space" => {
                     cursor.advance();
                     for expected in ["crash-points", "by"] {
-                        cursor
-                            .word("`crash-points by`", |word| (word == expected).then_some(()))?;
+                        cursor.parse_token("`crash-points by`", |word| {
+                            (word == expected).then_some(())
+                        })?;
                     }
-                    spacing = Some(cursor.time()?);
+                    spacing = Some(cursor.parse_time()?);
                 }
                 "every" => {
                     cursor.advance();
                     let rng = ChaCha8Rng::seed_from_u64(seed.unwrap_or(0) ^ steps as u64);
-                    for line in parse_every(cursor, rng, STEPS_MAX.saturating_sub(steps))? {
+                    for line in parse_every(cursor, rng, MAX_STEPS.saturating_sub(steps))? {
                         steps += line.append_to(&mut lines);
                     }
                 }
@@ -560,10 +578,11 @@ impl Schedule {
     }
 }
 
-/// Returns the generator of [`Schedule::rng`] for a schedule with this seed.
+/// Returns the random number generator that chooses the targets of `step` in a schedule with this
+/// seed.
 pub(crate) fn rng_of_step(seed: u64, step: usize) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    // Stream 0 is used to generate schedules.
+    // Add 1, because ChaCha stream 0 is used to generate the schedule itself.
     rng.set_stream(step as u64 + 1);
     rng
 }
@@ -596,29 +615,30 @@ fn parse_every(
     cursor: &mut Cursor<'_>,
     mut rng: ChaCha8Rng,
     max_lines: usize,
-) -> Result<Vec<Line>, ParseError> {
-    const PERIOD: &str = "a period such as `5s` or `5s±2s`, with jitter no larger than the period";
+) -> Result<Vec<ScheduleLine>, ParseError> {
+    const EXPECTED_PERIOD: &str =
+        "a period such as `5s` or `5s±2s`, with jitter no larger than the period";
     let (period, jitter) = match cursor.peek().split_once('±') {
-        None => (cursor.time().map_err(|_| cursor.error(PERIOD))?, Duration::ZERO),
-        Some((period, jitter)) => cursor.word(PERIOD, |_| {
+        None => (cursor.parse_time().map_err(|_| cursor.error(EXPECTED_PERIOD))?, Duration::ZERO),
+        Some((period, jitter)) => cursor.parse_token(EXPECTED_PERIOD, |_| {
             // `500±100ms` is ambiguous: the period could be in seconds or in milliseconds.
             let has_unit = |text: &str| text.ends_with(char::is_alphabetic);
             let times = parse_duration(period).ok().zip(parse_duration(jitter).ok());
             times.filter(|_| has_unit(period) == has_unit(jitter))
         })?,
     };
-    let error = cursor.error(PERIOD);
+    let error = cursor.error(EXPECTED_PERIOD);
     if period.is_zero() || jitter > period {
         return Err(error);
     }
-    let from = if cursor.take("from") { Some(cursor.time()?) } else { None };
-    cursor.word("`until` and a time", |word| (word == "until").then_some(()))?;
+    let from = if cursor.consume_if("from") { Some(cursor.parse_time()?) } else { None };
+    cursor.parse_token("`until` and a time", |word| (word == "until").then_some(()))?;
     let too_many = cursor.error(&format!(
-        "an earlier end or a longer period (a schedule has at most {STEPS_MAX} repetitions)"
+        "an earlier end or a longer period (a schedule has at most {MAX_STEPS} repetitions)"
     ));
-    let until = cursor.time()?;
-    let line = Line::parse_untriggered(cursor, Duration::ZERO)?;
-    let line_at = |at| Line { step: Step { at, ..line.step.clone() }, ..line.clone() };
+    let until = cursor.parse_time()?;
+    let line = ScheduleLine::parse_untriggered(cursor, Duration::ZERO)?;
+    let line_at = |at| ScheduleLine { step: Step { at, ..line.step.clone() }, ..line.clone() };
     let mut lines = Vec::from_iter(from.filter(|at| *at <= until).map(line_at));
     let mut at = from.unwrap_or_default();
     loop {
@@ -634,10 +654,11 @@ fn parse_every(
         at = next;
         lines.push(line_at(at));
     }
-    // Each repetition is disarmed when the next is armed, so that one hit cannot trigger several.
+    // Stop watching for a repetition's crash point when the next repetition starts, so that
+    // reaching the point once cannot trigger several repetitions.
     let mut next = None::<Duration>;
     for line in lines.iter_mut().rev() {
-        line.set_window(next.map_or(period, |next| next.saturating_sub(line.step.at)));
+        line.set_crash_point_window(next.map_or(period, |next| next.saturating_sub(line.step.at)));
         next = Some(line.step.at);
     }
     Ok(lines)
@@ -661,4 +682,4 @@ impl fmt::Display for Schedule {
     }
 }
 
-text_form!(Schedule);
+impl_from_str_and_serde!(Schedule);

@@ -15,7 +15,7 @@ impl Shutdown {
     /// All kinds of shutdown.
     pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::Unplug];
 
-    /// Returns the fault's verb in a schedule.
+    /// Returns the fault's keyword in a schedule, such as `kill`.
     pub fn name(self) -> &'static str {
         match self {
             Shutdown::Kill => "kill",

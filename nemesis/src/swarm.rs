@@ -15,8 +15,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::generate::{FaultKind, FaultKinds, FaultPicker};
 use crate::schedule::{Schedule, Step};
-use crate::steps::{Batch, in_order};
-use crate::text::{Cursor, ParseError, display_time, text_form};
+use crate::step_order::{FaultSteps, in_time_order};
+use crate::syntax::{Cursor, ParseError, display_time, impl_from_str_and_serde};
 
 /// The fault kinds, weights and durations of one swarm run. The text form is `kill 3, pause 1; for
 /// 0.8s, calm 1.5s`.
@@ -32,14 +32,14 @@ pub struct Mixture {
 }
 
 /// The maximum weight of a fault kind.
-const WEIGHT_MAX: u8 = 8;
+const MAX_WEIGHT: u8 = 8;
 
-/// The average durations to choose from, in milliseconds. They range from less than one election to
-/// several.
-const DURATIONS_MS: [u64; 5] = [150, 400, 1_000, 2_500, 5_000];
+/// The choices, in milliseconds, for the average duration of a fault and of a quiet period. They
+/// range from less than one leader election to several.
+const AVERAGE_DURATIONS_MS: [u64; 5] = [150, 400, 1_000, 2_500, 5_000];
 
 /// Time before the first fault, for electing a leader and writing some data.
-const WARM_UP: Duration = Duration::from_millis(1000);
+const WARM_UP_TIME: Duration = Duration::from_millis(1000);
 
 /// Time after the last fault is healed, for the cluster to recover.
 const RECOVERY_TIME: Duration = Duration::from_millis(1500);
@@ -48,8 +48,8 @@ impl Mixture {
     /// Generates a random mixture from `seed`. Each of `kinds` is included with probability 1/2,
     /// and at least one always is. Weights are 1, 2, 4 or 8.
     pub fn generate(kinds: &FaultKinds, seed: u64) -> Self {
-        let mut rng = stream(seed, MIXTURE_STREAM);
-        let weight = |rng: &mut ChaCha8Rng| 1 << rng.random_range(0..=WEIGHT_MAX.ilog2());
+        let mut rng = rng_for_stream(seed, MIXTURE_STREAM);
+        let weight = |rng: &mut ChaCha8Rng| 1 << rng.random_range(0..=MAX_WEIGHT.ilog2());
         let mut weights: BTreeMap<FaultKind, u8> = BTreeMap::new();
         for kind in &kinds.0 {
             if rng.random() {
@@ -61,8 +61,11 @@ impl Mixture {
             let one = kinds.0.iter().nth(index).copied();
             weights.extend(one.map(|kind| (kind, weight(&mut rng))));
         }
-        let mut time =
-            || Duration::from_millis(DURATIONS_MS[rng.random_range(0..DURATIONS_MS.len())]);
+        let mut time = || {
+            Duration::from_millis(
+                AVERAGE_DURATIONS_MS[rng.random_range(0..AVERAGE_DURATIONS_MS.len())],
+            )
+        };
         Mixture { weights, strike: time(), calm: time() }
     }
 
@@ -76,49 +79,50 @@ impl Mixture {
     /// [`Schedule::generate`], at least half the faults of each kind target the leader. The same
     /// arguments always give the same schedule, byte for byte.
     pub fn schedule(&self, seed: u64, run: Duration, nodes: u16) -> Schedule {
-        Schedule::new(seed, in_order(self.batches(seed, run, nodes)).collect())
+        Schedule::new(seed, in_time_order(self.lazy_faults(seed, run, nodes)).collect())
     }
 
     /// Returns an iterator that generates the faults of [`Mixture::schedule`] lazily.
-    pub(crate) fn batches(&self, seed: u64, run: Duration, nodes: u16) -> SwarmBatches {
-        let mut rng = stream(seed, FAULT_STREAM);
+    pub(crate) fn lazy_faults(&self, seed: u64, run: Duration, nodes: u16) -> SwarmFaults {
+        let mut rng = rng_for_stream(seed, FAULT_STREAM);
         let pickers =
             self.weights.iter().map(|(kind, weight)| (FaultPicker::new(*kind), *weight)).collect();
-        let scale = (run.as_secs_f64() / (WARM_UP + 2 * RECOVERY_TIME).as_secs_f64()).min(1.0);
+        let scale = (run.as_secs_f64() / (WARM_UP_TIME + 2 * RECOVERY_TIME).as_secs_f64()).min(1.0);
         let end = run.saturating_sub(RECOVERY_TIME.mul_f64(scale));
-        let at = jittered(WARM_UP.mul_f64(scale), &mut rng);
-        SwarmBatches { fault_duration: self.strike, calm: self.calm, pickers, nodes, at, end, rng }
+        let at = jittered(WARM_UP_TIME.mul_f64(scale), &mut rng);
+        SwarmFaults { fault_duration: self.strike, calm: self.calm, pickers, nodes, at, end, rng }
     }
 
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let mut weights = BTreeMap::new();
-        while !cursor.take("none") {
-            let kind =
-                cursor.word("a fault kind such as `kill`, or `none`", FaultKind::from_name)?;
-            let in_bounds = |weight: &u8| (1..=WEIGHT_MAX).contains(weight);
-            let weight = cursor
-                .word("a weight from `1` to `8`", |word| word.parse().ok().filter(in_bounds))?;
+        while !cursor.consume_if("none") {
+            let kind = cursor
+                .parse_token("a fault kind such as `kill`, or `none`", FaultKind::from_name)?;
+            let in_bounds = |weight: &u8| (1..=MAX_WEIGHT).contains(weight);
+            let weight = cursor.parse_token("a weight from `1` to `8`", |word| {
+                word.parse().ok().filter(in_bounds)
+            })?;
             weights.insert(kind, weight);
-            if !cursor.take(",") {
+            if !cursor.consume_if(",") {
                 break;
             }
         }
         let mut expect =
-            |word: &'static str| cursor.word(word, |found| (found == word).then_some(()));
+            |word: &'static str| cursor.parse_token(word, |found| (found == word).then_some(()));
         expect(";")?;
         expect("for")?;
-        let strike = cursor.time()?;
+        let strike = cursor.parse_time()?;
         let mut expect =
-            |word: &'static str| cursor.word(word, |found| (found == word).then_some(()));
+            |word: &'static str| cursor.parse_token(word, |found| (found == word).then_some(()));
         expect(",")?;
         expect("calm")?;
-        Ok(Mixture { weights, strike, calm: cursor.time()? })
+        Ok(Mixture { weights, strike, calm: cursor.parse_time()? })
     }
 }
 
-/// Iterator over the remaining faults of a mixture, each as one batch of steps.
+/// Iterator that generates the faults of a swarm run, and yields the steps of one fault at a time.
 #[derive(Clone, Debug)]
-pub(crate) struct SwarmBatches {
+pub(crate) struct SwarmFaults {
     /// Average duration of a fault.
     fault_duration: Duration,
     calm: Duration,
@@ -131,10 +135,10 @@ pub(crate) struct SwarmBatches {
     rng: ChaCha8Rng,
 }
 
-impl Iterator for SwarmBatches {
-    type Item = Batch;
+impl Iterator for SwarmFaults {
+    type Item = FaultSteps;
 
-    fn next(&mut self) -> Option<Batch> {
+    fn next(&mut self) -> Option<FaultSteps> {
         if self.at >= self.end || self.pickers.is_empty() {
             return None;
         }
@@ -147,20 +151,20 @@ impl Iterator for SwarmBatches {
         };
         let mut steps: Vec<Step> = faults.map(step).collect();
         steps.push(Step::at(ends, picker.kind().healing_step()));
-        // One time in four, measure the gap from the start of this fault, so that faults can
-        // overlap.
+        // In one case out of four, start the quiet period when this fault is injected rather than
+        // when it is healed, so that faults can overlap.
         let calm = jittered(self.calm, rng);
         self.at = if rng.random_range(0..4) == 0 { begins + calm } else { ends + calm };
-        Some(Batch { begins, steps })
+        Some(FaultSteps { begins, steps })
     }
 }
 
-/// Random streams for choosing a mixture and for generating its faults. Schedule steps use other
-/// streams.
+/// ChaCha stream numbers for choosing a run's fault kinds and for generating its faults. They do
+/// not collide with the low numbers that individual steps use.
 const MIXTURE_STREAM: u64 = u64::MAX;
 const FAULT_STREAM: u64 = u64::MAX - 1;
 
-fn stream(seed: u64, number: u64) -> ChaCha8Rng {
+fn rng_for_stream(seed: u64, number: u64) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(number);
     rng
@@ -202,7 +206,7 @@ impl fmt::Display for Mixture {
     }
 }
 
-text_form!(Mixture);
+impl_from_str_and_serde!(Mixture);
 
 #[cfg(test)]
 mod tests {

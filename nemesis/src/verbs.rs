@@ -1,4 +1,4 @@
-//! The current and the original spellings of fault verbs.
+//! Converts the fault keywords ("verbs") of schedules between their current and original spellings.
 //!
 //! Schedules accept both spellings, and are printed with the current one. Histories and comparison
 //! digests use the original one, so that their bytes are the same in every release.
@@ -9,10 +9,10 @@
 //! assert_eq!(verbs::to_original("at 1s full-disk n1"), "at 1s fill n1");
 //! ```
 
-use crate::text::token_length;
+use crate::syntax::token_length;
 
-/// The renamed verbs, as `(current, original)`.
-const RENAMED: [(&str, &str); 8] = [
+/// The renamed fault keywords, as `(current, original)`.
+const RENAMED_VERBS: [(&str, &str); 8] = [
     ("half-open", "strand"),
     ("power-loss", "unplug"),
     ("slow-cpu", "throttle"),
@@ -23,17 +23,24 @@ const RENAMED: [(&str, &str); 8] = [
     ("fsync-failure", "balk"),
 ];
 
-/// Keywords that are followed by a name of the user's choice, which may look like a verb.
-const BEFORE_NAME: [&str; 4] = ["admin", "inject", "enters", "on"];
+/// Keywords that are followed by a user-chosen name. That name must not be converted, even if it
+/// equals a fault keyword.
+const KEYWORDS_BEFORE_NAMES: [&str; 4] = ["admin", "inject", "enters", "on"];
 
 /// Returns the current spelling of `verb`. Any other word is returned unchanged.
 pub fn current(verb: &str) -> &str {
-    RENAMED.iter().find(|(_, original)| *original == verb).map_or(verb, |(current, _)| current)
+    RENAMED_VERBS
+        .iter()
+        .find(|(_, original)| *original == verb)
+        .map_or(verb, |(current, _)| current)
 }
 
 /// Returns the original spelling of `verb`. Any other word is returned unchanged.
 pub fn original(verb: &str) -> &str {
-    RENAMED.iter().find(|(current, _)| *current == verb).map_or(verb, |(_, original)| original)
+    RENAMED_VERBS
+        .iter()
+        .find(|(current, _)| *current == verb)
+        .map_or(verb, |(_, original)| original)
 }
 
 /// Converts the verbs of a printed fault, step or schedule to their current spelling.
@@ -44,7 +51,8 @@ pub fn to_current(text: &str) -> String {
 /// Converts the verbs of a printed fault, step or schedule to their original spelling.
 pub fn to_original(text: &str) -> String {
     replace_verbs(text, |previous, word| match (previous, word) {
-        // At a crash point, this verb has only ever been printed in its current spelling.
+        // `power-loss` after a crash point's `then` was never printed as `unplug`, so keep it
+        // unchanged.
         ("then", "power-loss") => word,
         _ => original(word),
     })
@@ -57,7 +65,11 @@ fn replace_verbs<'a>(text: &'a str, replace: impl Fn(&str, &'a str) -> &'a str) 
         let (space, after) = rest.split_at(start);
         let (token, after) = after.split_at(token_length(after));
         replaced += space;
-        replaced += if BEFORE_NAME.contains(&previous) { token } else { replace(previous, token) };
+        replaced += if KEYWORDS_BEFORE_NAMES.contains(&previous) {
+            token
+        } else {
+            replace(previous, token)
+        };
         (previous, rest) = (token, after);
     }
     replaced + rest
@@ -68,13 +80,13 @@ mod tests {
     use super::*;
     use crate::{Action, Fault, Schedule};
 
-    /// The arguments of each verb in [`RENAMED`].
-    const ARGUMENTS: [&str; 8] =
+    /// Example arguments for each fault keyword in [`RENAMED_VERBS`].
+    const EXAMPLE_ARGUMENTS: [&str; 8] =
         ["n1 | n2", "n1", "n1 at 10%", "n1 by 3s", "n1 at 150%", "n1 every 0.2s", "n1, n2", "n1"];
 
     #[test]
     fn both_spellings_are_parsed_and_the_current_one_is_printed() {
-        for ((new, old), arguments) in RENAMED.into_iter().zip(ARGUMENTS) {
+        for ((new, old), arguments) in RENAMED_VERBS.into_iter().zip(EXAMPLE_ARGUMENTS) {
             assert_eq!([current(old), current(new)], [new, new]);
             assert_eq!([original(old), original(new)], [old, old]);
             for verb in [new, old] {
@@ -94,7 +106,7 @@ mod tests {
             "at 1s after 5 operations",
             "at 1s when n1 enters f then",
         ];
-        for ((new, old), arguments) in RENAMED.into_iter().zip(ARGUMENTS) {
+        for ((new, old), arguments) in RENAMED_VERBS.into_iter().zip(EXAMPLE_ARGUMENTS) {
             for start in starts {
                 let [new, old] =
                     [new, old].map(|verb| format!("seed 1\n{start} {verb} {arguments}\n"));

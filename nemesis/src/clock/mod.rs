@@ -4,15 +4,15 @@
 //! Linux maps a small library, the vDSO (vdso(7)), into every process. C, Go, Java, Python and Rust
 //! use it to read clocks without a system call. Its pages are private, so a patch written through
 //! `/proc/PID/mem` (the way a debugger sets a breakpoint) is visible only to that process and to
-//! children that it forks later. This module redirects three vDSO functions to [a small stub](stub)
-//! placed in the unused end of the last page.
+//! children that it forks later. This module redirects three vDSO functions to [a small piece of
+//! machine code](clock_code) placed in the unused end of the last page.
 //!
 //! As with Jepsen's clock nemesis, only the wall clock changes (`CLOCK_REALTIME`, its coarse
 //! variant, `gettimeofday` and `time`). Monotonic clocks, system calls that bypass the vDSO, and
 //! kernel timers set for an absolute time are unaffected. `exec` resets the clock.
 
-mod stop;
-mod stub;
+mod clock_code;
+mod stop_guard;
 mod vdso;
 
 use std::io;
@@ -22,8 +22,8 @@ use procfs::ProcError;
 use procfs::process::Process;
 
 use crate::node_fault::Percent;
-use stop::StopGuard;
-use vdso::{Image, MappedVdso};
+use stop_guard::StopGuard;
+use vdso::{MappedVdso, VdsoImage};
 
 /// An error from reading or changing the clock of a process.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +54,7 @@ pub enum ClockError {
         /// A description of the problem.
         why: String,
     },
-    /// The CPU architecture is unsupported: the stub is x86-64 machine code.
+    /// The CPU architecture is unsupported: the code patched into the vDSO is x86-64 machine code.
     #[error(
         "clock faults for external processes need x86-64, but this vDSO is for ELF machine {machine}"
     )]
@@ -62,7 +62,8 @@ pub enum ClockError {
         /// The `e_machine` field of the vDSO's ELF header.
         machine: u16,
     },
-    /// The process did not stop at an address where patching is safe.
+    /// The threads of the process did not all stop, within the timeout, at addresses where patching
+    /// the vDSO is safe.
     #[error("process {pid} did not stop within {} s", limit.as_secs())]
     Restless {
         /// The process id.
@@ -89,14 +90,14 @@ pub enum ClockError {
 /// A skewed wall clock, which reads `target` at the real time `base` and runs at `rate` from then
 /// on. Times are in nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Skew {
+pub(crate) struct ClockSkew {
     base: i64,
     target: i64,
-    /// Fixed-point rate with 32 fractional bits. [`Skew::NORMAL_RATE`] is 1.0.
+    /// Fixed-point rate with 32 fractional bits. [`ClockSkew::NORMAL_RATE`] is 1.0.
     rate: i64,
 }
 
-impl Skew {
+impl ClockSkew {
     const NORMAL_RATE: i64 = 1 << 32;
 
     /// Returns the clock's reading at the real time `now`, or `None` on overflow.
@@ -106,25 +107,25 @@ impl Skew {
     }
 
     fn identity(now: i64) -> Self {
-        Skew { base: now, target: now, rate: Self::NORMAL_RATE }
+        ClockSkew { base: now, target: now, rate: Self::NORMAL_RATE }
     }
 }
 
-/// The wall clock of another process. Changes outlive this value: they last until
-/// [`ProcessClock::reset`] is called or the process exits.
+/// The wall clock of another process. Changes to the clock remain after this value is dropped,
+/// until [`ProcessClock::reset`] is called or the process exits.
 #[derive(Debug)]
 pub struct ProcessClock {
     pid: u32,
     /// A `/proc` handle, which stays tied to this process even if its id is reused.
     process: Process,
-    image: Image,
+    image: VdsoImage,
     is_paused: bool,
 }
 
 /// The latest time that a clock can be set to: the year 2200.
 const LATEST_NS: i64 = 7_258_118_400_000_000_000;
 
-/// Time given to threads that were interrupted inside the stub to leave it.
+/// Time to wait, before the injected clock code is erased, for threads that are still executing it.
 const STUB_EXIT_DELAY: Duration = Duration::from_millis(10);
 
 impl ProcessClock {
@@ -136,7 +137,7 @@ impl ProcessClock {
     pub fn of(pid: u32) -> Result<Self, ClockError> {
         let number = i32::try_from(pid).map_err(|_| ClockError::Gone { pid })?;
         let process = Process::new(number).map_err(|error| proc_error(pid, error))?;
-        let image = Image::own().map_err(|error| error.with_pid(pid))?;
+        let image = VdsoImage::of_current_process().map_err(|error| error.with_pid(pid))?;
         let clock = ProcessClock { pid, process, image, is_paused: false };
         clock.locate_vdso()?;
         Ok(clock)
@@ -160,7 +161,9 @@ impl ProcessClock {
     /// Fails if the process has exited, cannot be stopped or cannot be written to, or if the new
     /// time is outside the years 1970 to 2200.
     pub fn jump(&mut self, by_ns: i64) -> Result<(), ClockError> {
-        self.change(|skew, _| Some(Skew { target: skew.target.checked_add(by_ns)?, ..skew }))
+        self.update_skew(|skew, _| {
+            Some(ClockSkew { target: skew.target.checked_add(by_ns)?, ..skew })
+        })
     }
 
     /// Makes the clock run at `rate`, starting from its current reading.
@@ -168,8 +171,10 @@ impl ProcessClock {
     /// # Errors
     /// See [`ProcessClock::jump`].
     pub fn drift(&mut self, rate: Percent) -> Result<(), ClockError> {
-        let rate = i64::from(rate.get()) * Skew::NORMAL_RATE / i64::from(Percent::WHOLE.get());
-        self.change(|skew, now| Some(Skew { base: now, target: skew.reading_at(now)?, rate }))
+        let rate = i64::from(rate.get()) * ClockSkew::NORMAL_RATE / i64::from(Percent::WHOLE.get());
+        self.update_skew(|skew, now| {
+            Some(ClockSkew { base: now, target: skew.reading_at(now)?, rate })
+        })
     }
 
     /// Moves the clock by `by_ns` nanoseconds and back repeatedly for the duration `lasting`,
@@ -203,13 +208,13 @@ impl ProcessClock {
         if vdso.skew.is_none() {
             return Ok(());
         }
-        // Restore the entry points first, so that no more threads enter the stub. Erase the stub
-        // only after the threads inside it have had time to leave.
-        let guard = self.stop(&vdso)?;
+        // Restore the vDSO's entry points first, so that no more threads enter the injected code.
+        // Erase that code only after the threads inside it have had time to leave.
+        let guard = self.stop_threads(&vdso)?;
         self.check_write(vdso.restore_entries(&self.image))?;
         drop(guard);
         std::thread::sleep(STUB_EXIT_DELAY);
-        let _guard = self.stop(&vdso)?;
+        let _guard = self.stop_threads(&vdso)?;
         self.check_write(vdso.erase_stub(&self.image))
     }
 
@@ -223,15 +228,18 @@ impl ProcessClock {
         skew.reading_at(now).map(|reading| reading - now).ok_or(ClockError::Range { pid: self.pid })
     }
 
-    fn change(&self, change: impl Fn(Skew, i64) -> Option<Skew>) -> Result<(), ClockError> {
+    fn update_skew(
+        &self,
+        change: impl Fn(ClockSkew, i64) -> Option<ClockSkew>,
+    ) -> Result<(), ClockError> {
         let vdso = self.locate_vdso()?;
-        let _guard = self.stop(&vdso)?;
+        let _guard = self.stop_threads(&vdso)?;
         let now = now_ns();
-        let skew = change(vdso.skew.unwrap_or(Skew::identity(now)), now);
+        let skew = change(vdso.skew.unwrap_or(ClockSkew::identity(now)), now);
         let is_in_range =
-            |skew: &Skew| skew.reading_at(now).is_some_and(|at| (0..=LATEST_NS).contains(&at));
+            |skew: &ClockSkew| skew.reading_at(now).is_some_and(|at| (0..=LATEST_NS).contains(&at));
         let skew = skew.filter(is_in_range).ok_or(ClockError::Range { pid: self.pid })?;
-        self.check_write(vdso.install(&self.image, skew))
+        self.check_write(vdso.install_skew(&self.image, skew))
     }
 
     /// Locates the vDSO and reads its current patch. The result is not cached, because `exec` moves
@@ -240,9 +248,10 @@ impl ProcessClock {
         MappedVdso::find(&self.process, &self.image).map_err(|error| error.with_pid(self.pid))
     }
 
-    /// Stops all threads outside the code to be patched, until the returned guard is dropped.
-    fn stop(&self, vdso: &MappedVdso) -> Result<StopGuard, ClockError> {
-        StopGuard::new(self.pid, &self.process, self.is_paused, &vdso.sensitive(&self.image))
+    /// Stops all threads of the process at addresses outside the code to be patched. They resume
+    /// when the returned guard is dropped.
+    fn stop_threads(&self, vdso: &MappedVdso) -> Result<StopGuard, ClockError> {
+        StopGuard::new(self.pid, &self.process, self.is_paused, &vdso.patched_ranges(&self.image))
     }
 
     fn check_write(&self, written: io::Result<()>) -> Result<(), ClockError> {
@@ -285,13 +294,17 @@ mod tests {
     #[test]
     fn skew_applies_offset_and_rate() {
         let second = 1_000_000_000;
-        let skew = Skew { base: 100 * second, target: 500 * second, rate: Skew::NORMAL_RATE / 4 };
+        let skew = ClockSkew {
+            base: 100 * second,
+            target: 500 * second,
+            rate: ClockSkew::NORMAL_RATE / 4,
+        };
         assert_eq!(skew.reading_at(100 * second), Some(500 * second));
         assert_eq!(skew.reading_at(108 * second), Some(502 * second));
         // The time can precede `base`: a thread may have read it before the skew was set.
         assert_eq!(skew.reading_at(96 * second), Some(499 * second));
         assert_eq!(skew.reading_at(i64::MIN), None);
-        let unskewed = Skew::identity(7);
+        let unskewed = ClockSkew::identity(7);
         assert_eq!(unskewed.reading_at(i64::MAX), Some(i64::MAX));
     }
 }

@@ -17,7 +17,7 @@ use procfs::ProcError;
 use procfs::process::{MMapPath, Process};
 use rustix::fs::OFlags;
 
-use super::{ClockError, Skew, io_error, proc_error, stub};
+use super::{ClockError, ClockSkew, clock_code, io_error, proc_error};
 
 /// An error from parsing or accessing a vDSO. [`VdsoError::with_pid`] converts it to a
 /// [`ClockError`].
@@ -48,21 +48,22 @@ impl From<object::Error> for VdsoError {
 
 /// The unpatched vDSO, with the offsets at which it is patched.
 #[derive(Debug)]
-pub(super) struct Image {
+pub(super) struct VdsoImage {
     bytes: Vec<u8>,
-    /// Offset of the first instruction of each of [`stub::FUNCTIONS`].
+    /// Offset of the first instruction of each of [`clock_code::FUNCTIONS`].
     entries: [usize; 3],
-    /// Offset of the stub, in the zero padding after the ELF contents.
+    /// Offset at which the skewed-clock code is written, in the zero padding after the ELF
+    /// contents.
     stub_offset: usize,
 }
 
-impl Image {
+impl VdsoImage {
     /// Reads the vDSO of the current process, which is never patched.
-    pub(super) fn own() -> Result<Self, VdsoError> {
+    pub(super) fn of_current_process() -> Result<Self, VdsoError> {
         let process = Process::myself().map_err(VdsoError::Proc)?;
-        let range = find(&process)?;
+        let range = find_vdso_range(&process)?;
         let memory = process.mem().map_err(VdsoError::Proc)?;
-        Self::parse(read(&memory, &range).map_err(VdsoError::Io)?)
+        Self::parse(read_memory(&memory, &range).map_err(VdsoError::Io)?)
     }
 
     fn parse(bytes: Vec<u8>) -> Result<Self, VdsoError> {
@@ -72,31 +73,32 @@ impl Image {
             return Err(VdsoError::UnsupportedMachine(machine.0));
         }
         let mut entries = [0; 3];
-        for (entry, (name, _)) in entries.iter_mut().zip(stub::FUNCTIONS) {
+        for (entry, (name, _)) in entries.iter_mut().zip(clock_code::FUNCTIONS) {
             let symbol = file.dynamic_symbols().find(|symbol| symbol.name() == Ok(name));
             let symbol = symbol.filter(|symbol| symbol.size() >= MIN_FUNCTION_SIZE);
             let missing = || VdsoError::Invalid(format!("this system's vDSO has no {name}"));
             let at = symbol.and_then(|symbol| usize::try_from(symbol.address()).ok());
-            *entry = after_landing_pad(&bytes, at.ok_or_else(missing)?);
+            *entry = skip_endbr64(&bytes, at.ok_or_else(missing)?);
         }
-        let stub_offset = contents_end(&file)?.next_multiple_of(8);
-        let is_free = |tail: &[u8]| tail.len() >= stub::SIZE && tail.iter().all(|byte| *byte == 0);
+        let stub_offset = elf_contents_end(&file)?.next_multiple_of(8);
+        let is_free =
+            |tail: &[u8]| tail.len() >= clock_code::SIZE && tail.iter().all(|byte| *byte == 0);
         if !bytes.get(stub_offset..).is_some_and(is_free) {
             return Err(VdsoError::Invalid(
                 "this system's vDSO has no free space in its last page".into(),
             ));
         }
-        Ok(Image { bytes, entries, stub_offset })
+        Ok(VdsoImage { bytes, entries, stub_offset })
     }
 
     /// Returns a copy of the image, patched to apply `skew`.
-    fn patched(&self, skew: Skew) -> Vec<u8> {
+    fn patched(&self, skew: ClockSkew) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
-        bytes[self.stub_range()].copy_from_slice(&stub::code(skew));
-        for (entry, (_, function)) in self.entries.into_iter().zip(stub::FUNCTIONS) {
-            let jump = stub::jump(entry, self.stub_offset + function)
+        bytes[self.stub_range()].copy_from_slice(&clock_code::code_with_skew(skew));
+        for (entry, (_, function)) in self.entries.into_iter().zip(clock_code::FUNCTIONS) {
+            let jump = clock_code::encode_jump(entry, self.stub_offset + function)
                 .expect("a vDSO is smaller than 2 GB");
-            bytes[entry..entry + stub::JUMP_SIZE].copy_from_slice(&jump);
+            bytes[entry..entry + clock_code::JUMP_SIZE].copy_from_slice(&jump);
         }
         bytes
     }
@@ -104,7 +106,7 @@ impl Image {
     /// Returns `true` if `bytes` equals the image, ignoring the patched ranges if `has_stub`.
     fn matches(&self, mut bytes: Vec<u8>, has_stub: bool) -> bool {
         if has_stub {
-            for range in self.entries().chain([self.stub_range()]) {
+            for range in self.entry_ranges().chain([self.stub_range()]) {
                 bytes[range.clone()].copy_from_slice(&self.bytes[range]);
             }
         }
@@ -112,27 +114,27 @@ impl Image {
     }
 
     fn stub_range(&self) -> Range<usize> {
-        self.stub_offset..self.stub_offset + stub::SIZE
+        self.stub_offset..self.stub_offset + clock_code::SIZE
     }
 
-    fn entries(&self) -> impl Iterator<Item = Range<usize>> {
-        self.entries.into_iter().map(|entry| entry..entry + stub::JUMP_SIZE)
+    fn entry_ranges(&self) -> impl Iterator<Item = Range<usize>> {
+        self.entries.into_iter().map(|entry| entry..entry + clock_code::JUMP_SIZE)
     }
 }
 
 /// Minimum size of a function that can be patched: an `endbr64` and a jump.
-const MIN_FUNCTION_SIZE: u64 = (stub::JUMP_SIZE + ENDBR64.len()) as u64;
+const MIN_FUNCTION_SIZE: u64 = (clock_code::JUMP_SIZE + ENDBR64.len()) as u64;
 
 /// The `endbr64` instruction, which must stay at the start of a function on CPUs that check
 /// indirect branches.
 const ENDBR64: [u8; 4] = [0xf3, 0x0f, 0x1e, 0xfa];
 
-fn after_landing_pad(bytes: &[u8], at: usize) -> usize {
+fn skip_endbr64(bytes: &[u8], at: usize) -> usize {
     if bytes.get(at..).is_some_and(|code| code.starts_with(&ENDBR64)) { at + 4 } else { at }
 }
 
 /// Returns the offset just past the last byte that the ELF headers refer to.
-fn contents_end(file: &ElfFile64<'_, Endianness>) -> Result<usize, VdsoError> {
+fn elf_contents_end(file: &ElfFile64<'_, Endianness>) -> Result<usize, VdsoError> {
     let (header, endian) = (file.elf_header(), file.endian());
     let table = |offset: u64, size: u16, count: usize| offset + u64::from(size) * count as u64;
     let sections = header.section_headers(endian, file.data())?;
@@ -150,11 +152,11 @@ fn contents_end(file: &ElfFile64<'_, Endianness>) -> Result<usize, VdsoError> {
     usize::try_from(end).map_err(|_| VdsoError::Invalid("this system's vDSO is too long".into()))
 }
 
-/// Timeout for the vDSO to appear. A process has none for a moment during `exec`.
+/// Timeout for the vDSO to appear in a process's memory map. It is briefly absent during `exec`.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the address range of the vDSO of `process`.
-fn find(process: &Process) -> Result<Range<u64>, VdsoError> {
+fn find_vdso_range(process: &Process) -> Result<Range<u64>, VdsoError> {
     let began = Instant::now();
     loop {
         let maps = process.maps().map_err(VdsoError::Proc)?;
@@ -162,13 +164,13 @@ fn find(process: &Process) -> Result<Range<u64>, VdsoError> {
             return Ok(map.address.0..map.address.1);
         }
         if began.elapsed() > EXEC_TIMEOUT {
-            return Err(VdsoError::Invalid("it has no vDSO".into()));
+            return Err(VdsoError::Invalid("the process has no vDSO".into()));
         }
         thread::sleep(Duration::from_millis(1));
     }
 }
 
-fn read(memory: &File, range: &Range<u64>) -> io::Result<Vec<u8>> {
+fn read_memory(memory: &File, range: &Range<u64>) -> io::Result<Vec<u8>> {
     let length = usize::try_from(range.end - range.start).unwrap_or(0);
     let mut bytes = vec![0; length];
     memory.read_exact_at(&mut bytes, range.start)?;
@@ -181,16 +183,16 @@ pub(super) struct MappedVdso {
     memory: File,
     start: u64,
     /// The skew currently installed, which the process may have inherited from its parent.
-    pub(super) skew: Option<Skew>,
+    pub(super) skew: Option<ClockSkew>,
 }
 
 impl MappedVdso {
-    pub(super) fn find(process: &Process, image: &Image) -> Result<Self, VdsoError> {
-        let range = find(process)?;
+    pub(super) fn find(process: &Process, image: &VdsoImage) -> Result<Self, VdsoError> {
+        let range = find_vdso_range(process)?;
         let memory = process.open_relative_flags("mem", OFlags::RDWR | OFlags::CLOEXEC);
         let memory = memory.map_err(VdsoError::Proc)?;
-        let bytes = read(&memory, &range).map_err(VdsoError::Io)?;
-        let skew = bytes.get(image.stub_range()).and_then(stub::skew);
+        let bytes = read_memory(&memory, &range).map_err(VdsoError::Io)?;
+        let skew = bytes.get(image.stub_range()).and_then(clock_code::read_skew);
         if !image.matches(bytes, skew.is_some()) {
             let why = "unexpected vDSO: the process is 32-bit, or another tool has patched it";
             return Err(VdsoError::Invalid(why.into()));
@@ -198,32 +200,34 @@ impl MappedVdso {
         Ok(MappedVdso { memory, start: range.start, skew })
     }
 
-    /// Returns the addresses where no thread may be stopped during patching: the stub, and the
-    /// bytes that each jump overwrites except the first.
-    pub(super) fn sensitive(&self, image: &Image) -> Vec<Range<u64>> {
-        let ranges =
-            image.entries().map(|entry| entry.start + 1..entry.end).chain([image.stub_range()]);
+    /// Returns the address ranges in which no thread may be stopped during patching: the injected
+    /// code, and all but the first byte of each overwritten function entry.
+    pub(super) fn patched_ranges(&self, image: &VdsoImage) -> Vec<Range<u64>> {
+        let ranges = image
+            .entry_ranges()
+            .map(|entry| entry.start + 1..entry.end)
+            .chain([image.stub_range()]);
         ranges.map(|range| self.address(range.start)..self.address(range.end)).collect()
     }
 
-    /// Writes the stub with `skew` and redirects the clock functions to it.
-    pub(super) fn install(&self, image: &Image, skew: Skew) -> io::Result<()> {
+    /// Writes the skewed-clock code for `skew`, and redirects the vDSO's clock functions to it.
+    pub(super) fn install_skew(&self, image: &VdsoImage, skew: ClockSkew) -> io::Result<()> {
         let bytes = image.patched(skew);
-        self.write(&bytes, image.stub_range())?;
-        image.entries().try_for_each(|entry| self.write(&bytes, entry))
+        self.write_range(&bytes, image.stub_range())?;
+        image.entry_ranges().try_for_each(|entry| self.write_range(&bytes, entry))
     }
 
     /// Restores the first bytes of the redirected functions.
-    pub(super) fn restore_entries(&self, image: &Image) -> io::Result<()> {
-        image.entries().try_for_each(|entry| self.write(&image.bytes, entry))
+    pub(super) fn restore_entries(&self, image: &VdsoImage) -> io::Result<()> {
+        image.entry_ranges().try_for_each(|entry| self.write_range(&image.bytes, entry))
     }
 
-    /// Erases the stub.
-    pub(super) fn erase_stub(&self, image: &Image) -> io::Result<()> {
-        self.write(&image.bytes, image.stub_range())
+    /// Erases the injected clock code by restoring the original bytes.
+    pub(super) fn erase_stub(&self, image: &VdsoImage) -> io::Result<()> {
+        self.write_range(&image.bytes, image.stub_range())
     }
 
-    fn write(&self, bytes: &[u8], range: Range<usize>) -> io::Result<()> {
+    fn write_range(&self, bytes: &[u8], range: Range<usize>) -> io::Result<()> {
         self.memory.write_all_at(&bytes[range.clone()], self.address(range.start))
     }
 
@@ -238,26 +242,27 @@ mod tests {
 
     #[test]
     fn this_systems_vdso_can_be_patched() {
-        let image = Image::own().expect("the vDSO can be patched on x86-64");
-        let skew = Skew::identity(17);
+        let image = VdsoImage::of_current_process().expect("the vDSO can be patched on x86-64");
+        let skew = ClockSkew::identity(17);
         let rewritten = image.patched(skew);
-        assert_eq!(rewritten.get(image.stub_range()).and_then(stub::skew), Some(skew));
+        assert_eq!(rewritten.get(image.stub_range()).and_then(clock_code::read_skew), Some(skew));
         let changed = rewritten.iter().zip(&image.bytes).filter(|(a, b)| a != b).count();
-        assert!((stub::SIZE / 2..=stub::SIZE + 15).contains(&changed), "{changed}");
+        assert!((clock_code::SIZE / 2..=clock_code::SIZE + 15).contains(&changed), "{changed}");
         assert!(image.matches(rewritten.clone(), true) && !image.matches(rewritten, false));
     }
 
     #[test]
-    fn unsupported_or_full_images_are_rejected() {
-        let Image { bytes, .. } = Image::own().expect("the vDSO can be patched on x86-64");
+    fn vdso_of_another_architecture_or_without_free_space_is_rejected() {
+        let VdsoImage { bytes, .. } =
+            VdsoImage::of_current_process().expect("the vDSO can be patched on x86-64");
         let mut full = bytes.clone();
         full.iter_mut().rev().take(16).for_each(|byte| *byte = 1);
         assert!(
-            matches!(Image::parse(full), Err(VdsoError::Invalid(why)) if why.contains("no free space"))
+            matches!(VdsoImage::parse(full), Err(VdsoError::Invalid(why)) if why.contains("no free space"))
         );
         let mut other = bytes;
         other[18..20].copy_from_slice(&elf::EM_AARCH64.0.to_le_bytes());
-        assert!(matches!(Image::parse(other), Err(VdsoError::UnsupportedMachine(183))));
-        assert!(matches!(Image::parse(vec![0; 4096]), Err(VdsoError::Invalid(_))));
+        assert!(matches!(VdsoImage::parse(other), Err(VdsoError::UnsupportedMachine(183))));
+        assert!(matches!(VdsoImage::parse(vec![0; 4096]), Err(VdsoError::Invalid(_))));
     }
 }

@@ -1,4 +1,5 @@
-//! Names from release 0.1.0 (commit 92e839f). See `docs/upgrading.md`.
+//! Deprecated aliases that keep code written for release 0.1.0 (commit 92e839f) compiling. See
+//! `docs/upgrading.md`.
 
 pub(crate) mod renamed;
 
@@ -11,8 +12,8 @@ use crate::{
 
 pub use renamed::root::*;
 
-// These are re-exports, which cannot warn. Deprecated type aliases would break `use Trouble::*`,
-// `Packages(set)` and `impl Wires`.
+// These old names are re-exports, so they produce no deprecation warning. Type aliases would warn,
+// but would break `use Trouble::*`, `Packages(set)` and `impl Wires`.
 #[cfg(target_os = "linux")]
 pub use crate::FsyncFault as Mishap;
 pub use crate::{

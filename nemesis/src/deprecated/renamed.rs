@@ -11,7 +11,7 @@ use crate::{
 #[cfg(target_os = "linux")]
 use crate::{DiskError, FsyncFault, FsyncInjector, Volume};
 
-/// Former names in the crate root.
+/// Deprecated aliases that are re-exported from the crate root.
 pub(crate) mod root {
     #[doc(hidden)]
     #[deprecated(note = "use `LinkImpact`")]
@@ -40,7 +40,7 @@ pub(crate) mod root {
     pub use crate::TextDuration as Moment;
 }
 
-/// Former names in `hosts`.
+/// Deprecated aliases that are re-exported from the `hosts` module.
 #[cfg(target_os = "linux")]
 pub(crate) mod hosts {
     use std::path::Path;

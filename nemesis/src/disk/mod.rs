@@ -4,11 +4,11 @@
 //!
 //! A [`Volume`] is a separate ext4 file system in an image file, so nothing else on the machine is
 //! affected. The faults follow Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014),
-//! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020). [`FsyncInjector`] uses
-//! `strace` to tamper with system calls.
+//! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020).
+//! [`FsyncInjector`] uses `strace` to tamper with system calls.
 
-mod fsyncs;
-mod tool;
+mod external_tool;
+mod fsync_faults;
 mod volume;
 
 use std::io;
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 
 use crate::journal::JournalError;
 
-pub use fsyncs::{FsyncFault, FsyncInjector};
+pub use fsync_faults::{FsyncFault, FsyncInjector};
 pub use volume::Volume;
 pub(crate) use volume::{release, thaw};
 
@@ -58,7 +58,7 @@ pub enum DiskError {
     Untraced {
         /// The process id.
         pid: u32,
-        /// The reason.
+        /// The reason why tracing failed.
         why: String,
     },
     /// The clean-up journal cannot be written.

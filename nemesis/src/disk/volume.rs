@@ -13,14 +13,14 @@ use rustix::io::Errno;
 use rustix::ioctl::{Setter, ioctl, opcode};
 
 use super::DiskError;
-use super::tool::run;
+use super::external_tool::run_tool;
 use crate::journal::{CleanupJournal, JournalEntry, Resource};
 
 /// Timeout for a file system to stop being busy after the processes using it have exited.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Name of the file that is used to fill the disk.
-const BALLAST: &str = ".rashomon-ballast";
+const FILLER_FILE: &str = ".rashomon-ballast";
 
 /// An ext4 file system in an image file, mounted through a loop device. Dropping it heals all
 /// faults and unmounts it, but keeps the image file.
@@ -62,12 +62,12 @@ impl Volume {
         let image = fs::canonicalize(image).map_err(failed(image))?;
         // Reserve no blocks for root, and disable lazy initialisation in the background.
         let options = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"];
-        run(marked_command("mkfs.ext4", journal).args(options).arg(&image))?;
+        run_tool(command_with_run_marker("mkfs.ext4", journal).args(options).arg(&image))?;
         let holding = Resource::Mount { at: at.clone(), image: image.clone() };
         let entry = Some(journal.record(holding)?);
         let volume = Volume { at, image, entry, journal: journal.clone() };
         volume.mount()?;
-        // Some databases require an empty data directory.
+        // Remove `lost+found`, because some databases require an empty data directory.
         let lost_and_found = volume.at.join("lost+found");
         fs::remove_dir(&lost_and_found).map_err(failed(&lost_and_found))?;
         Ok(volume)
@@ -80,8 +80,9 @@ impl Volume {
 
     fn mount(&self) -> Result<(), DiskError> {
         // The loop device is removed when the file system is unmounted.
-        let mut mount = marked_command("mount", &self.journal);
-        run(mount.args(["-t", "ext4", "-o", "loop"]).arg(&self.image).arg(&self.at)).map(|_| ())
+        let mut mount = command_with_run_marker("mount", &self.journal);
+        run_tool(mount.args(["-t", "ext4", "-o", "loop"]).arg(&self.image).arg(&self.at))
+            .map(|_| ())
     }
 
     /// Syncs the whole file system.
@@ -102,7 +103,7 @@ impl Volume {
     pub fn cut_power(&mut self) -> Result<(), DiskError> {
         let failed = |source| DiskError::Io { path: self.at.clone(), source };
         let directory = File::open(&self.at).map_err(failed)?;
-        shut_down(&directory).map_err(failed)
+        shut_down_file_system(&directory).map_err(failed)
     }
 
     /// Remounts the volume as after a reboot, with only the data that was durable.
@@ -127,7 +128,7 @@ impl Volume {
                 );
                 return Err(DiskError::Io { path: self.at.clone(), source });
             }
-            thread::sleep(POLL);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -137,7 +138,8 @@ impl Volume {
     /// # Errors
     /// Fails if `fsfreeze` fails, for example because the volume is already frozen.
     pub fn freeze(&mut self) -> Result<(), DiskError> {
-        run(marked_command("fsfreeze", &self.journal).arg("-f").arg(&self.at)).map(|_| ())
+        run_tool(command_with_run_marker("fsfreeze", &self.journal).arg("-f").arg(&self.at))
+            .map(|_| ())
     }
 
     /// Unfreezes the volume.
@@ -145,7 +147,7 @@ impl Volume {
     /// # Errors
     /// Fails if `fsfreeze` fails, for example because the volume is not frozen.
     pub fn thaw(&mut self) -> Result<(), DiskError> {
-        run(Command::new("fsfreeze").arg("-u").arg(&self.at)).map(|_| ())
+        run_tool(Command::new("fsfreeze").arg("-u").arg(&self.at)).map(|_| ())
     }
 
     /// Fills the disk completely.
@@ -153,15 +155,15 @@ impl Volume {
     /// # Errors
     /// Fails if a write fails for any reason other than a full disk.
     pub fn fill(&mut self) -> Result<(), DiskError> {
-        let path = self.at.join(BALLAST);
+        let path = self.at.join(FILLER_FILE);
         let failed = |source| DiskError::Io { path: path.clone(), source };
-        let mut ballast = File::create(&path).map_err(failed)?;
-        let allocated = allocate_free_space(&ballast).map_err(|error| failed(error.into()))?;
-        ballast.seek(SeekFrom::Start(allocated)).map_err(failed)?;
+        let mut filler = File::create(&path).map_err(failed)?;
+        let allocated = allocate_free_space(&filler).map_err(|error| failed(error.into()))?;
+        filler.seek(SeekFrom::Start(allocated)).map_err(failed)?;
         let mut block = &[0xba; 1 << 16][..];
         // Write ever smaller chunks, so that no free block remains.
         while !block.is_empty() {
-            match ballast.write_all(block).and_then(|()| ballast.sync_data()) {
+            match filler.write_all(block).and_then(|()| filler.sync_data()) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                     block = &block[..block.len() / 2];
@@ -175,14 +177,14 @@ impl Volume {
     /// Frees the space taken by [`Volume::fill`].
     ///
     /// # Errors
-    /// Fails if the ballast file cannot be removed.
+    /// Fails if the file that fills the disk cannot be removed.
     pub fn clear(&mut self) -> Result<(), DiskError> {
-        let path = self.at.join(BALLAST);
+        let path = self.at.join(FILLER_FILE);
         // Truncate and sync first. Unlinking frees no space until the journal commits, or while
         // another process has the file open (as a forked child does until `exec`). If this fails,
         // `remove_file` reports the cause.
-        let ballast = File::options().write(true).truncate(true).open(&path);
-        let _ = ballast.and_then(|emptied| emptied.sync_all());
+        let filler = File::options().write(true).truncate(true).open(&path);
+        let _ = filler.and_then(|emptied| emptied.sync_all());
         match fs::remove_file(&path) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
                 Err(DiskError::Io { path, source })
@@ -208,7 +210,7 @@ impl Volume {
     }
 
     fn remount(&self, options: &str) -> Result<(), DiskError> {
-        run(Command::new("mount").args(["-o", options]).arg(&self.at)).map(|_| ())
+        run_tool(Command::new("mount").args(["-o", options]).arg(&self.at)).map(|_| ())
     }
 }
 
@@ -222,9 +224,9 @@ impl Drop for Volume {
     }
 }
 
-/// Returns a command with the journal's marker in its environment, so that `heal` can find and kill
-/// the process before removing anything that it creates.
-fn marked_command(program: &str, journal: &CleanupJournal) -> Command {
+/// Returns a command whose environment has a variable that identifies this run, so that `rashomon
+/// heal` can find and kill the process before removing anything that it creates.
+fn command_with_run_marker(program: &str, journal: &CleanupJournal) -> Command {
     let mut command = Command::new(program);
     command.envs(journal.mark());
     command
@@ -232,17 +234,17 @@ fn marked_command(program: &str, journal: &CleanupJournal) -> Command {
 
 /// Shuts down a file system immediately, without writing anything more to its device.
 #[allow(unsafe_code)]
-fn shut_down(directory: &File) -> io::Result<()> {
+fn shut_down_file_system(directory: &File) -> io::Result<()> {
     /// `FS_IOC_SHUTDOWN` from linux/fs.h. It is declared as `_IOR('X', 125, __u32)`, although the
     /// kernel reads the argument.
-    const SHUT_DOWN: u32 = opcode::read::<u32>(b'X', 125) as u32;
+    const FS_IOC_SHUTDOWN: u32 = opcode::read::<u32>(b'X', 125) as u32;
     /// `FS_SHUTDOWN_FLAGS_NOLOGFLUSH`: do not flush the journal.
     const NO_LOG_FLUSH: u32 = 2;
     // SAFETY: The opcode takes a pointer to a `u32`, which the kernel reads during the call and
     // never writes (`ext4_ioctl_shutdown`, `xfs_fs_goingdown`). `Setter` passes a pointer that is
     // valid for the call. File systems that do not support the opcode return ENOTTY. No memory of
     // this process is modified.
-    unsafe { ioctl(directory, Setter::<{ SHUT_DOWN as _ }, u32>::new(NO_LOG_FLUSH)) }?;
+    unsafe { ioctl(directory, Setter::<{ FS_IOC_SHUTDOWN as _ }, u32>::new(NO_LOG_FLUSH)) }?;
     Ok(())
 }
 
@@ -264,7 +266,7 @@ fn allocate_free_space(file: &File) -> rustix::io::Result<u64> {
 /// Unfreezes the file system mounted at `at`, if it is frozen.
 pub(crate) fn thaw(at: &Path) {
     if is_mounted(at) {
-        let _ = run(Command::new("fsfreeze").arg("-u").arg(at));
+        let _ = run_tool(Command::new("fsfreeze").arg("-u").arg(at));
     }
 }
 
@@ -278,7 +280,8 @@ pub(crate) fn release(at: &Path, image: &Path) -> Result<Vec<String>, String> {
         steps.push(format!("unmounted {}", at.display()));
     }
     for device in loop_devices(image).unwrap_or_default() {
-        run(Command::new("losetup").args(["-d", &device])).map_err(|error| error.to_string())?;
+        run_tool(Command::new("losetup").args(["-d", &device]))
+            .map_err(|error| error.to_string())?;
         steps.push(format!("detached {device}"));
     }
     Ok(steps)
@@ -286,7 +289,7 @@ pub(crate) fn release(at: &Path, image: &Path) -> Result<Vec<String>, String> {
 
 /// Returns the loop devices attached to `image`.
 fn loop_devices(image: &Path) -> Result<Vec<String>, DiskError> {
-    let listed = run(Command::new("losetup").args(["-n", "-O", "NAME", "-j"]).arg(image))?;
+    let listed = run_tool(Command::new("losetup").args(["-n", "-O", "NAME", "-j"]).arg(image))?;
     Ok(listed.lines().map(|device| device.trim().to_owned()).collect())
 }
 
@@ -294,11 +297,11 @@ fn loop_devices(image: &Path) -> Result<Vec<String>, DiskError> {
 fn unmount(at: &Path) -> Result<(), DiskError> {
     let began = Instant::now();
     while is_mounted(at) {
-        if let Err(error) = run(Command::new("umount").arg(at)) {
+        if let Err(error) = run_tool(Command::new("umount").arg(at)) {
             if began.elapsed() > BUSY_TIMEOUT {
                 return Err(error);
             }
-            thread::sleep(POLL);
+            thread::sleep(POLL_INTERVAL);
         }
     }
     Ok(())

@@ -10,7 +10,7 @@
 //!   earlier creations, renames, links, removals, truncations and preallocations durable.
 //! - If a file replaces another under the same name, or is truncated to nothing and rewritten, its
 //!   data is durable with the same commit, as with ext4's `auto_da_alloc`.
-//! - The seed chooses one [`Outcome`] for the whole directory.
+//! - The seed chooses one [`SurvivingChanges`] for the whole directory.
 //! - An overwritten sector of 512 bytes is either old or new. Appended data survives as a prefix,
 //!   so it never has gaps or garbage.
 //!
@@ -20,11 +20,11 @@
 //! Changes of modes, owners and times are never lost. Sockets, pipes and the targets of symbolic
 //! links are left alone.
 
-mod contents;
-mod files;
-mod names;
+mod directory_tree;
+mod durable_file;
 #[cfg(test)]
 mod tests;
+mod tracked_files;
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -34,27 +34,28 @@ use std::{fs, io};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use contents::Contents;
-use files::{Files, Id};
-use names::{Entry, Listing, Names};
+use directory_tree::{DirectoryTree, Entry, TreeListing};
+use durable_file::DurableFile;
+use tracked_files::{FileId, TrackedFiles};
 
-/// The effect of a power loss. Paths are relative to the root.
+/// The effect of a simulated power loss. Paths are relative to the node's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Loss {
+pub(crate) struct PowerLossEffect {
     /// One line for each file that lost data and each directory entry that was reverted.
     pub dropped: Vec<String>,
-    /// One line for each file that failed the audit. If there is any, nothing was dropped.
+    /// One line for each file that was unreadable or changed without an observed write. If there is
+    /// such a file, no data was dropped at all.
     pub unmodelled: Vec<String>,
 }
 
-/// The unsynced changes that survive a power loss.
+/// The kinds of unsynced change that survive a simulated power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
-    /// Neither directory operations nor data.
+enum SurvivingChanges {
+    /// No unsynced change survives: neither directory operations nor file data.
     Nothing,
-    /// Directory operations, but no data.
-    Names,
-    /// Directory operations, and a random part of the data.
+    /// Unsynced directory operations survive, but unsynced file data is lost.
+    DirectoryChanges,
+    /// Unsynced directory operations survive, and so does a random part of the unsynced file data.
     Torn,
 }
 
@@ -64,13 +65,13 @@ enum Outcome {
 /// outside the root, and be moved into it later.
 #[derive(Debug)]
 pub(crate) struct DurableCopy {
-    files: Files,
-    names: Names,
-    /// Files whose size was set since the last commit.
-    resized: HashSet<Id>,
-    /// Whether the last commit failed to get a consistent listing. If so, directory entries must
-    /// not be reverted to it.
-    names_uncertain: bool,
+    files: TrackedFiles,
+    tree: DirectoryTree,
+    /// Files that were truncated or preallocated since the last modelled journal commit.
+    resized: HashSet<FileId>,
+    /// Whether the directory tree kept changing, or could not be read, during the last modelled
+    /// journal commit. If so, that listing is unreliable, and a power loss must not revert to it.
+    is_listing_unreliable: bool,
 }
 
 impl DurableCopy {
@@ -78,98 +79,111 @@ impl DurableCopy {
     /// missing.
     pub(crate) fn new(root: &Path) -> io::Result<Self> {
         let mut copy = DurableCopy {
-            files: Files::default(),
-            names: Names::new(root),
+            files: TrackedFiles::default(),
+            tree: DirectoryTree::new(root),
             resized: HashSet::new(),
-            names_uncertain: false,
+            is_listing_unreliable: false,
         };
-        copy.names_uncertain = !copy.names.scan(&mut copy.files)?.consistent;
-        copy.files.iter_mut().for_each(Contents::sync);
+        copy.is_listing_unreliable = !copy.tree.scan(&mut copy.files)?.consistent;
+        copy.files.iter_mut().for_each(DurableFile::sync);
         Ok(copy)
     }
 
-    /// Reports a write that has returned.
-    pub(crate) fn wrote(&mut self, file: &Path, range: Range<u64>) {
-        if let Ok(Some((_, contents))) = self.find(file) {
-            contents.wrote(range);
+    /// Records a completed write to `range` of `file`.
+    pub(crate) fn on_write(&mut self, file: &Path, range: Range<u64>) {
+        if let Ok(Some((_, contents))) = self.find_tracked_file(file) {
+            contents.on_write(range);
         }
     }
 
-    /// Reports that the size, and anything from `offset` on, may have changed.
-    pub(crate) fn changed_from(&mut self, file: &Path, offset: u64) {
-        if let Ok(Some((id, contents))) = self.find(file) {
-            contents.changed_from(offset);
+    /// Records that the size of `file`, and its contents from `offset` on, may have changed.
+    pub(crate) fn on_change_from(&mut self, file: &Path, offset: u64) {
+        if let Ok(Some((id, contents))) = self.find_tracked_file(file) {
+            contents.on_change_from(offset);
             self.resized.insert(id);
         }
     }
 
-    /// Reports a write that was in flight when the node was killed.
-    pub(crate) fn writing(&mut self, file: &Path) {
-        self.changed_from(file, 0);
+    /// Records a write to `file` that was in flight when the node was killed.
+    pub(crate) fn on_interrupted_write(&mut self, file: &Path) {
+        self.on_change_from(file, 0);
     }
 
-    /// Reports a shared writable mapping, which is assumed to last until the node is killed.
-    pub(crate) fn mapped(&mut self, file: &Path) {
-        if let Ok(Some((_, contents))) = self.find(file) {
-            contents.map();
+    /// Records a shared writable memory mapping of `file`, which is assumed to last until the node
+    /// is killed.
+    pub(crate) fn on_mmap(&mut self, file: &Path) {
+        if let Ok(Some((_, contents))) = self.find_tracked_file(file) {
+            contents.on_mapped();
         }
     }
 
-    /// Reports the start of `fsync` or `fdatasync` on a file or directory.
-    pub(crate) fn synced(&mut self, file: &Path) {
-        self.sync_with(file, Contents::sync);
+    /// Records the start of `fsync` or `fdatasync` on a file or directory.
+    pub(crate) fn on_sync(&mut self, file: &Path) {
+        self.sync_with(file, DurableFile::sync);
     }
 
-    /// Reports a write with `O_SYNC` or `O_DSYNC` that has returned.
-    pub(crate) fn synced_range(&mut self, file: &Path, range: Range<u64>) {
+    /// Records a completed write with `O_SYNC` or `O_DSYNC`.
+    pub(crate) fn on_synchronous_write(&mut self, file: &Path, range: Range<u64>) {
         self.sync_with(file, |contents| contents.sync_range(range));
     }
 
-    /// Reports `msync`. All mapped files become durable.
-    pub(crate) fn synced_mappings(&mut self) {
-        self.commit();
-        self.files.iter_mut().filter(|contents| contents.is_mapped()).for_each(Contents::sync);
+    /// Records an `msync` call. All memory-mapped files become durable.
+    pub(crate) fn on_msync(&mut self) {
+        self.commit_journal();
+        self.files.iter_mut().filter(|contents| contents.is_mapped()).for_each(DurableFile::sync);
     }
 
-    /// Reports `sync` or `syncfs`. Reads all files, so unreported changes become durable too.
-    pub(crate) fn synced_all(&mut self) {
-        self.files.forget_failures();
-        self.commit();
-        self.files.iter_mut().for_each(Contents::reload);
+    /// Records a `sync` or `syncfs` call. Rereads all files, so unobserved changes become durable
+    /// too.
+    pub(crate) fn on_sync_all(&mut self) {
+        self.files.clear_open_errors();
+        self.commit_journal();
+        self.files.iter_mut().for_each(DurableFile::reload);
     }
 
-    /// Reports that the node's processes were killed. Nothing becomes durable.
-    pub(crate) fn killed(&mut self) {
-        self.files.iter_mut().for_each(Contents::unmap);
+    /// Records that the node's processes were killed, which ends their memory mappings. Nothing
+    /// becomes durable.
+    pub(crate) fn on_killed(&mut self) {
+        self.files.iter_mut().for_each(DurableFile::on_unmapped);
     }
 
     /// Rewrites the directory as a power loss could have left it. All of the node's processes must
     /// be gone. Afterwards everything is durable.
-    pub(crate) fn lose_power(&mut self, seed: u64) -> io::Result<Loss> {
+    pub(crate) fn lose_power(&mut self, seed: u64) -> io::Result<PowerLossEffect> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let outcomes =
-            [Outcome::Nothing, Outcome::Nothing, Outcome::Names, Outcome::Torn, Outcome::Torn];
+        let outcomes = [
+            SurvivingChanges::Nothing,
+            SurvivingChanges::Nothing,
+            SurvivingChanges::DirectoryChanges,
+            SurvivingChanges::Torn,
+            SurvivingChanges::Torn,
+        ];
         let outcome = outcomes[rng.random_range(0..outcomes.len())];
-        self.lose(outcome, &mut rng)
+        self.simulate_power_loss(outcome, &mut rng)
     }
 
-    fn lose(&mut self, outcome: Outcome, rng: &mut ChaCha8Rng) -> io::Result<Loss> {
-        self.killed();
-        let durable = self.names.listing();
-        let scan = self.names.scan(&mut self.files)?;
-        let current = self.names.listing();
+    fn simulate_power_loss(
+        &mut self,
+        outcome: SurvivingChanges,
+        rng: &mut ChaCha8Rng,
+    ) -> io::Result<PowerLossEffect> {
+        self.on_killed();
+        let durable = self.tree.listing();
+        let scan = self.tree.scan(&mut self.files)?;
+        let current = self.tree.listing();
 
         let mut unmodelled = self.audit(&current, &durable);
         if !scan.consistent {
-            unmodelled.push("the directory still changes after the node was killed".to_owned());
+            unmodelled
+                .push("the data directory kept changing after the node was killed".to_owned());
         }
         if !unmodelled.is_empty() {
-            self.synced_all();
+            self.on_sync_all();
             self.forget_unused();
-            return Ok(Loss { dropped: Vec::new(), unmodelled });
+            return Ok(PowerLossEffect { dropped: Vec::new(), unmodelled });
         }
 
-        let target = if outcome == Outcome::Nothing && !self.names_uncertain {
+        let target = if outcome == SurvivingChanges::Nothing && !self.is_listing_unreliable {
             &durable
         } else {
             self.commit_files(&scan.replacements);
@@ -182,24 +196,27 @@ impl DurableCopy {
                 && current.get(path) == Some(entry)
                 && seen.insert(*id)
                 && let Some(contents) = self.files.get_mut(*id)
-                && let Some(lost) =
-                    contents.lose(outcome == Outcome::Torn, rng).map_err(at(path))?
+                && let Some(lost) = contents
+                    .drop_unsynced_data(outcome == SurvivingChanges::Torn, rng)
+                    .map_err(error_with_path(path))?
             {
                 dropped.push(format!("{}: {lost}", path.display()));
             }
         }
-        dropped.extend(self.names.revert(&current, target, &self.files)?);
+        dropped.extend(self.tree.revert(&current, target, &self.files)?);
         dropped.sort();
 
-        // Load the files that were recreated, and those outside the root.
-        self.commit();
+        // Update the durable copy from the files that were just recreated, and from tracked files
+        // outside the data directory.
+        self.commit_journal();
         self.forget_unused();
-        self.files.iter_mut().for_each(Contents::sync);
-        Ok(Loss { dropped, unmodelled })
+        self.files.iter_mut().for_each(DurableFile::sync);
+        Ok(PowerLossEffect { dropped, unmodelled })
     }
 
-    /// Returns a line for each file in either listing that the model cannot account for.
-    fn audit(&self, current: &Listing, durable: &Listing) -> Vec<String> {
+    /// Returns a line for each file in either listing that is unreadable or changed without an
+    /// observed write.
+    fn audit(&self, current: &TreeListing, durable: &TreeListing) -> Vec<String> {
         let mut seen = HashSet::new();
         let problems = current.iter().chain(durable).filter_map(|(path, entry)| match entry {
             Entry::File(id) if seen.insert(*id) => {
@@ -210,9 +227,9 @@ impl DurableCopy {
         problems.collect()
     }
 
-    /// Returns the state of a regular file. Callers that report a change may ignore an error,
-    /// because the audit finds the change.
-    fn find(&mut self, file: &Path) -> io::Result<Option<(Id, &mut Contents)>> {
+    /// Returns the durable copy of a regular file. Callers that record a change may ignore an
+    /// error, because `audit` detects the missed change before a power loss.
+    fn find_tracked_file(&mut self, file: &Path) -> io::Result<Option<(FileId, &mut DurableFile)>> {
         let metadata = fs::metadata(file)?;
         if !metadata.is_file() {
             return Ok(None);
@@ -224,20 +241,21 @@ impl DurableCopy {
         Ok(self.files.get_mut(id).map(|contents| (id, contents)))
     }
 
-    fn sync_with(&mut self, file: &Path, sync: impl FnOnce(&mut Contents)) {
-        self.commit();
-        match self.find(file) {
+    fn sync_with(&mut self, file: &Path, sync: impl FnOnce(&mut DurableFile)) {
+        self.commit_journal();
+        match self.find_tracked_file(file) {
             Ok(Some((_, contents))) => sync(contents),
             Ok(None) => {}
-            // The descriptor is gone, so any file may have been the one that was synced.
-            Err(_) => self.files.iter_mut().for_each(Contents::sync),
+            // The synced file cannot be identified because its descriptor is closed, so treat every
+            // file as synced.
+            Err(_) => self.files.iter_mut().for_each(DurableFile::sync),
         }
     }
 
     /// Models a journal commit: directory entries and explicitly set sizes become durable.
-    fn commit(&mut self) {
-        let scan = self.names.scan(&mut self.files);
-        self.names_uncertain = !scan.as_ref().is_ok_and(|scan| scan.consistent);
+    fn commit_journal(&mut self) {
+        let scan = self.tree.scan(&mut self.files);
+        self.is_listing_unreliable = !scan.as_ref().is_ok_and(|scan| scan.consistent);
         let scan = scan.unwrap_or_default();
         self.commit_files(&scan.replacements);
         if scan.changed {
@@ -245,7 +263,7 @@ impl DurableCopy {
         }
     }
 
-    fn commit_files(&mut self, replacements: &[Id]) {
+    fn commit_files(&mut self, replacements: &[FileId]) {
         for id in self.resized.drain() {
             if let Some(contents) = self.files.get_mut(id) {
                 contents.commit_size();
@@ -258,14 +276,14 @@ impl DurableCopy {
         }
     }
 
-    /// Releases the files and directories that are deleted and have no durable name.
+    /// Stops tracking deleted files and directories that a power loss cannot bring back.
     fn forget_unused(&mut self) {
-        let named = self.names.forget_unreachable();
+        let named = self.tree.forget_unreachable();
         self.files.forget_deleted(&named);
     }
 }
 
 /// Returns a function that adds `path` to an error.
-fn at(path: &Path) -> impl Fn(io::Error) -> io::Error {
+fn error_with_path(path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

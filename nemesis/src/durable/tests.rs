@@ -5,16 +5,16 @@ use std::path::PathBuf;
 
 use super::*;
 
-/// A directory and its durable copy, with file operations that are reported as a supervisor would
-/// report them.
-struct Disk {
+/// A directory and its durable copy. Each file operation is also recorded in the copy, as the
+/// ptrace supervisor does for a real node.
+struct TestDisk {
     _parent: tempfile::TempDir,
     root: PathBuf,
     copy: DurableCopy,
 }
 
-impl Disk {
-    fn with(files: &[(&str, &[u8])]) -> Disk {
+impl TestDisk {
+    fn with_files(files: &[(&str, &[u8])]) -> TestDisk {
         let parent = tempfile::tempdir().unwrap();
         let root = parent.path().join("data");
         fs::create_dir(&root).unwrap();
@@ -22,7 +22,7 @@ impl Disk {
             fs::create_dir_all(root.join(name).parent().unwrap()).unwrap();
             fs::write(root.join(name), bytes).unwrap();
         }
-        Disk { copy: DurableCopy::new(&root).unwrap(), root, _parent: parent }
+        TestDisk { copy: DurableCopy::new(&root).unwrap(), root, _parent: parent }
     }
 
     fn open(&self, name: &str) -> File {
@@ -33,16 +33,17 @@ impl Disk {
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) {
         let file = self.open(name);
         file.write_all_at(bytes, offset).unwrap();
-        self.copy.wrote(&files::path_of(&file), offset..offset + bytes.len() as u64);
+        self.copy
+            .on_write(&tracked_files::proc_fd_path(&file), offset..offset + bytes.len() as u64);
     }
 
     fn truncate(&mut self, name: &str, len: u64) {
         self.open(name).set_len(len).unwrap();
-        self.copy.changed_from(&self.root.join(name), len);
+        self.copy.on_change_from(&self.root.join(name), len);
     }
 
     fn sync(&mut self, name: &str) {
-        self.copy.synced(&self.root.join(name));
+        self.copy.on_sync(&self.root.join(name));
     }
 
     fn rename(&self, from: &str, to: &str) {
@@ -53,8 +54,9 @@ impl Disk {
         fs::read(self.root.join(name)).unwrap()
     }
 
-    fn lose(&mut self, outcome: Outcome) -> Vec<String> {
-        let loss = self.copy.lose(outcome, &mut ChaCha8Rng::seed_from_u64(0)).unwrap();
+    fn simulate_power_loss(&mut self, outcome: SurvivingChanges) -> Vec<String> {
+        let loss =
+            self.copy.simulate_power_loss(outcome, &mut ChaCha8Rng::seed_from_u64(0)).unwrap();
         assert_eq!(loss.unmodelled, [""; 0]);
         loss.dropped
     }
@@ -66,7 +68,7 @@ fn random_operations_never_lose_synced_data_and_never_invent_any() {
     let (mut losses, mut mixtures) = (0, 0);
     for seed in 0..60 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut disk = Disk::with(&names.map(|name| (name, &[1_u8; 5_000][..])));
+        let mut disk = TestDisk::with_files(&names.map(|name| (name, &[1_u8; 5_000][..])));
         for _ in 0..4 {
             let mut durable = names.map(|name| disk.read(name));
             for _ in 0..rng.random_range(1..15) {
@@ -79,7 +81,7 @@ fn random_operations_never_lose_synced_data_and_never_invent_any() {
                         disk.sync(name);
                     }
                     3 => {
-                        disk.copy.killed();
+                        disk.copy.on_killed();
                         continue;
                     }
                     _ => {
@@ -107,17 +109,21 @@ fn random_operations_never_lose_synced_data_and_never_invent_any() {
                 losses += usize::from(left != *new);
                 mixtures += usize::from(left != *new && left != *old);
             }
-            assert_eq!(disk.lose(Outcome::Nothing), [""; 0], "everything is durable now");
+            assert_eq!(
+                disk.simulate_power_loss(SurvivingChanges::Nothing),
+                [""; 0],
+                "everything is durable now"
+            );
         }
     }
     assert!(losses > 100 && mixtures > 20, "{losses} losses, {mixtures} mixtures");
 }
 
 #[test]
-fn an_unsynced_rename_is_lost_for_some_seeds_and_a_synced_one_for_none() {
+fn unsynced_rename_may_be_lost_but_synced_rename_survives() {
     for sync in [None, Some("."), Some("other")] {
         let outcomes = (0..20).map(|seed| {
-            let mut disk = Disk::with(&[("state", b"old"), ("other", b"x")]);
+            let mut disk = TestDisk::with_files(&[("state", b"old"), ("other", b"x")]);
             disk.write("tmp", 0, b"new");
             disk.sync("tmp");
             disk.rename("tmp", "state");
@@ -135,24 +141,24 @@ fn an_unsynced_rename_is_lost_for_some_seeds_and_a_synced_one_for_none() {
 
 #[test]
 fn a_change_in_a_previously_idle_directory_is_detected() {
-    let mut disk = Disk::with(&[("sub/a", b"1")]);
+    let mut disk = TestDisk::with_files(&[("sub/a", b"1")]);
     std::thread::sleep(std::time::Duration::from_millis(150));
     disk.sync(".");
     disk.rename("sub/a", "sub/b");
     disk.sync(".");
-    assert_eq!(disk.lose(Outcome::Nothing), [""; 0]);
+    assert_eq!(disk.simulate_power_loss(SurvivingChanges::Nothing), [""; 0]);
     assert_eq!(disk.read("sub/b"), b"1");
 }
 
 #[test]
-fn replacing_a_file_never_leaves_it_empty_but_creating_one_can() {
-    let mut disk = Disk::with(&[("renamed", b"old"), ("truncated", b"old")]);
+fn power_loss_can_empty_a_new_file_but_not_a_replaced_one() {
+    let mut disk = TestDisk::with_files(&[("renamed", b"old"), ("truncated", b"old")]);
     disk.write("tmp", 0, b"new");
     disk.rename("tmp", "renamed");
     disk.truncate("truncated", 0);
     disk.write("truncated", 0, b"new");
     disk.write("created", 0, b"new");
-    let dropped = disk.lose(Outcome::Names);
+    let dropped = disk.simulate_power_loss(SurvivingChanges::DirectoryChanges);
     assert_eq!(dropped, ["created: 1 of 1 unsynced sector lost, 0 bytes instead of 3"]);
     assert_eq!([disk.read("renamed"), disk.read("truncated")], [b"new"; 2]);
 }
@@ -160,14 +166,14 @@ fn replacing_a_file_never_leaves_it_empty_but_creating_one_can() {
 #[test]
 fn truncation_and_preallocation_are_durable_with_any_later_sync() {
     for synced in [false, true] {
-        let mut disk = Disk::with(&[("cut", b"abcdef"), ("grown", b"ab")]);
+        let mut disk = TestDisk::with_files(&[("cut", b"abcdef"), ("grown", b"ab")]);
         disk.truncate("cut", 2);
         disk.write("cut", 2, b"X");
         disk.truncate("grown", 4);
         if synced {
             disk.sync(".");
         }
-        disk.lose(Outcome::Nothing);
+        disk.simulate_power_loss(SurvivingChanges::Nothing);
         let expected: [&[u8]; 2] = if synced { [b"ab", b"ab\0\0"] } else { [b"abcdef", b"ab"] };
         assert_eq!([disk.read("cut"), disk.read("grown")], expected);
     }
@@ -175,7 +181,7 @@ fn truncation_and_preallocation_are_durable_with_any_later_sync() {
 
 #[test]
 fn a_removed_tree_is_restored_with_modes_and_links() {
-    let mut disk = Disk::with(&[("sub/a", b"data"), ("kept", b"kept")]);
+    let mut disk = TestDisk::with_files(&[("sub/a", b"data"), ("kept", b"kept")]);
     let root = disk.root.clone();
     fs::create_dir(root.join("sub/empty")).unwrap();
     fs::hard_link(root.join("sub/a"), root.join("sub/b")).unwrap();
@@ -190,19 +196,19 @@ fn a_removed_tree_is_restored_with_modes_and_links() {
     disk.write("sub", 0, b"now a file");
     fs::create_dir_all(root.join("new/deep")).unwrap();
 
-    let dropped = disk.lose(Outcome::Nothing);
+    let dropped = disk.simulate_power_loss(SurvivingChanges::Nothing);
     assert!(dropped.contains(&"sub/a: unsynced removal undone".to_owned()), "{dropped:?}");
     assert_eq!(disk.read("sub/link"), b"data");
     assert_eq!([stat("sub").mode() & 0o777, stat("sub/a").mode() & 0o777], [0o710, 0o400]);
     assert_eq!(stat("sub/a").ino(), stat("sub/b").ino());
     assert_eq!([stat(".").ino(), stat("sub/c").ino()], inodes);
     assert!(stat("sub/empty").is_dir() && !root.join("new").exists());
-    assert_eq!(disk.lose(Outcome::Nothing), [""; 0]);
+    assert_eq!(disk.simulate_power_loss(SurvivingChanges::Nothing), [""; 0]);
 }
 
 #[test]
-fn an_unreported_change_is_listed_and_nothing_is_lost() {
-    let changes: [fn(&Disk); 4] = [
+fn power_loss_drops_nothing_if_a_file_changed_unobserved() {
+    let changes: [fn(&TestDisk); 4] = [
         |disk| disk.open("b").write_all_at(b"x", 1).unwrap(),
         |disk| disk.open("b").set_len(1).unwrap(),
         |disk| disk.open("b").set_len(9).unwrap(),
@@ -212,59 +218,62 @@ fn an_unreported_change_is_listed_and_nothing_is_lost() {
         },
     ];
     for change in changes {
-        let mut disk = Disk::with(&[("a", b"old"), ("b", b"old")]);
+        let mut disk = TestDisk::with_files(&[("a", b"old"), ("b", b"old")]);
         disk.write("a", 0, b"new");
         change(&disk);
         let loss = disk.copy.lose_power(0).unwrap();
         assert!(matches!(&loss.unmodelled[..], [line] if line.starts_with("b: ")), "{loss:?}");
         assert_eq!((loss.dropped.len(), disk.read("a")), (0, b"new".to_vec()));
-        assert_eq!(disk.lose(Outcome::Nothing), [""; 0]);
+        assert_eq!(disk.simulate_power_loss(SurvivingChanges::Nothing), [""; 0]);
     }
 }
 
 #[test]
-fn mapped_and_interrupted_writes_pass_the_audit_and_are_found_by_a_sync() {
-    let mut disk = Disk::with(&[("map", b"000"), ("lost", b"0"), ("synced", b"0")]);
-    disk.copy.mapped(&disk.root.join("map"));
+fn mmap_and_interrupted_writes_become_durable_on_sync() {
+    let mut disk = TestDisk::with_files(&[("map", b"000"), ("lost", b"0"), ("synced", b"0")]);
+    disk.copy.on_mmap(&disk.root.join("map"));
     disk.open("map").write_all_at(b"1", 0).unwrap();
-    disk.copy.synced_mappings();
+    disk.copy.on_msync();
     disk.open("map").write_all_at(b"2", 1).unwrap();
     for name in ["lost", "synced"] {
         disk.open(name).write_all_at(b"1", 0).unwrap();
-        disk.copy.writing(&disk.root.join(name));
+        disk.copy.on_interrupted_write(&disk.root.join(name));
     }
-    disk.copy.killed();
+    disk.copy.on_killed();
     disk.sync("synced");
-    disk.lose(Outcome::Nothing);
+    disk.simulate_power_loss(SurvivingChanges::Nothing);
     assert_eq!(["map", "lost", "synced"].map(|name| disk.read(name)).concat(), b"10001");
 }
 
 #[test]
-fn a_synchronous_write_keeps_its_range_and_the_name_of_its_file() {
-    let mut disk = Disk::with(&[("old", &[1; 9_000])]);
+fn o_sync_write_makes_its_bytes_and_directory_entry_durable() {
+    let mut disk = TestDisk::with_files(&[("old", &[1; 9_000])]);
     disk.write("old", 0, b"lost");
     disk.write("old", 8_998, b"kept");
-    disk.copy.synced_range(&disk.root.join("old"), 8_998..9_002);
+    disk.copy.on_synchronous_write(&disk.root.join("old"), 8_998..9_002);
     disk.write("new", 0, b"kept");
-    disk.copy.synced_range(&disk.root.join("new"), 0..4);
-    assert_eq!(disk.lose(Outcome::Nothing), ["old: 1 of 1 unsynced sector lost"]);
+    disk.copy.on_synchronous_write(&disk.root.join("new"), 0..4);
+    assert_eq!(
+        disk.simulate_power_loss(SurvivingChanges::Nothing),
+        ["old: 1 of 1 unsynced sector lost"]
+    );
     assert_eq!(disk.read("old"), [&[1; 8_998][..], b"kept"].concat());
     assert_eq!(disk.read("new"), b"kept");
 }
 
 #[test]
 fn a_sync_during_another_threads_append_leaves_no_zeros() {
-    let mut disk = Disk::with(&[("log", b"a")]);
+    let mut disk = TestDisk::with_files(&[("log", b"a")]);
     disk.open("log").write_all_at(b"b", 1).unwrap();
     disk.sync("log");
-    disk.copy.wrote(&disk.root.join("log"), 1..2);
-    disk.lose(Outcome::Nothing);
+    disk.copy.on_write(&disk.root.join("log"), 1..2);
+    disk.simulate_power_loss(SurvivingChanges::Nothing);
     assert_eq!(disk.read("log"), b"ab");
 }
 
 #[test]
-fn a_large_sparse_file_can_be_moved_into_a_root_that_was_missing() {
-    let mut disk = Disk::with(&[]);
+fn large_sparse_file_is_tracked_when_moved_into_a_new_data_directory() {
+    let mut disk = TestDisk::with_files(&[]);
     fs::remove_dir(&disk.root).unwrap();
     disk.copy = DurableCopy::new(&disk.root).unwrap();
     disk.root.pop();
@@ -274,7 +283,10 @@ fn a_large_sparse_file_can_be_moved_into_a_root_that_was_missing() {
     fs::create_dir(disk.root.join("data")).unwrap();
     disk.rename("outside", "data/db");
     disk.write("data/db", 1 << 34, b"lost");
-    assert_eq!(disk.lose(Outcome::Names), ["db: 1 of 1 unsynced sector lost"]);
+    assert_eq!(
+        disk.simulate_power_loss(SurvivingChanges::DirectoryChanges),
+        ["db: 1 of 1 unsynced sector lost"]
+    );
     let (file, mut bytes) = (File::open(disk.root.join("data/db")).unwrap(), [9; 4]);
     for (offset, expected) in [(1 << 35, b"kept"), (1 << 34, &[0; 4])] {
         file.read_exact_at(&mut bytes, offset).unwrap();
@@ -283,8 +295,8 @@ fn a_large_sparse_file_can_be_moved_into_a_root_that_was_missing() {
 }
 
 #[test]
-fn deleted_files_are_released_even_without_syncs() {
-    let mut disk = Disk::with(&[]);
+fn deleted_files_are_closed_even_without_syncs() {
+    let mut disk = TestDisk::with_files(&[]);
     for _ in 0..500 {
         disk.write("tmp", 0, b"x");
         fs::remove_file(disk.root.join("tmp")).unwrap();
@@ -292,12 +304,12 @@ fn deleted_files_are_released_even_without_syncs() {
     assert!(disk.copy.files.iter_mut().count() < 100);
 }
 
-/// There are more files than the usual soft limit of 1,024 descriptors.
+/// Uses 1,500 files, which is more than the usual soft limit of 1,024 open descriptors.
 #[test]
-fn no_file_is_missed_among_many_that_move_during_syncs() {
+fn files_renamed_during_syncs_survive_a_power_loss() {
     let names: Vec<String> = (0..1_500).map(|number| format!("a/{number}")).collect();
     let files: Vec<(&str, &[u8])> = names.iter().map(|name| (&**name, name.as_bytes())).collect();
-    let mut disk = Disk::with(&files);
+    let mut disk = TestDisk::with_files(&files);
     let (a, b) = (disk.root.join("a"), disk.root.join("b"));
     fs::create_dir(&b).unwrap();
     std::thread::scope(|scope| {
@@ -310,7 +322,7 @@ fn no_file_is_missed_among_many_that_move_during_syncs() {
             disk.sync(".");
         }
     });
-    disk.lose(Outcome::Nothing);
+    disk.simulate_power_loss(SurvivingChanges::Nothing);
     for (number, name) in names.iter().enumerate() {
         let found = [&a, &b].map(|directory| fs::read(directory.join(number.to_string())).ok());
         assert_eq!(Vec::from_iter(found.into_iter().flatten()), [name.as_bytes()]);

@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 
 use nfq::{Message, Queue, Verdict};
 
+use super::external_tool::{IPTABLES, ToolCommand};
 use super::network::Network;
-use super::switch::Link;
-use super::tool::{IPTABLES, ToolCommand};
+use super::packet_filter::Link;
 use super::{CONTROL, HostsError};
 
 /// Interval at which the queues are polled, which bounds the extra delay.
-const TICK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Maximum number of queued packets per link. Further packets are dropped, as by a full buffer.
 const MAX_QUEUED_PACKETS: u32 = 4096;
 /// Number of bytes copied from each packet. Only its length is needed.
@@ -29,47 +29,48 @@ const COPY_BYTES: u16 = 20;
 
 /// The delayed links of a network, and the worker thread that releases their packets.
 #[derive(Debug)]
-pub(super) struct Delays {
+pub(super) struct PacketDelays {
     network: Network,
-    worker: Option<(Sender<Command>, JoinHandle<()>)>,
-    /// Number of bytes delayed on each link since the last release.
-    held: BTreeMap<Link, Arc<AtomicU64>>,
+    worker: Option<(Sender<WorkerCommand>, JoinHandle<()>)>,
+    /// Number of bytes delayed on each link since the delays were last healed.
+    delayed_bytes: BTreeMap<Link, Arc<AtomicU64>>,
     /// Links that currently have an `NFQUEUE` rule.
     links_with_rule: BTreeSet<Link>,
 }
 
 /// A command for the worker thread.
-enum Command {
+enum WorkerCommand {
     /// Registers the queue of a link.
     Open(Link, Box<DelayQueue>),
-    /// Sets the delay of a link. `None` holds packets until the next release.
+    /// Sets the delay of a link. `None` holds packets until the delays are healed.
     SetDelay(Link, Option<Duration>),
     /// Releases all packets and stops delaying new ones.
     Release,
 }
 
-impl Delays {
+impl PacketDelays {
     pub(super) fn new(network: Network) -> Self {
-        let (held, links_with_rule) = (BTreeMap::new(), BTreeSet::new());
-        Delays { network, worker: None, held, links_with_rule }
+        let (delayed_bytes, links_with_rule) = (BTreeMap::new(), BTreeSet::new());
+        PacketDelays { network, worker: None, delayed_bytes, links_with_rule }
     }
 
-    /// Delays packets on `links` by `delay`, or until the next release if `delay` is `None`.
-    pub(super) async fn hold(
+    /// Delays packets on `links` by `delay`. If `delay` is `None`, holds them until
+    /// [`Self::release`] is called.
+    pub(super) async fn delay_links(
         &mut self,
         links: impl Iterator<Item = Link>,
         delay: Option<Duration>,
     ) -> Result<(), HostsError> {
         for link in links {
-            if !self.held.contains_key(&link) {
+            if !self.delayed_bytes.contains_key(&link) {
                 let delayed = DelayQueue::open(self.network, link)?;
-                self.held.insert(link, Arc::clone(&delayed.held));
-                self.send(Command::Open(link, Box::new(delayed)))?;
+                self.delayed_bytes.insert(link, Arc::clone(&delayed.delayed_bytes));
+                self.send(WorkerCommand::Open(link, Box::new(delayed)))?;
             }
-            self.send(Command::SetDelay(link, delay))?;
+            self.send(WorkerCommand::SetDelay(link, delay))?;
             if !self.links_with_rule.contains(&link) {
                 self.links_with_rule.insert(link);
-                RuleLocation::of(self.network, link).rule()?.wait().await?;
+                RuleLocation::of(self.network, link).add_rule_command()?.run_async().await?;
             }
         }
         Ok(())
@@ -80,16 +81,16 @@ impl Delays {
         let mut result = Ok(());
         // Release the packets first, in case the rules cannot be removed.
         if self.worker.is_some() {
-            result = self.send(Command::Release);
+            result = self.send(WorkerCommand::Release);
         }
-        for held in self.held.values() {
-            held.store(0, Ordering::Relaxed);
+        for delayed_bytes in self.delayed_bytes.values() {
+            delayed_bytes.store(0, Ordering::Relaxed);
         }
         while let Some(link) = self.links_with_rule.pop_first() {
             let location = RuleLocation::of(self.network, link);
             let flushed =
-                ToolCommand::within(&location.host, IPTABLES, ["-w", "-F", location.chain])?
-                    .wait()
+                ToolCommand::in_namespace(&location.host, IPTABLES, ["-w", "-F", location.chain])?
+                    .run_async()
                     .await;
             result = result.and(flushed.map(drop));
         }
@@ -97,32 +98,35 @@ impl Delays {
         // not retransmit a packet that is still queued on its own host, so the connection would
         // stall forever.
         if self.worker.is_some() {
-            result = result.and(self.send(Command::Release));
+            result = result.and(self.send(WorkerCommand::Release));
         }
         result
     }
 
-    /// Returns the number of bytes delayed on `link` since the last release.
-    pub(super) fn held(&self, link: Link) -> u64 {
-        self.held.get(&link).map_or(0, |held| held.load(Ordering::Relaxed))
+    /// Returns the number of bytes delayed on `link` since the delays were last healed.
+    pub(super) fn delayed_bytes(&self, link: Link) -> u64 {
+        self.delayed_bytes
+            .get(&link)
+            .map_or(0, |delayed_bytes| delayed_bytes.load(Ordering::Relaxed))
     }
 
-    fn send(&mut self, command: Command) -> Result<(), HostsError> {
+    fn send(&mut self, command: WorkerCommand) -> Result<(), HostsError> {
         let failed =
             |message: String| HostsError::failed("the thread that delays packets", message);
         if self.worker.is_none() {
             let (sender, receiver) = channel();
-            let thread = Builder::new().name("delay".to_owned()).spawn(move || serve(&receiver));
+            let thread =
+                Builder::new().name("delay".to_owned()).spawn(move || run_delay_worker(&receiver));
             self.worker = Some((sender, thread.map_err(|error| failed(error.to_string()))?));
         }
         match &self.worker {
             Some((commands, _)) if commands.send(command).is_ok() => Ok(()),
-            _ => Err(failed("it has exited".to_owned())),
+            _ => Err(failed("the thread has exited".to_owned())),
         }
     }
 }
 
-impl Drop for Delays {
+impl Drop for PacketDelays {
     /// Stops the worker thread, which closes its queues. An open queue would keep its namespace
     /// alive.
     fn drop(&mut self) {
@@ -134,9 +138,9 @@ impl Drop for Delays {
     }
 }
 
-/// The host and chain in which a link's packets are queued. This is the sender's `OUTPUT` chain, or
-/// the receiver's `INPUT` chain for packets from the control side, which has no namespace of its
-/// own.
+/// The network namespace and iptables chain in which a link's packets are queued. This is the
+/// sender's `OUTPUT` chain. Clients have no namespace of their own, so their packets are queued in
+/// the receiver's `INPUT` chain.
 struct RuleLocation {
     host: String,
     chain: &'static str,
@@ -152,26 +156,27 @@ impl RuleLocation {
             _ => (from, "OUTPUT", "-d", to, to.0),
         };
         let peer = network.address(peer).to_string();
-        RuleLocation { host: network.host(host), chain, address_flag, peer, queue }
+        RuleLocation { host: network.node_namespace(host), chain, address_flag, peer, queue }
     }
 
     /// Returns the `iptables` command that adds the queueing rule.
-    fn rule(&self) -> Result<ToolCommand, HostsError> {
+    fn add_rule_command(&self) -> Result<ToolCommand, HostsError> {
         let queue = self.queue.to_string();
         let rule = ["-A", self.chain, self.address_flag, &self.peer, "-j", "NFQUEUE"];
         let rule = rule.into_iter().chain(["--queue-num", &queue, "--queue-bypass"]);
-        ToolCommand::within(&self.host, IPTABLES, ["-w"].into_iter().chain(rule))
+        ToolCommand::in_namespace(&self.host, IPTABLES, ["-w"].into_iter().chain(rule))
     }
 }
 
 /// The kernel queue of one link, and the packets held in it.
 struct DelayQueue {
     queue: Queue,
-    held: Arc<AtomicU64>,
-    /// The current delay. `None` means no delay, and `Some(None)` means until the next release.
+    delayed_bytes: Arc<AtomicU64>,
+    /// The current delay. `None` means no delay, and `Some(None)` means that packets are held until
+    /// the fault is healed.
     delay: Option<Option<Duration>>,
-    /// Held packets in arrival order, each with its due time, or `None` to wait for the next
-    /// release.
+    /// Queued packets in arrival order, each with its delivery time, or `None` if it is held until
+    /// the fault is healed.
     waiting: VecDeque<(Option<Instant>, Message)>,
 }
 
@@ -179,7 +184,7 @@ impl DelayQueue {
     fn open(network: Network, link: Link) -> Result<Self, HostsError> {
         let location = RuleLocation::of(network, link);
         let number = location.queue;
-        let queue = Network::within(&location.host, move || {
+        let queue = Network::run_in_namespace(&location.host, move || {
             let mut queue = Queue::open()?;
             queue.bind(number)?;
             queue.set_copy_range(number, COPY_BYTES)?;
@@ -192,7 +197,12 @@ impl DelayQueue {
             HostsError::failed("opening a packet queue", message)
         };
         let queue = queue.map_err(open_error)?;
-        Ok(DelayQueue { queue, held: Arc::default(), delay: None, waiting: VecDeque::new() })
+        Ok(DelayQueue {
+            queue,
+            delayed_bytes: Arc::default(),
+            delay: None,
+            waiting: VecDeque::new(),
+        })
     }
 
     /// Receives new packets and releases those that are due. Errors are ignored, because the sender
@@ -204,7 +214,7 @@ impl DelayQueue {
                 None => Some(now),
                 Some(delay) => {
                     let length = message.get_original_len() as u64;
-                    self.held.fetch_add(length, Ordering::Relaxed);
+                    self.delayed_bytes.fetch_add(length, Ordering::Relaxed);
                     delay.map(|delay| now + delay)
                 }
             };
@@ -226,25 +236,25 @@ impl DelayQueue {
 }
 
 /// Runs the worker thread until its channel is closed.
-fn serve(commands: &Receiver<Command>) {
+fn run_delay_worker(commands: &Receiver<WorkerCommand>) {
     let mut links: BTreeMap<Link, DelayQueue> = BTreeMap::new();
     loop {
         let active =
             links.values().any(|delayed| delayed.delay.is_some() || !delayed.waiting.is_empty());
         let command = match active {
-            true => commands.recv_timeout(TICK),
+            true => commands.recv_timeout(POLL_INTERVAL),
             false => commands.recv().map_err(|_| RecvTimeoutError::Disconnected),
         };
         match command {
-            Ok(Command::Open(link, delayed)) => {
+            Ok(WorkerCommand::Open(link, delayed)) => {
                 links.insert(link, *delayed);
             }
-            Ok(Command::SetDelay(link, delay)) => {
+            Ok(WorkerCommand::SetDelay(link, delay)) => {
                 if let Some(delayed) = links.get_mut(&link) {
                     delayed.delay = Some(delay);
                 }
             }
-            Ok(Command::Release) => {
+            Ok(WorkerCommand::Release) => {
                 for delayed in links.values_mut() {
                     delayed.delay = None;
                     delayed.poll();

@@ -6,9 +6,9 @@
 
 use std::net::SocketAddrV4;
 
+use super::external_tool::{SS, ToolCommand};
 use super::network::Network;
-use super::switch::{self, Link};
-use super::tool::{SS, ToolCommand};
+use super::packet_filter::{self, Link};
 use super::{CONTROL, HostsError};
 
 /// A TCP connection, as the sender's and the receiver's socket address.
@@ -16,19 +16,21 @@ pub(super) type Connection = (SocketAddrV4, SocketAddrV4);
 
 /// Makes every connection between the two nodes of `link` half-open, regardless of which node
 /// opened it. Returns the number of connections.
-pub(super) async fn inject(network: Network, link: Link) -> Result<u64, HostsError> {
+pub(super) async fn make_half_open(network: Network, link: Link) -> Result<u64, HostsError> {
     let (from, to) = link;
-    // The control side has no named namespace, so run `ss` on the other end.
+    // Clients have no named network namespace, so if the receiver is the clients, run `ss` in the
+    // sender's namespace.
     let (host, peer) = if to == CONTROL { (from, to) } else { (to, from) };
-    let (namespace, address) = (network.host(host), network.address(peer).to_string());
-    let listed = ToolCommand::within(&namespace, SS, ["-Htn", "dst", &address])?.wait().await?;
+    let (namespace, address) = (network.node_namespace(host), network.address(peer).to_string());
+    let listed =
+        ToolCommand::in_namespace(&namespace, SS, ["-Htn", "dst", &address])?.run_async().await?;
     let orient =
         |(local, remote): Connection| if host == to { (remote, local) } else { (local, remote) };
     let connections: Vec<Connection> =
         listed.lines().filter_map(parse_connection).map(orient).collect();
-    switch::drop_connections(network, &connections).await?;
+    packet_filter::drop_connections(network, &connections).await?;
     if host == to {
-        ToolCommand::within(&namespace, SS, ["-HKtn", "dst", &address])?.wait().await?;
+        ToolCommand::in_namespace(&namespace, SS, ["-HKtn", "dst", &address])?.run_async().await?;
     }
     Ok(connections.len() as u64)
 }

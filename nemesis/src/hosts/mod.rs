@@ -10,16 +10,16 @@
 //! unprivileged user can do inside a [`sandbox`]. Root needs no sandbox, and can call [`remove`] to
 //! clean up after a killed harness.
 
+mod bandwidth;
 mod confinement;
 mod delay;
+mod external_tool;
 mod half_open;
-mod limit;
-mod names;
+mod host_names;
 mod network;
-mod reset;
+mod packet_filter;
 mod sandbox;
-mod switch;
-mod tool;
+mod tcp_reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -28,7 +28,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use crate::child::Environment;
+use crate::child::SpawnEnvironment;
 use crate::disk::{DiskError, Volume};
 use crate::grudge::Grudge;
 use crate::injector::InjectError;
@@ -40,25 +40,25 @@ use crate::node_fault::Percent;
 use crate::nodes::Node;
 use crate::process::{Launch, NodeProcess};
 use crate::supervisor::Supervisor;
-use delay::Delays;
-use limit::Limits;
+use bandwidth::BandwidthLimits;
+use delay::PacketDelays;
+use external_tool::IP;
 use network::Network;
-use switch::{Link, Set};
-use tool::IP;
+use packet_filter::{Link, NftSet};
 
 pub(crate) use confinement::ConfinedHost;
 pub use confinement::Confinement;
-pub use names::publish_names;
+pub use host_names::publish_names;
 pub use sandbox::{privileged_sandbox, sandbox};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::hosts::*;
 
-/// The pseudo-node for the control side of the network, where the clients and the harness run.
-/// Schedules cannot name it.
+/// The pseudo-node that stands for the clients and the test harness, which run outside the nodes'
+/// network namespaces. Schedules cannot name it.
 pub const CONTROL: Node = Node(254);
 
-/// An error from creating, changing or removing virtual hosts.
+/// An error from creating, changing or removing the nodes' network namespaces (virtual hosts).
 #[derive(Debug, thiserror::Error)]
 pub enum HostsError {
     /// A required tool is not installed.
@@ -85,15 +85,15 @@ pub enum HostsError {
     )]
     Crowded,
     /// The node's number is outside the range that has IP addresses.
-    #[error("no IP address for {0}: virtual hosts support only n1 to n250")]
+    #[error("no IP address for {0}: the virtual network has addresses only for n1 to n250")]
     Beyond(Node),
-    /// The node has no host.
-    #[error("unknown node {0}: it has no virtual host")]
+    /// The node has no network namespace.
+    #[error("unknown node {0}: no network namespace was created for it")]
     Unknown(Node),
     /// The name does not have the form returned by [`Hosts::name`].
     #[error("invalid network name `{0}`: expected `rashomon` followed by a number")]
     NotOurs(String),
-    /// An operation on a host's disk failed.
+    /// An operation on a node's dedicated disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The clean-up journal cannot be written.
@@ -115,7 +115,7 @@ impl HostsError {
 /// Counters of the IP packets that a link has delivered and dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Traffic {
-    /// Number of packets delivered since the hosts were created.
+    /// Number of packets delivered since the virtual network was created.
     pub packets: u64,
     /// Total size of the delivered packets.
     pub bytes: u64,
@@ -127,17 +127,17 @@ pub struct Traffic {
 
 /// The currently active link faults.
 #[derive(Debug, Default)]
-struct LinkFaults {
+struct ActiveLinkFaults {
     cut: BTreeSet<Link>,
     lossy: BTreeMap<Link, Percent>,
     slow: BTreeSet<Link>,
-    limits: Limits,
+    limits: BandwidthLimits,
     reset: BTreeSet<Link>,
     /// Number of connections made half-open on each link.
     half_open: BTreeMap<Link, u64>,
 }
 
-impl LinkFaults {
+impl ActiveLinkFaults {
     fn links(&self) -> BTreeSet<Link> {
         let sets = [&self.cut, &self.slow, &self.reset].into_iter().flatten();
         let keys = sets.chain(self.lossy.keys()).chain(self.limits.keys());
@@ -145,21 +145,21 @@ impl LinkFaults {
     }
 }
 
-/// A virtual host for each node, connected by a switch. Dropping this kills every process on the
-/// hosts and removes them.
+/// A virtual network with one network namespace (virtual host) per node, connected by a bridge.
+/// Dropping this kills every process in the namespaces and removes them.
 #[derive(Debug)]
 pub struct Hosts {
     network: Network,
     nodes: BTreeSet<Node>,
-    delays: Delays,
-    link_faults: LinkFaults,
+    delays: PacketDelays,
+    link_faults: ActiveLinkFaults,
     /// Dedicated disks of the nodes that have one, for disk faults.
     disks: BTreeMap<Node, Disk>,
     supervisors: BTreeMap<Node, Supervisor>,
     entry: Option<JournalEntry>,
 }
 
-/// A host's dedicated disk and its fault state.
+/// A node's dedicated disk and its active faults.
 #[derive(Debug)]
 struct Disk {
     volume: Volume,
@@ -177,14 +177,15 @@ impl Disk {
     }
 }
 
-/// Kills every process on the hosts called `name` (see [`Hosts::name`]) and removes the hosts. Use
-/// this to clean up after a killed harness. Resources that are already gone are ignored.
+/// Kills every process in the virtual network called `name` (see [`Hosts::name`]) and removes its
+/// namespaces. Use this to clean up after a killed harness. Resources that are already gone are
+/// ignored.
 ///
 /// # Errors
-/// Fails if `name` is invalid or a resource cannot be removed. The remaining resources are still
+/// Fails if `name` is invalid or a resource cannot be removed. The other resources are still
 /// removed.
 pub fn remove(name: &str) -> Result<(), HostsError> {
-    Network::named(name).ok_or_else(|| HostsError::NotOurs(name.to_owned()))?.remove()
+    Network::from_name(name).ok_or_else(|| HostsError::NotOurs(name.to_owned()))?.remove()
 }
 
 fn check_addresses(nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
@@ -194,15 +195,16 @@ fn check_addresses(nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
     }
 }
 
-/// Returns the inode of the switch's namespace for the hosts called `name`.
+/// Returns the inode of the network namespace that holds the bridge of the virtual network called
+/// `name`.
 pub(crate) fn switch_inode(name: &str) -> Option<u64> {
-    let file = Network::file(&Network::named(name)?.switch());
+    let file = Network::namespace_path(&Network::from_name(name)?.switch_namespace());
     std::fs::metadata(file).ok().map(|file| std::os::unix::fs::MetadataExt::ino(&file))
 }
 
 impl Hosts {
-    /// Creates a host for each node. Needs root, either real or inside a [`sandbox`]. Must be
-    /// called within a tokio runtime.
+    /// Creates a network namespace for each node. Needs root, either real or inside a [`sandbox`].
+    /// Must be called within a tokio runtime.
     ///
     /// # Errors
     /// Fails if a tool is missing or fails. Nothing is left behind after an error.
@@ -210,7 +212,7 @@ impl Hosts {
         Self::open_with_journal(nodes, &CleanupJournal::none()).await
     }
 
-    /// Creates a host for each node and records the hosts in `journal`, so that
+    /// Creates a network namespace for each node and records them in `journal`, so that
     /// [`heal`](crate::heal) can remove them if this process is killed.
     ///
     /// # Errors
@@ -223,23 +225,23 @@ impl Hosts {
         check_addresses(&nodes)?;
         let network = Network::claim().await?;
         // From here on, `Drop` cleans up after an error.
-        let (delays, link_faults) = (Delays::new(network), LinkFaults::default());
+        let (delays, link_faults) = (PacketDelays::new(network), ActiveLinkFaults::default());
         let (disks, supervisors) = (BTreeMap::new(), BTreeMap::new());
         let mut hosts =
             Hosts { network, nodes, delays, link_faults, disks, supervisors, entry: None };
-        // The journal entry needs the name, which is known only after the claim. Up to this point
-        // only an empty namespace exists.
+        // The journal entry needs the network's name, so it can be written only after
+        // `Network::claim`. A kill before this point leaks only one empty namespace.
         let name = network.name();
         if let Some(switch) = switch_inode(&name) {
             hosts.entry = Some(journal.record(Resource::Hosts { name, switch })?);
         }
         network.create_switch().await?;
         network.add_hosts(&hosts.nodes).await?;
-        switch::set_up(network, &hosts.links()).await?;
+        packet_filter::create_table(network, &hosts.links()).await?;
         Ok(hosts)
     }
 
-    /// Creates a host for an additional node.
+    /// Creates a network namespace for an additional node, and connects it to the others.
     ///
     /// # Errors
     /// Fails if the node's number has no IP address, or if a tool fails.
@@ -251,7 +253,7 @@ impl Hosts {
         }
         self.network.add_hosts(&new).await?;
         let links = self.links().into_iter().filter(|(from, to)| [from, to].contains(&&node));
-        switch::add(self.network, &links.collect::<Vec<_>>()).await
+        packet_filter::count_links(self.network, &links.collect::<Vec<_>>()).await
     }
 
     /// Attaches `volume` as the node's dedicated data disk, which enables disk faults such as power
@@ -276,7 +278,7 @@ impl Hosts {
     /// Fails if the processes cannot be killed or the data cannot be discarded.
     pub fn cut_power(&mut self, node: Node) -> Result<bool, HostsError> {
         if let Some(supervisor) = self.supervisors.get(&node).filter(|it| it.can_lose_power()) {
-            network::kill_all(&self.network.host(node))?;
+            network::kill_all(&self.network.node_namespace(node))?;
             let failed = |error: std::io::Error| {
                 HostsError::failed(&format!("the power loss of {node}"), error.to_string())
             };
@@ -292,7 +294,7 @@ impl Hosts {
         Namespace::open(&path).map_err(open_error)?.kill();
         disk.volume.cut_power()?;
         disk.has_power = false;
-        network::kill_all(&self.network.host(node))?;
+        network::kill_all(&self.network.node_namespace(node))?;
         Ok(true)
     }
 
@@ -339,53 +341,53 @@ impl Hosts {
         disk.free_space_if_healed()
     }
 
-    /// Returns the name to pass to [`remove`]. A name from inside a sandbox is meaningless outside
-    /// it.
+    /// Returns the name of this virtual network, which [`remove`] accepts. A network created inside
+    /// a sandbox cannot be found by this name from outside.
     pub fn name(&self) -> String {
         self.network.name()
     }
 
     /// Returns the path of the node's network namespace file.
     pub(crate) fn namespace(&self, node: Node) -> PathBuf {
-        Network::file(&self.network.host(node))
+        Network::namespace_path(&self.network.node_namespace(node))
     }
 
-    /// Returns the IP address of the node's host, which clients can reach from the control side.
+    /// Returns the node's IP address, which clients and other nodes can reach.
     pub fn address(&self, node: Node) -> Ipv4Addr {
         self.network.address(node)
     }
 
-    /// Wraps `launch` so that it runs on the node's host. The wrapper executes the binary in place,
-    /// so signals reach the binary directly.
+    /// Wraps `launch` so that it runs in the node's network namespace. The wrapper calls `exec`, so
+    /// signals reach the binary directly.
     ///
     /// # Errors
-    /// Fails if the node has no host.
+    /// Fails if the node has no namespace.
     pub fn launch(&self, node: Node, launch: Launch) -> Result<Launch, HostsError> {
         if !self.nodes.contains(&node) {
             return Err(HostsError::Unknown(node));
         }
-        let host = self.network.host(node);
+        let host = self.network.node_namespace(node);
         let mut args: Vec<OsString> = ["netns", "exec", &host].map(OsString::from).into();
         args.push(launch.program.into_os_string());
         args.extend(launch.args);
         Ok(Launch { program: IP.find()?, args, data: launch.data, log: launch.log })
     }
 
-    /// Puts the processes that [`Hosts::start`] starts for `node` under `supervisor`.
+    /// Makes `supervisor` trace every process that [`Hosts::start`] starts for `node`.
     pub fn supervise(&mut self, node: Node, supervisor: Supervisor) {
         self.supervisors.insert(node, supervisor);
     }
 
-    /// Returns the supervisors of the nodes that have one.
+    /// Returns the ptrace supervisor of each node that has one.
     pub fn supervisors(&self) -> &BTreeMap<Node, Supervisor> {
         &self.supervisors
     }
 
-    /// Starts a node on its host. If `confinement` is given, it restricts where the node can write,
-    /// also after restarts.
+    /// Starts a node in its network namespace. If `confinement` is given, it restricts where the
+    /// node can write, also after restarts.
     ///
     /// # Errors
-    /// Fails if the node has no host or cannot be confined or supervised, or if its binary cannot
+    /// Fails if the node has no namespace or cannot be confined or traced, or if its binary cannot
     /// be run.
     pub fn start(
         &self,
@@ -397,13 +399,14 @@ impl Hosts {
         let host = confinement.map(|confinement| ConfinedHost { network, confinement });
         let launch = if host.is_some() { launch } else { self.launch(node, launch)? };
         let supervisor = self.supervisors.get(&node).cloned();
-        Ok(NodeProcess::start_in(node, launch, Environment { host, supervisor })?)
+        Ok(NodeProcess::start_in(node, launch, SpawnEnvironment { host, supervisor })?)
     }
 
-    /// Starts a node on its host, unable to write outside `confinement`, and without a supervisor.
+    /// Starts a node in its network namespace, untraced and able to write only where `confinement`
+    /// allows.
     ///
     /// # Errors
-    /// Fails if the node has no host or cannot be confined, or if its binary cannot be run.
+    /// Fails if the node has no namespace or cannot be confined, or if its binary cannot be run.
     #[deprecated(note = "use `Hosts::start`")]
     pub fn start_confined(
         &self,
@@ -412,7 +415,7 @@ impl Hosts {
         confinement: Confinement,
     ) -> Result<NodeProcess, crate::ProcessError> {
         let host = Some(ConfinedHost { network: self.namespace(node), confinement });
-        NodeProcess::start_in(node, launch, Environment { host, supervisor: None })
+        NodeProcess::start_in(node, launch, SpawnEnvironment { host, supervisor: None })
     }
 
     /// Calls `run` on a thread inside the node's network namespace. Sockets opened there stay in
@@ -428,7 +431,7 @@ impl Hosts {
         if !self.nodes.contains(&node) {
             return Err(HostsError::Unknown(node));
         }
-        Network::within(&self.network.host(node), run)
+        Network::run_in_namespace(&self.network.node_namespace(node), run)
     }
 
     /// Injects `link_fault` on the links in `grudge`. It replaces an active fault of the same kind,
@@ -453,40 +456,40 @@ impl Hosts {
         link_fault: LinkFault,
         grudge: &Grudge,
     ) -> Result<(), HostsError> {
-        self.check(grudge)?;
+        self.check_links_exist(grudge)?;
         let (network, link_faults, links) = (self.network, &mut self.link_faults, grudge.links());
         match link_fault {
             LinkFault::Cut => {
                 link_faults.cut.extend(grudge.links());
-                switch::cut(network, links).await
+                packet_filter::cut_links(network, links).await
             }
             LinkFault::Hold => {
                 link_faults.slow.extend(grudge.links());
-                self.delays.hold(links, None).await
+                self.delays.delay_links(links, None).await
             }
             LinkFault::Slow(by) => {
                 link_faults.slow.extend(grudge.links());
-                self.delays.hold(links, Some(by)).await
+                self.delays.delay_links(links, Some(by)).await
             }
             LinkFault::Lose(chance) => {
                 let before = links.map(|link| (link, link_faults.lossy.get(&link).copied()));
-                switch::lose(network, before, chance).await?;
+                packet_filter::set_packet_loss(network, before, chance).await?;
                 link_faults.lossy.extend(grudge.links().map(|link| (link, chance)));
                 Ok(())
             }
             LinkFault::Limit(rate) => {
-                limit::limit(network, &mut link_faults.limits, links, rate).await
+                bandwidth::limit_bandwidth(network, &mut link_faults.limits, links, rate).await
             }
             LinkFault::Reset => {
                 for link in links {
                     link_faults.reset.insert(link);
-                    reset::reset(network, link).await?;
+                    tcp_reset::reset_next_connection(network, link).await?;
                 }
                 Ok(())
             }
             LinkFault::Strand => {
                 for link in links {
-                    let severed = half_open::inject(network, link).await?;
+                    let severed = half_open::make_half_open(network, link).await?;
                     *link_faults.half_open.entry(link).or_default() += severed;
                 }
                 Ok(())
@@ -500,12 +503,12 @@ impl Hosts {
     /// # Errors
     /// Fails if the counters cannot be read.
     pub async fn impacts(&self) -> Result<Vec<LinkImpact>, HostsError> {
-        let LinkFaults { limits, reset, half_open, .. } = &self.link_faults;
-        let lost = switch::read(self.network).await?;
-        let throttled = limit::throttled_bytes(self.network, limits).await?;
-        let rejected = reset::rejected_bytes(self.network, reset).await?;
+        let ActiveLinkFaults { limits, reset, half_open, .. } = &self.link_faults;
+        let lost = packet_filter::read_counters(self.network).await?;
+        let throttled = bandwidth::throttled_bytes(self.network, limits).await?;
+        let rejected = tcp_reset::rejected_bytes(self.network, reset).await?;
         let impact = |link: Link| {
-            let lost = Set::FAULTS.map(|set| lost.get(&(set, link)));
+            let lost = NftSet::FAULTS.map(|set| lost.get(&(set, link)));
             let counts = [throttled.get(&link), rejected.get(&link)].into_iter().flatten().copied();
             let counts = counts.chain(lost.into_iter().flatten().map(|dropped| dropped.bytes));
             LinkImpact {
@@ -513,7 +516,7 @@ impl Hosts {
                 to: link.1,
                 severed: half_open.get(&link).copied().unwrap_or_default(),
                 connections: 0,
-                bytes: counts.sum::<u64>() + self.delays.held(link),
+                bytes: counts.sum::<u64>() + self.delays.delayed_bytes(link),
             }
         };
         Ok(self.link_faults.links().into_iter().map(impact).collect())
@@ -531,16 +534,16 @@ impl Hosts {
             return Ok(Vec::new());
         }
         let impacts = self.impacts().await;
-        let mut result = switch::clear(self.network).await;
+        let mut result = packet_filter::clear_drop_rules(self.network).await;
         if result.is_ok() {
             self.link_faults.cut.clear();
             self.link_faults.lossy.clear();
             self.link_faults.half_open.clear();
         }
         result = result.and(self.delays.release().await.map(|()| self.link_faults.slow.clear()));
-        let limits = limit::clear(self.network, &self.link_faults.limits).await;
+        let limits = bandwidth::clear_limits(self.network, &self.link_faults.limits).await;
         result = result.and(limits.map(|()| self.link_faults.limits.clear()));
-        let resets = reset::clear(self.network, &self.link_faults.reset).await;
+        let resets = tcp_reset::clear_reset_rules(self.network, &self.link_faults.reset).await;
         result = result.and(resets.map(|()| self.link_faults.reset.clear()));
         result.and(impacts)
     }
@@ -550,11 +553,11 @@ impl Hosts {
     /// # Errors
     /// Fails if the link is unknown or the counters cannot be read.
     pub async fn traffic(&self, from: Node, to: Node) -> Result<Traffic, HostsError> {
-        self.check(&Grudge::from_iter([(from, to)]))?;
-        let counters = switch::read(self.network).await?;
+        self.check_links_exist(&Grudge::from_iter([(from, to)]))?;
+        let counters = packet_filter::read_counters(self.network).await?;
         let of = |set| counters.get(&(set, (from, to))).copied().unwrap_or_default();
-        let passed = of(Set::Links);
-        let lost = Set::FAULTS.map(of);
+        let passed = of(NftSet::Links);
+        let lost = NftSet::FAULTS.map(of);
         Ok(Traffic {
             packets: passed.packets,
             bytes: passed.bytes,
@@ -563,14 +566,14 @@ impl Hosts {
         })
     }
 
-    /// Returns every directed link, including those to and from the control side.
+    /// Returns every directed link, including those to and from the clients.
     fn links(&self) -> Vec<Link> {
         let endpoints: Vec<Node> = self.nodes.iter().copied().chain([CONTROL]).collect();
         let to = |from: Node| endpoints.iter().map(move |to| (from, *to)).filter(|(a, b)| a != b);
         endpoints.iter().flat_map(|from| to(*from)).collect()
     }
 
-    fn check(&self, grudge: &Grudge) -> Result<(), HostsError> {
+    fn check_links_exist(&self, grudge: &Grudge) -> Result<(), HostsError> {
         let known = |node: &Node| *node == CONTROL || self.nodes.contains(node);
         match grudge.links().flat_map(|(from, to)| [from, to]).find(|node| !known(node)) {
             Some(node) => Err(HostsError::Unknown(node)),
@@ -581,8 +584,8 @@ impl Hosts {
 
 impl Drop for Hosts {
     fn drop(&mut self) {
-        // Open queues keep their namespaces alive.
-        self.delays = Delays::new(self.network);
+        // Close the packet queues first, because an open queue keeps its network namespace alive.
+        self.delays = PacketDelays::new(self.network);
         // `drop` cannot return an error, so keep the journal entry for `rashomon heal`.
         if let (Err(_), Some(entry)) = (self.network.remove(), self.entry.take()) {
             entry.keep();

@@ -16,7 +16,7 @@ use std::time::Duration;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::net::TcpStream;
 
-use super::tool::{IP, ToolCommand};
+use super::external_tool::{IP, ToolCommand};
 use super::{CONTROL, HostsError};
 use crate::namespace::Namespace;
 use crate::nodes::Node;
@@ -24,7 +24,7 @@ use crate::nodes::Node;
 /// The directory in which `ip netns` keeps named namespaces.
 const NETNS_DIRECTORY: &str = "/run/netns";
 /// Prefix of every network name, followed by the network's number.
-const PREFIX: &str = "rashomon";
+const NAME_PREFIX: &str = "rashomon";
 
 /// The names and addresses of one virtual network. A machine can have up to 250 at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,24 +37,24 @@ impl Network {
     pub(super) const MAX_NODE: u16 = 250;
 
     /// Parses a name returned by [`Network::name`].
-    pub(super) fn named(name: &str) -> Option<Self> {
-        let number = name.strip_prefix(PREFIX)?.parse().ok()?;
+    pub(super) fn from_name(name: &str) -> Option<Self> {
+        let number = name.strip_prefix(NAME_PREFIX)?.parse().ok()?;
         let network = Network { number };
         (network.name() == name).then_some(network)
     }
 
     /// Returns the network's name, which is also the prefix of its namespaces.
     pub(super) fn name(self) -> String {
-        format!("{PREFIX}{}", self.number)
+        format!("{NAME_PREFIX}{}", self.number)
     }
 
     /// Returns the name of the switch's namespace.
-    pub(super) fn switch(self) -> String {
+    pub(super) fn switch_namespace(self) -> String {
         format!("{}-switch", self.name())
     }
 
     /// Returns the name of the node's namespace.
-    pub(super) fn host(self, node: Node) -> String {
+    pub(super) fn node_namespace(self, node: Node) -> String {
         format!("{}-{node}", self.name())
     }
 
@@ -63,13 +63,13 @@ impl Network {
         Ipv4Addr::new(10, 77, self.number, u8::try_from(node.0).unwrap_or(u8::MAX))
     }
 
-    /// Returns the IP address of the clients and the harness, as seen from the hosts.
-    pub(super) fn control(self) -> Ipv4Addr {
+    /// Returns the IP address of the clients and the harness, as seen from the nodes.
+    pub(super) fn client_address(self) -> Ipv4Addr {
         self.address(CONTROL)
     }
 
     /// Returns the node that has `address` in this network.
-    pub(super) fn node(self, address: Ipv4Addr) -> Option<Node> {
+    pub(super) fn node_with_address(self, address: Ipv4Addr) -> Option<Node> {
         let node = Node(u16::from(address.octets()[3]));
         (self.address(node) == address).then_some(node)
     }
@@ -80,13 +80,14 @@ impl Network {
     }
 
     /// Calls `run` on a thread inside `namespace`. Sockets opened there stay in that namespace.
-    pub(super) fn within<T: Send>(
+    pub(super) fn run_in_namespace<T: Send>(
         namespace: &str,
         run: impl FnOnce() -> T + Send,
     ) -> Result<T, HostsError> {
         let failed =
             |message: String| HostsError::failed(&format!("entering {namespace}"), message);
-        let file = fs::File::open(Self::file(namespace)).map_err(|e| failed(e.to_string()))?;
+        let file =
+            fs::File::open(Self::namespace_path(namespace)).map_err(|e| failed(e.to_string()))?;
         let kind = Some(LinkNameSpaceType::Network);
         let entered = std::thread::scope(|scope| {
             let thread =
@@ -100,19 +101,24 @@ impl Network {
     }
 
     /// Returns the path of a namespace's file.
-    pub(super) fn file(namespace: &str) -> PathBuf {
+    pub(super) fn namespace_path(namespace: &str) -> PathBuf {
         [NETNS_DIRECTORY, namespace].iter().collect()
     }
 
-    /// Claims the first free network by creating its switch namespace, which only one process can
-    /// do.
+    /// Reserves the first unused network number by creating that network's switch namespace.
+    /// Creation is atomic, so concurrent runs get different networks.
     pub(super) async fn claim() -> Result<Self, HostsError> {
         for number in 0..Self::MAX_NODE as u8 {
             let network = Network { number };
-            if Self::file(&network.switch()).exists() || !network.is_unrouted().await? {
+            if Self::namespace_path(&network.switch_namespace()).exists()
+                || !network.is_subnet_unused().await?
+            {
                 continue;
             }
-            match ToolCommand::new(IP, ["netns", "add", &network.switch()])?.wait().await {
+            match ToolCommand::new(IP, ["netns", "add", &network.switch_namespace()])?
+                .run_async()
+                .await
+            {
                 Ok(_) => return Ok(network),
                 Err(error) if !error.output_contains("File exists") => return Err(error),
                 Err(_) => {}
@@ -122,11 +128,12 @@ impl Network {
     }
 
     /// Returns `true` if no route other than the default route overlaps this subnet.
-    async fn is_unrouted(self) -> Result<bool, HostsError> {
+    async fn is_subnet_unused(self) -> Result<bool, HostsError> {
         let addresses = format!("10.77.{}.0/24", self.number);
         for which in ["root", "match"] {
-            let routes =
-                ToolCommand::new(IP, ["-4", "route", "show", which, &addresses])?.wait().await?;
+            let routes = ToolCommand::new(IP, ["-4", "route", "show", which, &addresses])?
+                .run_async()
+                .await?;
             if routes.lines().any(|route| !route.starts_with("default")) {
                 return Ok(false);
             }
@@ -136,49 +143,51 @@ impl Network {
 
     /// Creates the bridge, and a `veth` pair that connects the current namespace to it.
     pub(super) async fn create_switch(self) -> Result<(), HostsError> {
-        let (name, switch) = (self.name(), self.switch());
+        let (name, switch) = (self.name(), self.switch_namespace());
         let local_commands = format!(
             "link add {name} type veth peer name control netns {switch}\n\
              addr add {}/24 dev {name}\n\
              link set {name} up\n",
-            self.control(),
+            self.client_address(),
         );
-        ToolCommand::new(IP, ["-batch", "-"])?.with_input(local_commands).wait().await?;
+        ToolCommand::new(IP, ["-batch", "-"])?.with_input(local_commands).run_async().await?;
         let switch_commands = "link add bridge0 type bridge\nlink set bridge0 up\n\
                      link set control master bridge0 up\n";
         ToolCommand::new(IP, ["-n", &switch, "-batch", "-"])?
             .with_input(switch_commands.to_owned())
-            .wait()
+            .run_async()
             .await?;
         Ok(())
     }
 
     /// Creates a namespace for each node and connects it to the switch with a `veth` pair.
     pub(super) async fn add_hosts(self, nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
-        let switch = self.switch();
-        let local_commands: String =
-            nodes.iter().map(|node| format!("netns add {}\n", self.host(*node))).collect();
-        ToolCommand::new(IP, ["-batch", "-"])?.with_input(local_commands).wait().await?;
+        let switch = self.switch_namespace();
+        let local_commands: String = nodes
+            .iter()
+            .map(|node| format!("netns add {}\n", self.node_namespace(*node)))
+            .collect();
+        ToolCommand::new(IP, ["-batch", "-"])?.with_input(local_commands).run_async().await?;
         let mut switch_commands = String::new();
         for node in nodes {
             switch_commands += &format!(
                 "link add {node} type veth peer name eth0 netns {}\n\
                  link set {node} master bridge0 up\n",
-                self.host(*node),
+                self.node_namespace(*node),
             );
         }
         ToolCommand::new(IP, ["-n", &switch, "-batch", "-"])?
             .with_input(switch_commands)
-            .wait()
+            .run_async()
             .await?;
         for node in nodes {
             let host_commands = format!(
                 "link set lo up\naddr add {}/24 dev eth0\nlink set eth0 up\n",
                 self.address(*node),
             );
-            ToolCommand::new(IP, ["-n", &self.host(*node), "-batch", "-"])?
+            ToolCommand::new(IP, ["-n", &self.node_namespace(*node), "-batch", "-"])?
                 .with_input(host_commands)
-                .wait()
+                .run_async()
                 .await?;
         }
         for node in nodes {
@@ -205,8 +214,8 @@ impl Network {
         Err(HostsError::failed(&format!("reaching the host of {node}"), message))
     }
 
-    /// Kills every process in the network's namespaces, and removes the namespaces and the control
-    /// link. Resources that are already gone are ignored.
+    /// Kills every process in the network's namespaces, and removes the namespaces and the clients'
+    /// `veth` link. Resources that are already gone are ignored.
     pub(super) fn remove(self) -> Result<(), HostsError> {
         let name = self.name();
         let prefix = format!("{name}-");
@@ -217,7 +226,8 @@ impl Network {
             .filter(|namespace| namespace.starts_with(&prefix))
             .collect();
         // Remove the switch last, because its namespace reserves the network's name.
-        namespaces.sort_by_key(|namespace| (*namespace == self.switch(), namespace.clone()));
+        namespaces
+            .sort_by_key(|namespace| (*namespace == self.switch_namespace(), namespace.clone()));
         let link = ToolCommand::new(IP, ["link", "del", &name])?.run();
         let mut result = match link {
             Err(error) if !error.output_contains("Cannot find device") => Err(error),
@@ -237,7 +247,7 @@ impl Network {
 pub(super) fn kill_all(namespace: &str) -> Result<(), HostsError> {
     let failed =
         |message| HostsError::failed(&format!("killing the processes of {namespace}"), message);
-    let processes = match Namespace::open(&Network::file(namespace)) {
+    let processes = match Namespace::open(&Network::namespace_path(namespace)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(|error| failed(error.to_string()))?,
     };

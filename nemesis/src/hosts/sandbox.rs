@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::HostsError;
-use super::tool::{IP, UNSHARE};
+use super::external_tool::{IP, UNSHARE};
 
 /// The script that runs as PID 1 in the sandbox.
 ///
@@ -21,9 +21,9 @@ use super::tool::{IP, UNSHARE};
 /// The shell stays PID 1 and runs the binary as its child. Orphans are reparented to PID 1 and
 /// remain zombies until it reaps them, which a shell does and the binary would not.
 ///
-/// The route covers the subnets of finished runs. Without it, connections to them fail immediately,
-/// and a client library that retries without yielding, such as ZooKeeper's, blocks the runtime for
-/// all later runs.
+/// The fallback route keeps the subnets of finished runs routable. Without it, connections to them
+/// fail immediately. A client library that retries without yielding, such as ZooKeeper's, would
+/// then block the async runtime for all later runs.
 const INIT_SCRIPT: &str = r#"mount -t tmpfs tmpfs /run && mount --make-shared /run && mkdir /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
 
 /// Returns a command that runs `program` in a new sandbox, where [`Hosts`](super::Hosts) can be
@@ -49,7 +49,7 @@ pub fn privileged_sandbox(program: &Path) -> Result<Command, HostsError> {
 }
 
 /// Returns `true` if this process runs in a sandbox.
-pub(super) fn is_inside() -> bool {
+pub(super) fn is_inside_sandbox() -> bool {
     std::fs::read_to_string("/proc/1/cmdline").is_ok_and(|cmdline| cmdline.contains(INIT_SCRIPT))
 }
 

@@ -7,7 +7,7 @@ use crate::external_clock;
 use crate::network::Network;
 use crate::node_fault::{KeptFaults, NodeFault, Part, Percent};
 use crate::process::{NodeProcess, ProcessError};
-use crate::text::display_time;
+use crate::syntax::display_time;
 
 /// The active process, clock and disk faults of one node.
 #[derive(Clone, Copy, Debug)]
@@ -24,8 +24,8 @@ pub(super) struct ActiveFaults {
     pub(super) clock_rate: NodeFault,
     pub(super) sync_delay: Duration,
     pub(super) disk_full: bool,
-    /// Whether the disk has ever been full or failed. The node may exit because of that even after
-    /// the fault is healed.
+    /// Whether the disk has ever been full or failed an fsync. Such a failure can make the node
+    /// exit even after the fault is healed.
     pub(super) had_disk_failure: bool,
     /// Whether an fsync failure is pending, or has occurred and stopped the node.
     pub(super) fsync_fails: bool,
@@ -74,7 +74,8 @@ impl ActiveFaults {
             (self.clock_offset != healthy.clock_offset, NodeFault::Leap(self.clock_offset)),
             (self.clock_rate != healthy.clock_rate, self.clock_rate),
             (self.sync_delay != healthy.sync_delay, NodeFault::Stall(self.sync_delay)),
-            // An external process has a real disk, which stays full across restarts.
+            // Only built-in nodes need the full-disk fault again. An external process has a real
+            // disk, which stays full across restarts.
             (self.disk_full && W::HEARD, NodeFault::Fill),
         ];
         let throttle = self.throttle.map(NodeFault::Throttle);
@@ -86,8 +87,8 @@ impl ActiveFaults {
         Ok(())
     }
 
-    /// Heals the node's faults of `part`, except those in `kept`. `is_down` is true if a fault has
-    /// shut the node down.
+    /// Heals the node's faults in the category `part` (process, clock or disk), except those in
+    /// `kept`. `is_down` is true if a fault has shut the node down.
     pub(super) async fn heal<W: Network>(
         &mut self,
         part: Part,
@@ -213,8 +214,8 @@ async fn exits_within(process: &mut NodeProcess, timeout: Duration) -> Result<bo
     Ok(true)
 }
 
-/// Injects a fault into one process and returns whether it is running. `seed` drives the fault's
-/// random choices.
+/// Injects a fault into one process, and returns whether the process is running. `seed` drives the
+/// fault's random choices.
 pub(super) async fn inject_node_fault<W: Network>(
     process: &mut NodeProcess,
     node_fault: NodeFault,

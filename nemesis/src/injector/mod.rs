@@ -39,10 +39,10 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// An error from executing an action.
 #[derive(Debug, thiserror::Error)]
 pub enum InjectError {
-    /// A link proxy error.
+    /// An error from the TCP proxy between two nodes.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// A virtual host error.
+    /// An error from the nodes' network namespaces.
     #[cfg(target_os = "linux")]
     #[error(transparent)]
     Host(#[from] HostsError),
@@ -52,9 +52,9 @@ pub enum InjectError {
     /// An I/O error while applying a file fault.
     #[error("{node}: cannot {} its data: {source}", file_fault.name())]
     Files {
-        /// The node.
+        /// The node whose files were being modified.
         node: Node,
-        /// The fault.
+        /// The file fault that failed.
         file_fault: FileFault,
         /// The underlying I/O error.
         source: std::io::Error,
@@ -73,7 +73,9 @@ pub enum InjectError {
     #[error("the fault `{}` is not supported here: see docs/databases.md for the systems that support power loss", .0.name())]
     Unheard(Shutdown),
     /// The action is a membership change or leadership transfer, which the injector cannot execute.
-    #[error("`{0}` is a membership or leadership change, not a process or link fault")]
+    #[error(
+        "cannot inject `{0}`: it is a membership or leadership change, not a process or link fault"
+    )]
     Order(Action),
 }
 
@@ -128,12 +130,12 @@ impl Injector {
 
 #[cfg(target_os = "linux")]
 impl Injector<Hosts> {
-    /// Returns the virtual hosts.
+    /// Returns the nodes' network namespaces.
     pub fn hosts(&self) -> &Hosts {
         &self.network
     }
 
-    /// Returns the virtual hosts mutably, for example to add a node.
+    /// Returns the nodes' network namespaces mutably, for example to add a node.
     pub fn hosts_mut(&mut self) -> &mut Hosts {
         &mut self.network
     }
@@ -161,7 +163,7 @@ impl<W: Network> Injector<W> {
         Injector { rng: ChaCha8Rng::seed_from_u64(seed), ..self }
     }
 
-    /// Makes `flip` and `truncate` choose among all files of a node instead of taking the largest.
+    /// Makes the `flip` and `truncate` faults corrupt any file of a node, not only the largest.
     /// Files whose paths differ only in numbers form a group. A group is picked first: half of the
     /// time uniformly, otherwise weighted by size.
     pub fn damaging_any_file(self) -> Self {
@@ -251,12 +253,14 @@ impl<W: Network> Injector<W> {
     /// Executes `action` and returns its observed outcome.
     ///
     /// # Errors
-    /// Fails if any part of the action fails. [`Injector::heal_all`] undoes the parts that succeeded.
+    /// Fails if any part of the action fails. [`Injector::heal_all`] undoes the parts that
+    /// succeeded.
     pub async fn apply(&mut self, action: &Action) -> Result<Outcome, InjectError> {
         self.apply_keeping(action, &KeptFaults::default()).await
     }
 
-    /// Like [`Injector::apply`], but an [`Action::Cure`] leaves the faults in `kept` active.
+    /// Like [`Injector::apply`], but an action that heals node faults ([`Action::Cure`]) leaves the
+    /// faults in `kept` active.
     ///
     /// # Errors
     /// See [`Injector::apply`].
@@ -274,14 +278,14 @@ impl<W: Network> Injector<W> {
             }
             Action::Restart(nodes) => {
                 for node in nodes {
-                    self.restart(*node).await?;
+                    self.restart_node(*node).await?;
                     outcome.restarted.push(*node);
                 }
             }
             Action::Node(node_fault, nodes) => {
                 outcome.ailing = self.inject_on_nodes(*node_fault, nodes).await?;
             }
-            Action::Cure(part) => self.heal_part(*part, kept, &mut outcome).await?,
+            Action::Cure(part) => self.heal_node_faults(*part, kept, &mut outcome).await?,
             Action::File(file_fault, nodes) => {
                 outcome.damaged = self.apply_file_fault(*file_fault, nodes)?;
             }
@@ -302,10 +306,12 @@ impl<W: Network> Injector<W> {
             Err(error) => errors.push(error),
         }
         for part in Part::ALL {
-            errors.extend(self.heal_part(part, &KeptFaults::default(), &mut outcome).await.err());
+            errors.extend(
+                self.heal_node_faults(part, &KeptFaults::default(), &mut outcome).await.err(),
+            );
         }
         for node in self.down.clone() {
-            match self.restart(node).await {
+            match self.restart_node(node).await {
                 Ok(()) => outcome.restarted.push(node),
                 Err(error) => errors.push(error),
             }
@@ -327,8 +333,8 @@ impl<W: Network> Injector<W> {
         Ok(crashed)
     }
 
-    /// Returns the exits since the last call that no `kill`, `stop` or `power-loss` caused. Does not
-    /// block.
+    /// Returns the nodes that exited unexpectedly since the last call, that is, not because of a
+    /// `kill`, `stop` or `power-loss` fault. Does not block.
     ///
     /// Call this before every action, because a restart discards the status of the previous
     /// process.
@@ -341,7 +347,7 @@ impl<W: Network> Injector<W> {
     /// Returns once all have exited, with the errors that occurred while stopping them.
     pub async fn stop(self, grace: Duration) -> Vec<InjectError> {
         let stops = self.processes.into_values().map(|mut process| {
-            tokio::spawn(async move { stop::<W>(&mut process, grace).await.err() })
+            tokio::spawn(async move { stop_process::<W>(&mut process, grace).await.err() })
         });
         let mut errors = Vec::new();
         for stop in stops.collect::<Vec<_>>() {
@@ -369,7 +375,8 @@ impl<W: Network> Injector<W> {
                         process.start_kill()?;
                     }
                     Shutdown::Unplug => {
-                        // Send the command first, so that it is waiting when a paused node resumes.
+                        // Send the power-loss command before resuming the node, so that a paused
+                        // node finds the command as soon as it runs again.
                         process.send_line(&format!("unplug {}", self.rng.random::<u64>())).await?;
                         process.lift_limits().await?;
                     }
@@ -384,7 +391,7 @@ impl<W: Network> Injector<W> {
             if let Some(process) = self.processes.get_mut(node) {
                 let status = process.wait_or_kill(SHUTDOWN_GRACE).await?;
                 if shutdown == Shutdown::Kill {
-                    process.wait_for_others().await;
+                    process.wait_for_namespace_processes().await;
                 }
                 if shutdown == Shutdown::Kill && status.signal() != Some(Signal::KILL.as_raw()) {
                     // The process was already exiting when the signal arrived.
@@ -395,7 +402,7 @@ impl<W: Network> Injector<W> {
         Ok(ended)
     }
 
-    async fn restart(&mut self, node: Node) -> Result<(), InjectError> {
+    async fn restart_node(&mut self, node: Node) -> Result<(), InjectError> {
         let process = self.processes.get_mut(&node).ok_or(InjectError::Unknown(node))?;
         self.network.restore_power(node)?;
         process.restart().await?;
@@ -478,9 +485,9 @@ impl<W: Network> Injector<W> {
         Ok(damaged)
     }
 
-    /// Heals the faults of `part` on every node, except those in `kept`. Restarts nodes that exited
-    /// because of such a fault.
-    async fn heal_part(
+    /// Heals the faults in the category `part` (process, clock or disk) on every node, except those
+    /// in `kept`. Restarts nodes that exited because of such a fault.
+    async fn heal_node_faults(
         &mut self,
         part: Part,
         kept: &KeptFaults,
@@ -515,7 +522,10 @@ async fn request_shutdown<W: Network>(process: &mut NodeProcess) -> Result<(), P
     Ok(())
 }
 
-async fn stop<W: Network>(process: &mut NodeProcess, grace: Duration) -> Result<(), ProcessError> {
+async fn stop_process<W: Network>(
+    process: &mut NodeProcess,
+    grace: Duration,
+) -> Result<(), ProcessError> {
     request_shutdown::<W>(process).await?;
     process.wait_or_kill(grace).await.map(drop)
 }

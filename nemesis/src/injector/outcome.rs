@@ -41,7 +41,7 @@ impl Outcome {
         self.healed.iter().filter(|impact| impact.took_effect()).count()
     }
 
-    fn healed_links(&self) -> String {
+    fn describe_healed_links(&self) -> String {
         let links = match (self.affected_links(), self.healed.len()) {
             (0, _) => "no link".to_owned(),
             (1, 1) => "the link".to_owned(),
@@ -52,7 +52,7 @@ impl Outcome {
     }
 
     /// Describes an outcome in which no node or link is listed as affected.
-    fn without_effect(&self) -> String {
+    fn describe_no_effect(&self) -> String {
         let sentence = match &self.action {
             None => "there was nothing to undo",
             Some(Action::Heal) => "no link was broken",
@@ -62,7 +62,8 @@ impl Outcome {
             Some(Action::Cure(Part::Clock)) => "no clock was wrong",
             Some(Action::Cure(Part::Disk)) => "no disk was slow, full or failing",
             Some(Action::File(..)) => "no node that is down had files for that",
-            // The other fields do not record link faults or membership changes.
+            // `Outcome` has no field that lists injected link faults or membership changes, so
+            // describe the action itself.
             Some(action) => {
                 let (asked, action) = (action.fault(), action.clone());
                 return Resolved { asked, action, leader: None, stand_in: None }.sentence();
@@ -87,7 +88,7 @@ impl fmt::Display for Outcome {
             |nodes: &[Node]| nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ");
         let mut parts = Vec::new();
         if !self.healed.is_empty() {
-            parts.push(self.healed_links());
+            parts.push(self.describe_healed_links());
         }
         if !self.ended.is_empty() {
             let verb = match &self.action {
@@ -109,7 +110,7 @@ impl fmt::Display for Outcome {
         parts.extend(self.lost.iter().map(|node| format!("{node} is damaged and does not start")));
         parts.extend(group_by_description(&self.cured));
         if parts.is_empty() {
-            parts.push(self.without_effect());
+            parts.push(self.describe_no_effect());
         }
         f.write_str(&parts.join("; "))
     }

@@ -1,4 +1,5 @@
-//! Cleans up after a killed harness, using its journal.
+//! Removes the processes, mounts and network namespaces that a killed test harness left behind, as
+//! listed in its clean-up journal.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Header, Identity, Line, MARK, Resource, VERSION, identity};
+use super::{Identity, JOURNAL_VERSION, JournalHeader, JournalLine, MARK, Resource, identity};
 
 /// An error from cleaning up after a killed harness.
 #[derive(Debug, thiserror::Error)]
@@ -44,14 +45,15 @@ pub enum HealError {
     Left {
         /// The path of the journal, which is kept.
         path: PathBuf,
-        /// The remaining resources, each with the reason.
+        /// The resources that could not be cleaned up, each with its error, separated by
+        /// semicolons.
         what: String,
     },
 }
 
 /// Timeout for killed processes to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Cleans up the resources recorded in the journal at `path`, then removes the journal. Returns one
 /// line per action taken. Does nothing if the journal does not exist.
@@ -67,16 +69,17 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(read(error)),
     };
-    let Some((header, holdings)) = parse(path, &text)? else { return Ok(Vec::new()) };
-    // If the machine has rebooted since, the processes, mounts and hosts are already gone.
+    let Some((header, resources)) = parse_journal(path, &text)? else { return Ok(Vec::new()) };
+    // If the machine has rebooted since the journal was written, the processes, mounts and network
+    // namespaces are already gone.
     let mut actions = Vec::new();
-    if header.boot == identity::boot() {
+    if header.boot == identity::boot_id() {
         if header.harness.is_running() {
             return Err(HealError::Alive { path: path.to_owned(), pid: header.harness.pid });
         }
         let mut failures = Vec::new();
         let mark = std::path::absolute(path).map_err(read)?;
-        clean_up(&holdings, &mark, &mut actions, &mut failures);
+        clean_up(&resources, &mark, &mut actions, &mut failures);
         if !failures.is_empty() {
             return Err(HealError::Left { path: path.to_owned(), what: failures.join("; ") });
         }
@@ -87,9 +90,12 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
     }
 }
 
-/// Returns the header and the resources that were never released, newest first. Returns `None` if
-/// the header is incomplete, in which case no resource was created.
-fn parse(path: &Path, text: &str) -> Result<Option<(Header, Vec<Resource>)>, HealError> {
+/// Parses a journal, and returns its header and the resources that were never released, newest
+/// first. Returns `None` if the header is incomplete, in which case no resource was created.
+fn parse_journal(
+    path: &Path,
+    text: &str,
+) -> Result<Option<(JournalHeader, Vec<Resource>)>, HealError> {
     let malformed =
         |line: usize, why: String| HealError::Malformed { path: path.to_owned(), line, why };
     // Ignore an incomplete last line: the harness was killed while writing it, before creating the
@@ -97,25 +103,32 @@ fn parse(path: &Path, text: &str) -> Result<Option<(Header, Vec<Resource>)>, Hea
     let Some(end) = text.rfind('\n') else { return Ok(None) };
     let mut lines = text[..end].split('\n').zip(1..);
     let (first, _) = lines.next().expect("`split` yields at least one line");
-    let header: Header = serde_json::from_str(first)
-        .map_err(|error| malformed(1, describe_invalid(&error, "journal header")))?;
-    if header.version != VERSION {
+    let header: JournalHeader = serde_json::from_str(first)
+        .map_err(|error| malformed(1, describe_json_error(&error, "journal header")))?;
+    if header.version != JOURNAL_VERSION {
         let why = format!("version {} of the journal is not supported", header.version);
         return Err(malformed(1, why));
     }
     let mut open = BTreeMap::new();
     for (line, number) in lines {
         let read = serde_json::from_str(line);
-        match read.map_err(|error| malformed(number, describe_invalid(&error, "journal entry")))? {
-            Line::Took { took, holding } => {
+        match read
+            .map_err(|error| malformed(number, describe_json_error(&error, "journal entry")))?
+        {
+            JournalLine::Took { took, holding } => {
                 if open.insert(took, holding).is_some() {
                     return Err(malformed(number, format!("duplicate entry {took}")));
                 }
             }
-            Line::GaveBack { gave_back } => {
+            JournalLine::GaveBack { gave_back } => {
                 let held = open.remove(&gave_back);
                 held.ok_or_else(|| {
-                    malformed(number, format!("release of unknown entry {gave_back}"))
+                    malformed(
+                        number,
+                        format!(
+                            "this line releases entry {gave_back}, which no earlier line records"
+                        ),
+                    )
                 })?;
             }
         }
@@ -123,37 +136,39 @@ fn parse(path: &Path, text: &str) -> Result<Option<(Header, Vec<Resource>)>, Hea
     Ok(Some((header, open.into_values().rev().collect())))
 }
 
-fn describe_invalid(error: &serde_json::Error, what: &str) -> String {
+fn describe_json_error(error: &serde_json::Error, what: &str) -> String {
     format!("invalid {what} ({error})")
 }
 
-/// Kills the processes, then removes the mounts and hosts that they kept busy. Frozen file systems
-/// are thawed first, because a process blocked on one does not exit even on SIGKILL.
+/// Kills the leftover processes, then removes the mounts and network namespaces that they kept
+/// busy. Frozen file systems are thawed first, because a process blocked on one does not exit even
+/// on SIGKILL.
 fn clean_up(
-    holdings: &[Resource],
+    resources: &[Resource],
     mark: &Path,
     actions: &mut Vec<String>,
     failures: &mut Vec<String>,
 ) {
-    // Called again while waiting for a process, because a command that was still running may have
-    // frozen the file system again.
+    // This closure is also called while waiting for a process to exit, because a leftover
+    // `fsfreeze` command may freeze the file system again.
     let thaw = || {
-        for holding in holdings {
+        for holding in resources {
             if let Resource::Mount { at, .. } = holding {
                 disk::thaw(at);
             }
         }
     };
     thaw();
-    for holding in holdings {
+    for holding in resources {
         if let Resource::Process { of, identity } = holding {
-            record(kill_and_wait(*identity, of, thaw), actions, failures);
+            collect_result(kill_and_wait(*identity, of, thaw), actions, failures);
         }
     }
-    // Repeat, because the processes may have spawned others in the meantime.
+    // Kill every process that has the run's environment variable. Repeat until none is left,
+    // because they may spawn others in the meantime.
     let began = Instant::now();
     loop {
-        let marked = marked_processes(mark);
+        let marked = processes_of_run(mark);
         if marked.is_empty() {
             break;
         }
@@ -162,15 +177,17 @@ fn clean_up(
             break;
         }
         for (identity, name) in marked {
-            record(kill_and_wait(identity, &name, thaw), actions, failures);
+            collect_result(kill_and_wait(identity, &name, thaw), actions, failures);
         }
     }
     thaw();
-    for holding in holdings {
+    for holding in resources {
         match holding {
-            Resource::Mount { at, image } => record(disk::release(at, image), actions, failures),
+            Resource::Mount { at, image } => {
+                collect_result(disk::release(at, image), actions, failures)
+            }
             Resource::Hosts { name, switch } => {
-                record(remove_hosts(name, *switch), actions, failures);
+                collect_result(remove_virtual_network(name, *switch), actions, failures);
             }
             Resource::Process { .. } => {}
         }
@@ -178,20 +195,24 @@ fn clean_up(
 }
 
 #[cfg(target_os = "linux")]
-fn remove_hosts(name: &str, switch: u64) -> Result<Vec<String>, String> {
+fn remove_virtual_network(name: &str, switch: u64) -> Result<Vec<String>, String> {
     if crate::hosts::switch_inode(name) != Some(switch) {
         return Ok(Vec::new());
     }
     let removed = crate::hosts::remove(name);
-    removed.map(|()| vec![format!("removed the hosts {name}")]).map_err(|error| error.to_string())
+    removed
+        .map(|()| vec![format!("removed the virtual network {name}")])
+        .map_err(|error| error.to_string())
 }
 
 #[cfg(not(target_os = "linux"))]
-fn remove_hosts(name: &str, _: u64) -> Result<Vec<String>, String> {
-    Err(format!("the hosts {name} were created on another operating system"))
+fn remove_virtual_network(name: &str, _: u64) -> Result<Vec<String>, String> {
+    Err(format!(
+        "cannot remove the virtual network {name}, which was created on another operating system"
+    ))
 }
 
-fn record(
+fn collect_result(
     result: Result<Vec<String>, String>,
     actions: &mut Vec<String>,
     failures: &mut Vec<String>,
@@ -220,7 +241,7 @@ fn kill_and_wait(identity: Identity, of: &str, thaw: impl Fn()) -> Result<Vec<St
         if began.elapsed() > EXIT_TIMEOUT {
             return Err(format!("process {pid} of {of} is still running after SIGKILL"));
         }
-        thread::sleep(POLL);
+        thread::sleep(POLL_INTERVAL);
         thaw();
     }
     Ok(vec![format!("ended process {pid} of {of}{paused_note}")])
@@ -229,7 +250,7 @@ fn kill_and_wait(identity: Identity, of: &str, thaw: impl Fn()) -> Result<Vec<St
 /// Returns the running processes whose environment names the journal `file`, with their command
 /// names. Child processes inherit the variable.
 #[cfg(target_os = "linux")]
-fn marked_processes(file: &Path) -> Vec<(Identity, String)> {
+fn processes_of_run(file: &Path) -> Vec<(Identity, String)> {
     let Ok(processes) = procfs::process::all_processes() else { return Vec::new() };
     let has_mark = |process: &procfs::process::Process| {
         let environment = process.environ().unwrap_or_default();
@@ -244,14 +265,14 @@ fn marked_processes(file: &Path) -> Vec<(Identity, String)> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn marked_processes(_: &Path) -> Vec<(Identity, String)> {
+fn processes_of_run(_: &Path) -> Vec<(Identity, String)> {
     Vec::new()
 }
 
 #[cfg(target_os = "linux")]
 use crate::disk;
 
-/// Stubs for platforms without volumes.
+/// Stubs for platforms without loop-mounted disks.
 #[cfg(not(target_os = "linux"))]
 mod disk {
     use std::path::Path;
@@ -259,7 +280,10 @@ mod disk {
     pub(super) fn thaw(_: &Path) {}
 
     pub(super) fn release(at: &Path, _: &Path) -> Result<Vec<String>, String> {
-        Err(format!("{} was mounted on another system", at.display()))
+        Err(format!(
+            "cannot unmount {}, which was mounted on another operating system",
+            at.display()
+        ))
     }
 }
 

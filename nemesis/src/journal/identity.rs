@@ -51,7 +51,7 @@ impl Identity {
 }
 
 /// Returns the kernel's boot id, which changes at every reboot.
-pub(super) fn boot() -> Option<String> {
+pub(super) fn boot_id() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(name.trim().to_owned())
 }

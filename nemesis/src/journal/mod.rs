@@ -57,19 +57,22 @@ pub enum Resource {
         /// The absolute path of the image file.
         image: PathBuf,
     },
-    /// Virtual hosts, with their namespaces, bridge, `veth` pairs and firewall rules.
+    /// A virtual network: the nodes' network namespaces, with their bridge, `veth` pairs and
+    /// firewall rules.
     Hosts {
         /// The name to pass to [`hosts::remove`](crate::hosts::remove).
         name: String,
-        /// The inode of the switch's namespace, which distinguishes networks that reuse a name.
+        /// The inode of the network namespace that holds the bridge. It distinguishes this network
+        /// from a later one with the same name.
         switch: u64,
     },
 }
 
-/// A journal line after the header: the creation or release of an entry.
+/// A journal line after the header. It records that a resource is being created, or has been
+/// cleaned up.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-enum Line {
+enum JournalLine {
     Took {
         took: u64,
         #[serde(flatten)]
@@ -82,7 +85,7 @@ enum Line {
 
 /// The first line of a journal.
 #[derive(Debug, Serialize, Deserialize)]
-struct Header {
+struct JournalHeader {
     /// The version of the format.
     #[serde(rename = "leases")]
     version: u32,
@@ -91,7 +94,7 @@ struct Header {
     harness: Identity,
 }
 
-const VERSION: u32 = 1;
+const JOURNAL_VERSION: u32 = 1;
 
 /// Error returned when the clean-up journal cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -126,12 +129,12 @@ impl CleanupJournal {
     /// Fails if the file cannot be created or written.
     pub fn begin(path: &Path) -> Result<Self, JournalError> {
         let failed = |source| JournalError { path: path.to_owned(), source };
-        // `heal` may run in another directory.
+        // Make the path absolute, because `rashomon heal` may run in another directory.
         let path = &std::path::absolute(path).map_err(failed)?;
         let file = OpenOptions::new().create_new(true).append(true).open(path).map_err(failed)?;
         let mut file_state = JournalFile { file, last_number: 0, open: BTreeSet::new() };
         let harness = Identity::own();
-        let header = Header { version: VERSION, boot: identity::boot(), harness };
+        let header = JournalHeader { version: JOURNAL_VERSION, boot: identity::boot_id(), harness };
         file_state.write(&header).map_err(failed)?;
         Ok(CleanupJournal(Some(Arc::new(SharedJournal {
             path: path.clone(),
@@ -155,7 +158,7 @@ impl CleanupJournal {
         };
         let mut file_state = shared.lock();
         let number = file_state.last_number + 1;
-        let written = file_state.write(&Line::Took { took: number, holding });
+        let written = file_state.write(&JournalLine::Took { took: number, holding });
         written.map_err(|source| JournalError { path: shared.path.clone(), source })?;
         file_state.last_number = number;
         file_state.open.insert(number);
@@ -214,7 +217,7 @@ impl Drop for JournalEntry {
         let Some(shared) = &self.journal.0 else { return };
         let mut file_state = shared.lock();
         // If this write fails, `heal` will simply find that the resource is gone.
-        let _ = file_state.write(&Line::GaveBack { gave_back: self.number });
+        let _ = file_state.write(&JournalLine::GaveBack { gave_back: self.number });
         file_state.open.remove(&self.number);
     }
 }
@@ -228,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_written_immediately_and_the_file_is_removed_with_the_last() {
+    fn journal_is_written_immediately_and_deleted_when_all_entries_are_released() {
         let directory = tempfile::tempdir().expect("create a temporary directory");
         let path = directory.path().join("leases.jsonl");
         let journal = CleanupJournal::begin(&path).expect("write the journal");
@@ -267,10 +270,10 @@ mod tests {
     fn lines_round_trip_through_json() {
         let identity = Identity { pid: 7, began: Some(9) };
         let holding = Resource::Process { of: "n1".into(), identity };
-        let line = serde_json::to_string(&Line::Took { took: 3, holding: holding.clone() });
+        let line = serde_json::to_string(&JournalLine::Took { took: 3, holding: holding.clone() });
         let line = line.expect("serialize the line");
         assert_eq!(line, r#"{"took":3,"process":{"of":"n1","pid":7,"began":9}}"#);
-        let read: Line = serde_json::from_str(&line).expect("parse the line");
-        assert!(matches!(read, Line::Took { took: 3, holding: read } if read == holding));
+        let read: JournalLine = serde_json::from_str(&line).expect("parse the line");
+        assert!(matches!(read, JournalLine::Took { took: 3, holding: read } if read == holding));
     }
 }

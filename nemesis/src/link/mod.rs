@@ -8,8 +8,8 @@
 //! one relay per ordered pair of nodes, and counters, because a partition that dropped no message
 //! has tested nothing.
 
+mod fault_state;
 mod relay;
-mod valve;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,16 +22,18 @@ use tokio::task::JoinHandle;
 use crate::grudge::Grudge;
 use crate::link_fault::LinkFault;
 use crate::nodes::Node;
+use fault_state::FaultControl;
 use relay::Relay;
-use valve::Valve;
 
-pub use valve::Counters;
+pub use fault_state::Counters;
 
 /// An error from a link proxy.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
     /// The proxy cannot listen on 127.0.0.1.
-    #[error("no proxy for the link {from} -> {to}: cannot listen on 127.0.0.1: {source}")]
+    #[error(
+        "cannot start the proxy for the link {from} -> {to}: cannot listen on 127.0.0.1: {source}"
+    )]
     Listen {
         /// The link's sender.
         from: Node,
@@ -61,8 +63,8 @@ pub struct LinkImpact {
     pub severed: u64,
     /// Number of connection attempts during the fault.
     pub connections: u64,
-    /// Number of bytes sent during the fault: dropped if the link was cut, otherwise delayed. On a
-    /// held link, bytes that the proxy has not read yet are not counted.
+    /// Number of bytes sent during the fault: dropped if the link was cut, otherwise delayed.
+    /// During a `hold` fault, bytes that the proxy has not read yet are not counted.
     pub bytes: u64,
 }
 
@@ -76,11 +78,11 @@ impl LinkImpact {
 
 /// One proxied link: its fault state and the task that serves it.
 #[derive(Debug)]
-struct Link {
+struct ProxiedLink {
     address: SocketAddr,
-    valve: Valve,
+    faults: FaultControl,
     /// Snapshot of the counters when the fault was injected.
-    before: Counters,
+    counters_at_injection: Counters,
     task: JoinHandle<()>,
 }
 
@@ -88,7 +90,7 @@ struct Link {
 /// connection.
 #[derive(Debug)]
 pub struct Links {
-    links: BTreeMap<(Node, Node), Link>,
+    links: BTreeMap<(Node, Node), ProxiedLink>,
     upstreams: BTreeMap<Node, watch::Sender<Option<SocketAddr>>>,
 }
 
@@ -115,7 +117,7 @@ impl Links {
         self.upstreams.entry(node).or_insert_with(|| watch::Sender::new(None));
         for other in others {
             for (from, to) in [(node, other), (other, node)] {
-                let link = self.link(from, to).await?;
+                let link = self.open_link(from, to).await?;
                 self.links.entry((from, to)).or_insert(link);
             }
         }
@@ -125,19 +127,19 @@ impl Links {
     /// Closes all links of a node that has left permanently.
     pub fn remove(&mut self, node: Node) {
         self.upstreams.remove(&node);
-        // A relay stops when its valve is dropped.
+        // The link's relay task stops when its `FaultControl` is dropped.
         self.links.retain(|(from, to), _| *from != node && *to != node);
     }
 
-    async fn link(&self, from: Node, to: Node) -> Result<Link, LinkError> {
+    async fn open_link(&self, from: Node, to: Node) -> Result<ProxiedLink, LinkError> {
         let failed = |source| LinkError::Listen { from, to, source };
         let upstream = self.upstreams.get(&to).ok_or(LinkError::Unknown { from, to })?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        let valve = Valve::new();
-        let relay = Relay::new(valve.handle(), upstream.subscribe());
+        let faults = FaultControl::new();
+        let relay = Relay::new(faults.handle(), upstream.subscribe());
         let task = tokio::spawn(relay.serve(listener));
-        Ok(Link { address, valve, before: Counters::default(), task })
+        Ok(ProxiedLink { address, faults, counters_at_injection: Counters::default(), task })
     }
 
     /// Returns the proxy address at which `from` reaches each of its peers.
@@ -178,10 +180,10 @@ impl Links {
         }
         for pair in grudge.links() {
             if let Some(link) = self.links.get_mut(&pair) {
-                if link.valve.is_healthy() {
-                    link.before = link.valve.counters();
+                if link.faults.is_healthy() {
+                    link.counters_at_injection = link.faults.counters();
                 }
-                link.valve.inject(link_fault);
+                link.faults.inject(link_fault);
             }
         }
         Ok(())
@@ -189,7 +191,7 @@ impl Links {
 
     /// Returns the traffic dropped or delayed on each link that has an active fault.
     pub fn impacts(&self) -> Vec<LinkImpact> {
-        let faulty = self.links.iter().filter(|(_, link)| !link.valve.is_healthy());
+        let faulty = self.links.iter().filter(|(_, link)| !link.faults.is_healthy());
         faulty.map(|(pair, link)| link.impact(*pair)).collect()
     }
 
@@ -198,9 +200,9 @@ impl Links {
     pub fn heal(&mut self) -> Vec<LinkImpact> {
         let mut impacts = Vec::new();
         for (pair, link) in &self.links {
-            if !link.valve.is_healthy() {
+            if !link.faults.is_healthy() {
                 // Heal before reading the counters, so that all affected traffic is counted.
-                link.valve.heal();
+                link.faults.heal();
                 impacts.push(link.impact(*pair));
             }
         }
@@ -213,15 +215,15 @@ impl Links {
     /// Fails if the link is unknown.
     pub fn counters(&self, from: Node, to: Node) -> Result<Counters, LinkError> {
         let link = self.links.get(&(from, to)).ok_or(LinkError::Unknown { from, to })?;
-        Ok(link.valve.counters())
+        Ok(link.faults.counters())
     }
 
     /// Closes every port and connection, and waits until they are closed.
     pub async fn close(self) {
         let mut tasks = Vec::new();
-        for (_, Link { valve, task, .. }) in self.links {
-            // A relay stops when its valve is dropped.
-            drop(valve);
+        for (_, ProxiedLink { faults, task, .. }) in self.links {
+            // The link's relay task stops when its `FaultControl` is dropped.
+            drop(faults);
             tasks.push(task);
         }
         for task in tasks {
@@ -231,15 +233,15 @@ impl Links {
     }
 }
 
-impl Link {
+impl ProxiedLink {
     fn impact(&self, (from, to): (Node, Node)) -> LinkImpact {
-        let now = self.valve.counters();
+        let now = self.faults.counters();
         LinkImpact {
             from,
             to,
-            severed: now.severed - self.before.severed,
-            connections: now.stopped_connections - self.before.stopped_connections,
-            bytes: now.stopped_bytes - self.before.stopped_bytes,
+            severed: now.severed - self.counters_at_injection.severed,
+            connections: now.stopped_connections - self.counters_at_injection.stopped_connections,
+            bytes: now.stopped_bytes - self.counters_at_injection.stopped_bytes,
         }
     }
 }

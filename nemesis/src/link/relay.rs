@@ -1,5 +1,5 @@
-//! The relay of one link, which accepts the sender's connections and forwards their bytes subject
-//! to the link's faults.
+//! The TCP proxy of one link, which accepts the sending node's connections and forwards their bytes
+//! subject to the link's faults.
 //!
 //! Each link has one task that accepts connections, and each connection has one task that forwards
 //! both directions.
@@ -15,10 +15,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::valve::{Impairments, LinkState, Mode, ValveHandle, WriteAttempt, count};
+use super::fault_state::{
+    FaultWatcher, Impairments, LinkMode, LinkState, WriteAttempt, add_to_counter,
+};
 use crate::node_fault::Percent;
 
-/// Maximum chunk size, per direction and connection.
+/// Maximum number of bytes read and forwarded at a time, per direction and connection.
 const CHUNK_SIZE: usize = 16 * 1024;
 
 /// Delay before retrying `accept` after an error, such as running out of file descriptors.
@@ -38,7 +40,7 @@ const MAX_RETRANSMISSIONS: u32 = 4;
 
 /// The ways in which a connection can end without an error.
 #[derive(Debug)]
-enum End {
+enum ConnectionEnd {
     /// Both sides closed the connection normally.
     Closed,
     /// [`LinkFault::Strand`](crate::LinkFault::Strand) made the connection half-open.
@@ -48,26 +50,25 @@ enum End {
 /// State shared by all connections of a link.
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
-    valve: ValveHandle,
+    faults: FaultWatcher,
     upstream: watch::Receiver<Option<SocketAddr>>,
 }
 
 impl Relay {
-    pub(super) fn new(valve: ValveHandle, upstream: watch::Receiver<Option<SocketAddr>>) -> Self {
-        Relay { valve, upstream }
+    pub(super) fn new(faults: FaultWatcher, upstream: watch::Receiver<Option<SocketAddr>>) -> Self {
+        Relay { faults, upstream }
     }
 
-    /// Accepts connections until the link's valve is dropped, then closes the listener and all
-    /// connections.
+    /// Accepts connections until the link is closed, then closes the listener and all connections.
     pub(super) async fn serve(mut self, listener: TcpListener) {
         let mut connections = JoinSet::new();
         let relay = self.clone();
         loop {
             tokio::select! {
-                () = self.valve.dropped() => break,
+                () = self.faults.wait_until_closed() => break,
                 Some(_) = connections.join_next() => {}
                 accepted = listener.accept() => match accepted {
-                    Ok((sender, _)) => drop(connections.spawn(relay.clone().proxy(sender))),
+                    Ok((sender, _)) => drop(connections.spawn(relay.clone().proxy_connection(sender))),
                     Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
                 },
             }
@@ -77,39 +78,41 @@ impl Relay {
     }
 
     /// Proxies one connection until it ends.
-    async fn proxy(self, mut sender: TcpStream) {
-        let valve = self.valve.clone();
-        let initial = valve.state();
-        if initial.mode != Mode::Open {
-            count(&valve.shared.stopped_connections, 1);
+    async fn proxy_connection(self, mut sender: TcpStream) {
+        let faults = self.faults.clone();
+        let initial = faults.state();
+        if initial.mode != LinkMode::Open {
+            add_to_counter(&faults.shared.stopped_connections, 1);
         }
-        if initial.mode == Mode::Cut {
+        if initial.mode == LinkMode::Cut {
             self.discard_until_healed(&mut sender, initial).await;
-            return reset(&sender);
+            return reset_on_drop(&sender);
         }
         let ended = match self.until_cut(initial.cuts, self.connect()).await {
             Ok(mut receiver) => {
-                let pumps = self
-                    .until_half_open(initial, self.pump(&mut sender, &mut receiver, initial.cuts));
+                let pumps = self.until_half_open(
+                    initial,
+                    self.forward_both_ways(&mut sender, &mut receiver, initial.cuts),
+                );
                 let ended = self.until_cut(initial.cuts, pumps).await;
-                if !matches!(ended, Ok(End::Closed)) {
-                    reset(&receiver);
+                if !matches!(ended, Ok(ConnectionEnd::Closed)) {
+                    reset_on_drop(&receiver);
                 }
                 ended
             }
             Err(error) => Err(error),
         };
         match ended {
-            Ok(End::Closed) => return,
+            Ok(ConnectionEnd::Closed) => return,
             // The receiver's end has been reset. Keep the sender's end open.
-            Ok(End::HalfOpen(at)) => self.discard_until_healed(&mut sender, at).await,
+            Ok(ConnectionEnd::HalfOpen(at)) => self.discard_until_healed(&mut sender, at).await,
             Err(_) => {}
         }
         // The link was cut or the receiver's end failed, so reset the sender's end too.
-        reset(&sender);
-        if valve.state().cuts != initial.cuts {
-            count(&valve.shared.severed, 1);
-            count(&valve.shared.stopped_bytes, drain(&sender));
+        reset_on_drop(&sender);
+        if faults.state().cuts != initial.cuts {
+            add_to_counter(&faults.shared.severed, 1);
+            add_to_counter(&faults.shared.stopped_bytes, discard_pending_bytes(&sender));
         }
     }
 
@@ -118,57 +121,57 @@ impl Relay {
         &self,
         initial: LinkState,
         work: impl Future<Output = io::Result<()>>,
-    ) -> io::Result<End> {
-        let mut valve = self.valve.clone();
+    ) -> io::Result<ConnectionEnd> {
+        let mut faults = self.faults.clone();
         tokio::select! {
-            () = valve.made_half_open(initial) => Ok(End::HalfOpen(valve.state())),
-            done = work => done.map(|()| End::Closed),
+            () = faults.wait_for_half_open(initial) => Ok(ConnectionEnd::HalfOpen(faults.state())),
+            done = work => done.map(|()| ConnectionEnd::Closed),
         }
     }
 
-    /// Runs `work` until it completes or the link is cut again. `cuts` is the number of earlier
-    /// cuts.
+    /// Runs `work` until it completes or a partition cuts the link. `cuts` is the number of times
+    /// the link had been cut when the connection was opened.
     async fn until_cut<T>(
         &self,
         cuts: u64,
         work: impl Future<Output = io::Result<T>>,
     ) -> io::Result<T> {
-        let mut valve = self.valve.clone();
+        let mut faults = self.faults.clone();
         tokio::select! {
             // Check for a cut first, so that bytes that have already arrived count as dropped.
             biased;
-            () = valve.cut_since(cuts) => Err(io::ErrorKind::ConnectionAborted.into()),
+            () = faults.wait_for_cut(cuts) => Err(io::ErrorKind::ConnectionAborted.into()),
             done = work => done,
         }
     }
 
     /// Reads and discards the sender's data until the link is healed.
     async fn discard_until_healed(&self, sender: &mut TcpStream, initial: LinkState) {
-        let mut valve = self.valve.clone();
+        let mut faults = self.faults.clone();
         let mut buffer = vec![0; CHUNK_SIZE];
         let discarding = async {
             while let Ok(bytes @ 1..) = sender.read(&mut buffer).await {
-                count(&self.valve.shared.stopped_bytes, bytes);
+                add_to_counter(&self.faults.shared.stopped_bytes, bytes);
             }
         };
         tokio::select! {
-            () = valve.healed(initial) => {}
+            () = faults.wait_until_healed(initial) => {}
             () = discarding => {}
         }
     }
 
-    /// Connects to the receiver, waiting first while the link is held.
+    /// Connects to the receiving node. If a `hold` fault is active, waits until it is healed.
     async fn connect(&self) -> io::Result<TcpStream> {
-        let mut valve = self.valve.clone();
-        valve.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
+        let mut faults = self.faults.clone();
+        faults.wait_until_unblocked().await.ok_or(io::ErrorKind::ConnectionAborted)?;
         let upstream = *self.upstream.borrow();
         let receiver = TcpStream::connect(upstream.ok_or(io::ErrorKind::NotConnected)?).await?;
-        count(&valve.shared.connections, 1);
+        add_to_counter(&faults.shared.connections, 1);
         Ok(receiver)
     }
 
     /// Forwards data in both directions until both are closed.
-    async fn pump(
+    async fn forward_both_ways(
         &self,
         sender: &mut TcpStream,
         receiver: &mut TcpStream,
@@ -179,8 +182,9 @@ impl Relay {
         receiver.set_nodelay(true)?;
         let (from_sender, to_sender) = sender.split();
         let (from_receiver, to_receiver) = receiver.split();
-        let shared = &self.valve.shared;
-        let pump = |passed, stopped| Pump { valve: self.valve.clone(), cuts, passed, stopped };
+        let shared = &self.faults.shared;
+        let pump =
+            |passed, stopped| Forwarder { faults: self.faults.clone(), cuts, passed, stopped };
         let forward = pump(&shared.bytes, Some(&shared.stopped_bytes));
         let backward = pump(&shared.answered_bytes, None);
         tokio::try_join!(
@@ -193,23 +197,23 @@ impl Relay {
 
 /// Forwards one direction of a connection.
 #[derive(Debug)]
-struct Pump<'a> {
-    valve: ValveHandle,
-    /// The link's cut count when the connection was opened.
+struct Forwarder<'a> {
+    faults: FaultWatcher,
+    /// Number of times the link had been cut when the connection was opened.
     cuts: u64,
     passed: &'a AtomicU64,
     /// Counter of dropped or delayed bytes. Set only for the direction from sender to receiver.
     stopped: Option<&'a AtomicU64>,
 }
 
-impl Pump<'_> {
+impl Forwarder<'_> {
     async fn run(mut self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
         let mut buffer = vec![0; CHUNK_SIZE];
         loop {
             let bytes = from.read(&mut buffer).await?;
             if bytes == 0 {
-                // A hold delays the end of the stream just as it delays data.
-                self.valve.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
+                // A `hold` fault delays the end of the stream just as it delays data.
+                self.faults.wait_until_unblocked().await.ok_or(io::ErrorKind::ConnectionAborted)?;
                 return to.shutdown().await;
             }
             self.write(&buffer[..bytes], &to).await?;
@@ -218,15 +222,15 @@ impl Pump<'_> {
 
     /// Writes one chunk, delaying, splitting or truncating it according to the link's faults.
     async fn write(&mut self, bytes: &[u8], to: &WriteHalf<'_>) -> io::Result<()> {
-        let impairments = self.valve.state().impairments;
-        let must_reset = self.stopped.is_some() && self.valve.take_pending_reset();
-        let counted = must_reset || impairments != Impairments::default();
-        if counted && let Some(stopped) = self.stopped {
-            count(stopped, bytes.len());
+        let impairments = self.faults.state().impairments;
+        let must_reset = self.stopped.is_some() && self.faults.take_pending_reset();
+        let is_counted = must_reset || impairments != Impairments::default();
+        if is_counted && let Some(stopped) = self.stopped {
+            add_to_counter(stopped, bytes.len());
         }
         if must_reset {
-            self.write_when_open(&bytes[..bytes.len() / 2], counted, to).await?;
-            count(&self.valve.shared.severed, 1);
+            self.write_when_unblocked(&bytes[..bytes.len() / 2], is_counted, to).await?;
+            add_to_counter(&self.faults.shared.severed, 1);
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         if !impairments.slow.is_zero() {
@@ -236,46 +240,50 @@ impl Pump<'_> {
             simulate_loss(chance).await?;
         }
         let Some(rate) = impairments.limit else {
-            return self.write_when_open(bytes, counted, to).await;
+            return self.write_when_unblocked(bytes, is_counted, to).await;
         };
         for chunk in bytes.chunks(rate.bytes_within(PACING_INTERVAL)) {
-            tokio::time::sleep_until(self.valve.reserve(rate.time_of(chunk.len()))).await;
-            self.write_when_open(chunk, counted, to).await?;
+            tokio::time::sleep_until(self.faults.reserve_bandwidth(rate.time_of(chunk.len())))
+                .await;
+            self.write_when_unblocked(chunk, is_counted, to).await?;
         }
         Ok(())
     }
 
-    /// Writes `bytes` as soon as the link is open. `counted` is true if they have already been
-    /// added to `stopped`.
-    async fn write_when_open(
+    /// Writes `bytes` as soon as no fault blocks the link. `is_counted` is true if the bytes are
+    /// already included in the counter of dropped or delayed bytes.
+    async fn write_when_unblocked(
         &mut self,
         mut bytes: &[u8],
-        mut counted: bool,
+        mut is_counted: bool,
         to: &WriteHalf<'_>,
     ) -> io::Result<()> {
         while !bytes.is_empty() {
             let write = || {
                 let written = to.try_write(bytes)?;
-                // Count while holding the valve's lock, so that the counters cannot change after a
-                // cut.
-                count(self.passed, written);
+                // Count the bytes while holding the lock on the link's fault state, so that the
+                // counters cannot change after a cut.
+                add_to_counter(self.passed, written);
                 Ok(written)
             };
-            match self.valve.try_write(self.cuts, write) {
+            match self.faults.try_write(self.cuts, write) {
                 WriteAttempt::Written(Ok(written)) => bytes = &bytes[written..],
                 WriteAttempt::Written(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                     to.writable().await?;
                 }
                 WriteAttempt::Written(Err(error)) => return Err(error),
                 closed => {
-                    if let (Some(stopped), false) = (self.stopped, counted) {
-                        count(stopped, bytes.len());
-                        counted = true;
+                    if let (Some(stopped), false) = (self.stopped, is_counted) {
+                        add_to_counter(stopped, bytes.len());
+                        is_counted = true;
                     }
                     if matches!(closed, WriteAttempt::Cut) {
                         return Err(io::ErrorKind::ConnectionAborted.into());
                     }
-                    self.valve.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
+                    self.faults
+                        .wait_until_unblocked()
+                        .await
+                        .ok_or(io::ErrorKind::ConnectionAborted)?;
                 }
             }
         }
@@ -295,13 +303,13 @@ async fn simulate_loss(chance: Percent) -> io::Result<()> {
 }
 
 /// Makes dropping `stream` send a TCP reset.
-fn reset(stream: &TcpStream) {
+fn reset_on_drop(stream: &TcpStream) {
     // If this fails, the connection is closed normally instead.
     let _ = stream.set_zero_linger();
 }
 
 /// Discards the data that has already arrived, and returns its length.
-fn drain(stream: &TcpStream) -> usize {
+fn discard_pending_bytes(stream: &TcpStream) -> usize {
     let mut buffer = [0; CHUNK_SIZE];
     let mut total = 0;
     while let Ok(bytes @ 1..) = stream.try_read(&mut buffer) {

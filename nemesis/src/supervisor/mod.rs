@@ -1,17 +1,17 @@
-//! Supervises the processes of a node with ptrace, to hold them at [crash points](CrashPoint) and
-//! to model a power loss without root. The program is not modified.
+//! Traces the processes of a node with ptrace, to suspend them at [crash points](CrashPoint) and to
+//! simulate a power loss without root. The program is not modified.
 //!
-//! A seccomp filter stops a thread at each call that changes a file. Functions get breakpoints,
-//! which are removed when they are first reached, so each costs one stop. Shared libraries and code
-//! that is compiled at run time have no known functions. It needs Linux on x86-64.
+//! A seccomp filter stops a thread at each system call that changes a file. Functions get
+//! breakpoints, which are removed when they are first reached, so each costs one stop. Functions in
+//! shared libraries and in code compiled at run time cannot be crash points. Needs Linux on x86-64.
 
-mod calls;
-mod catalogue;
-mod image;
+mod file_changes;
+mod process_image;
+mod ptrace;
+mod seen_points;
 mod symbols;
-mod sys;
+mod syscalls;
 mod tracer;
-mod writes;
 
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
@@ -28,34 +28,36 @@ use crate::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::durable::DurableCopy;
 use crate::nodes::Node;
 use crate::process::Launch;
-use catalogue::Catalogue;
-use symbols::Symbols;
+use seen_points::SeenCrashPoints;
+use symbols::SymbolTable;
 use tracer::Tracer;
 
 /// Timeout for the tracer to observe that all killed processes have exited.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The supervisor of one node, across its restarts. Clones share their state. Give it to
-/// [`Hosts::supervise`](crate::hosts::Hosts::supervise) before the node starts.
+/// Traces one node with ptrace, across its restarts, for crash points and simulated power loss.
+/// Clones share their state. Give it to [`Hosts::supervise`](crate::hosts::Hosts::supervise) before
+/// the node starts.
 #[derive(Clone, Debug)]
-pub struct Supervisor(Arc<Mutex<State>>);
+pub struct Supervisor(Arc<Mutex<SupervisorState>>);
 
 #[derive(Debug)]
-struct State {
+struct SupervisorState {
     node: Node,
     data: PathBuf,
-    /// The device of `data`.
+    /// The id of the device that holds the data directory.
     device: u64,
     log: PathBuf,
     has_crash_points: bool,
     lists_functions: bool,
-    has_served: bool,
-    armed: Vec<Armed>,
-    /// Changes whenever a function is armed.
+    has_cluster_started: bool,
+    armed: Vec<ArmedCrashPoint>,
+    /// Incremented whenever a crash point that names a function is armed, so that the tracer knows
+    /// to set new breakpoints.
     generation: u64,
-    /// The executables that the node has run.
-    programs: Vec<Arc<Symbols>>,
-    catalogue: Catalogue,
+    /// The symbol tables of the executables that the node has run.
+    programs: Vec<Arc<SymbolTable>>,
+    seen_points: SeenCrashPoints,
     copy: Option<DurableCopy>,
     losses: Vec<PowerLoss>,
     seed: u64,
@@ -63,7 +65,7 @@ struct State {
 }
 
 #[derive(Debug)]
-struct Armed {
+struct ArmedCrashPoint {
     point: CrashPoint,
     hits: UnboundedSender<Hit>,
 }
@@ -79,8 +81,8 @@ pub struct PowerLoss {
     pub unmodelled: Vec<String>,
 }
 
-impl State {
-    fn note_program(&mut self, symbols: &Arc<Symbols>) {
+impl SupervisorState {
+    fn record_executable(&mut self, symbols: &Arc<SymbolTable>) {
         if !self.programs.iter().any(|known| Arc::ptr_eq(known, symbols)) {
             self.programs.push(symbols.clone());
         }
@@ -88,8 +90,8 @@ impl State {
 }
 
 impl Supervisor {
-    /// Creates the supervisor of the node that `launch` starts. It does nothing until a feature is
-    /// enabled.
+    /// Creates the supervisor of the node that `launch` starts. It records nothing until crash
+    /// points or power loss are enabled.
     ///
     /// # Errors
     /// Fails on CPUs other than x86-64, or if the data or log directory cannot be found.
@@ -100,18 +102,18 @@ impl Supervisor {
         }
         std::fs::create_dir_all(&launch.data)?;
         let directory = launch.log.parent().unwrap_or(Path::new("."));
-        Ok(Supervisor(Arc::new(Mutex::new(State {
+        Ok(Supervisor(Arc::new(Mutex::new(SupervisorState {
             node,
             data: launch.data.canonicalize()?,
             device: launch.data.metadata()?.dev(),
             log: directory.canonicalize()?.join(launch.log.file_name().unwrap_or_default()),
             has_crash_points: false,
             lists_functions: false,
-            has_served: false,
+            has_cluster_started: false,
             armed: Vec::new(),
             generation: 0,
             programs: Vec::new(),
-            catalogue: Catalogue::default(),
+            seen_points: SeenCrashPoints::default(),
             copy: None,
             losses: Vec::new(),
             seed: 0,
@@ -119,7 +121,7 @@ impl Supervisor {
         }))))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SupervisorState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -145,8 +147,8 @@ impl Supervisor {
     /// durable.
     pub fn begin_work(&self) {
         let mut state = self.state();
-        state.has_served = true;
-        state.copy.iter_mut().for_each(DurableCopy::synced_all);
+        state.has_cluster_started = true;
+        state.copy.iter_mut().for_each(DurableCopy::on_sync_all);
     }
 
     /// Accepts the files of a stopped node as durable, after a fault has changed them.
@@ -161,17 +163,18 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Holds the next thread that reaches `point`, and sends a [`Hit`] to `hits`. Closing the
-    /// channel disarms the point.
+    /// Suspends the next thread that reaches `point`, and sends a [`Hit`] to `hits`. Closing the
+    /// channel cancels this.
     ///
     /// # Errors
     /// Fails if the point names a function that none of the node's binaries has.
     pub fn arm(&self, point: &CrashPoint, hits: UnboundedSender<Hit>) -> Result<(), String> {
         let mut state = self.state();
         if let CrashPoint::Function(name) | CrashPoint::Call { within: Some(name), .. } = point {
-            let lacks_function = |program: &Arc<Symbols>| program.named(name).next().is_none();
-            // The binaries are not known until the first start is complete.
-            if state.has_served && state.programs.iter().all(lacks_function) {
+            let lacks_function = |program: &Arc<SymbolTable>| program.named(name).next().is_none();
+            // An unknown function can be reported only after the cluster has started, because until
+            // then the node may still execute other binaries.
+            if state.has_cluster_started && state.programs.iter().all(lacks_function) {
                 return Err(format!(
                     "the binary of {} has no function `{name}`; the step `list crash-points` writes the names to \
                      crash-points.json",
@@ -180,16 +183,16 @@ impl Supervisor {
             }
             state.generation += 1;
         }
-        state.armed.push(Armed { point: point.clone(), hits });
+        state.armed.push(ArmedCrashPoint { point: point.clone(), hits });
         Ok(())
     }
 
     /// Returns the crash points that the node has reached.
     pub fn seen(&self) -> Vec<SeenPoint> {
-        self.state().catalogue.points.values().cloned().collect()
+        self.state().seen_points.points.values().cloned().collect()
     }
 
-    /// Returns the power losses since the last call.
+    /// Returns the effects of the simulated power losses since the last call.
     pub fn take_losses(&self) -> Vec<PowerLoss> {
         std::mem::take(&mut self.state().losses)
     }
@@ -216,22 +219,22 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Returns a command that waits for a line on its standard input and then executes `launch`.
-    /// Filtered system calls fail until the tracer is attached, and the shell makes none before it
-    /// reads the line.
+    /// Returns a shell command that waits for a line on its standard input and then executes
+    /// `launch`. The wait gives the tracer time to attach. Until then the seccomp filter makes
+    /// traced system calls fail, but the shell makes none of them before it reads the line.
     pub(crate) fn command(launch: &Launch) -> Command {
         let mut command = Command::new("/bin/sh");
         command
             .args(["-c", r#"read -r _ && exec "$0" "$@""#])
             .arg(&launch.program)
             .args(&launch.args);
-        sys::add_filter(&mut command, calls::filter());
+        ptrace::add_seccomp_filter(&mut command, syscalls::seccomp_filter());
         command
     }
 
-    /// Attaches a tracer to a child spawned from [`Supervisor::command`], then releases the child.
-    /// Returns a channel for its exit status: only the tracer may wait for the child, because any
-    /// other wait would consume its ptrace stops.
+    /// Attaches a tracer to a child spawned from [`Supervisor::command`], then lets the child
+    /// execute the node's binary. Returns a channel for the child's exit status. Only the tracer
+    /// may wait for the child, because any other wait would consume its ptrace stops.
     pub(crate) fn attach(
         &self,
         child: u32,
@@ -240,7 +243,7 @@ impl Supervisor {
         let ((exit, status), (attached, result)) = (watch::channel(None), mpsc::channel());
         let (supervisor, child) = (self.clone(), child.cast_signed());
         let tracer = std::thread::Builder::new().name("tracer".into()).spawn(move || {
-            let seized = sys::seize(child);
+            let seized = ptrace::seize(child);
             let is_seized = seized.is_ok();
             let _ = attached.send(seized);
             if is_seized {

@@ -1,5 +1,5 @@
-//! The functions of an executable, from Go's function table or from ELF symbols. Stripped programs
-//! keep Go's table and their exported symbols.
+//! Lists the functions of an executable, from Go's function table or from ELF symbols. This also
+//! works for stripped binaries, which keep Go's table and their exported symbols.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,7 +7,7 @@ use object::{Object, ObjectSection, ObjectSymbol, SymbolKind};
 
 /// Go packages and functions that are not useful as crash points: logging and encoding libraries,
 /// and generated code.
-const UNINTERESTING: [&str; 16] = [
+const IGNORED_GO_SYMBOLS: [&str; 16] = [
     "golang.org/",
     "github.com/golang/",
     "github.com/gogo/",
@@ -33,7 +33,7 @@ pub(super) struct Function {
     /// A short name, such as `backend.backend.defrag`.
     pub(super) name: String,
     /// Whether the function is the program's own code rather than its runtime or a common library.
-    pub(super) is_own: bool,
+    pub(super) is_application_code: bool,
     /// The function's first byte, which a breakpoint overwrites.
     pub(super) first_byte: u8,
 }
@@ -47,21 +47,21 @@ impl Function {
 
 /// The functions of an executable, sorted by their addresses in the file.
 #[derive(Debug, Default)]
-pub(super) struct Symbols {
+pub(super) struct SymbolTable {
     pub(super) functions: Vec<Function>,
     pub(super) entry: u64,
     /// Indices into `functions`, by the last component of the name.
     by_name: HashMap<String, Vec<usize>>,
 }
 
-impl Symbols {
-    /// Returns `None` if `bytes` is not an ELF file.
+impl SymbolTable {
+    /// Reads the functions of the executable in `bytes`. Returns `None` if it is not an ELF file.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let file = object::File::parse(bytes).ok()?;
         let text = file.section_by_name(".text")?;
         let code = text.data().ok()?;
         let table = [".gopclntab", ".data.rel.ro.gopclntab"].iter().find_map(|name| {
-            go_functions(file.section_by_name(name)?.data().ok()?, text.address())
+            parse_go_function_table(file.section_by_name(name)?.data().ok()?, text.address())
         });
         let is_go = table.is_some();
         let table = table.map(|functions| align_go_functions(functions, code, text.address()));
@@ -80,16 +80,20 @@ impl Symbols {
             let Some(first_byte) = offset.and_then(|it| code.get(it as usize)).copied() else {
                 continue;
             };
-            let is_own = if is_go { is_own_go(name) } else { is_own_native(name) };
-            let name = if is_go { short_go(name) } else { demangle(name) };
-            functions.insert(start, Function { start, end, name, is_own, first_byte });
+            let is_application_code = if is_go {
+                is_application_go_function(name)
+            } else {
+                is_application_native_function(name)
+            };
+            let name = if is_go { shorten_go_name(name) } else { demangle(name) };
+            functions.insert(start, Function { start, end, name, is_application_code, first_byte });
         }
         let functions: Vec<Function> = functions.into_values().collect();
         let mut by_name: HashMap<String, Vec<usize>> = HashMap::new();
         for (index, function) in functions.iter().enumerate() {
             by_name.entry(last_component(&function.name).to_owned()).or_default().push(index);
         }
-        Some(Symbols { functions, entry: file.entry(), by_name })
+        Some(SymbolTable { functions, entry: file.entry(), by_name })
     }
 
     /// Returns the functions that are [named](Function::is_named) `name`.
@@ -111,26 +115,27 @@ fn last_component(name: &str) -> &str {
 
 /// Reads the start, end and name of each function from the table of Go 1.2 or later
 /// (`debug/gosym/pclntab.go`).
-fn go_functions(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &str)>> {
+fn parse_go_function_table(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &str)>> {
     let number = |at: usize, size: usize| {
         let bytes = table.get(at..at.checked_add(size)?)?;
         Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     };
     let header = |index: usize| Some(number(8 + 8 * index, 8)? as usize);
-    // The offsets of the names, of the list of functions and of their records, and the size of an
-    // address.
+    // The layout depends on the Go version: the offsets of the name table, the function list and
+    // the function records, and the size of an address.
     let (names, list, records, size) = match number(0, 4)? {
         0xffff_fffb => (0, 16, 0, 8),
         0xffff_fffa => (header(2)?, header(6)?, header(6)?, 8),
         0xffff_fff0 | 0xffff_fff1 => (header(3)?, header(7)?, header(7)?, 4),
         _ => return None,
     };
-    // Since Go 1.18 addresses are relative. The header may leave their base to a relocation.
+    // Since Go 1.18, function addresses are relative to a base in the header. If that base is zero,
+    // it is filled in at load time, so use the start of the text section.
     let base =
         if size == 4 { Some(header(2)? as u64).filter(|it| *it != 0).unwrap_or(text) } else { 0 };
     let function = |index: usize| {
         let at = list.checked_add(index.checked_mul(2 * size)?)?;
-        // A successful read also proves that the sums below cannot overflow.
+        // If this read succeeds, `at` is within the table, so the additions below cannot overflow.
         let start = number(at, size)?;
         let record = records.checked_add(number(at + size, size)? as usize)?;
         let name =
@@ -153,7 +158,7 @@ fn align_go_functions<'a>(
     code: &[u8],
     text: u64,
 ) -> Vec<(u64, u64, &'a str)> {
-    const SHIFT_MAX: u64 = 1 << 20;
+    const MAX_SHIFT: u64 = 1 << 20;
     let starts = functions.iter().skip(1).step_by(functions.len() / 100 + 1);
     let offsets: Vec<u64> = starts.map(|(start, ..)| start.wrapping_sub(text)).collect();
     let fits = |shift: &u64| {
@@ -161,7 +166,7 @@ fn align_go_functions<'a>(
         let padded = offsets.iter().filter(|offset| before(offset) == Some(&0xcc));
         10 * padded.count() >= 7 * offsets.len()
     };
-    let Some(shift) = (0..SHIFT_MAX).step_by(16).find(fits) else { return Vec::new() };
+    let Some(shift) = (0..MAX_SHIFT).step_by(16).find(fits) else { return Vec::new() };
     let moved = |(start, end, name): (u64, u64, _)| {
         (start.wrapping_add(shift), end.wrapping_add(shift), name)
     };
@@ -170,25 +175,26 @@ fn align_go_functions<'a>(
 
 /// Returns `true` for the program's own Go functions. Standard library packages are recognised by
 /// having no dot in their first path component.
-fn is_own_go(name: &str) -> bool {
+fn is_application_go_function(name: &str) -> bool {
     let has_domain = name.split_once('/').is_some_and(|(first, _)| first.contains('.'));
-    (has_domain || name.starts_with("main.")) && !UNINTERESTING.iter().any(|it| name.contains(it))
+    (has_domain || name.starts_with("main."))
+        && !IGNORED_GO_SYMBOLS.iter().any(|it| name.contains(it))
 }
 
-fn is_own_native(name: &str) -> bool {
+fn is_application_native_function(name: &str) -> bool {
     let runtimes = ["_ZN3std", "_ZN4core", "_ZN5alloc", "_ZNSt", "_ZNKSt", "_ZSt", "__", "_start"];
     !runtimes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Turns `example.org/a/backend.(*tx).commit[...]` into `backend.tx.commit`.
-fn short_go(name: &str) -> String {
+fn shorten_go_name(name: &str) -> String {
     let name = name.split('[').next().unwrap_or_default();
-    sanitize(name.rsplit('/').next().unwrap_or_default())
+    sanitize_function_name(name.rsplit('/').next().unwrap_or_default())
 }
 
 /// Turns the C++ or Rust symbol `_ZN3Log5flushEv` into `Log.flush`, without types and hashes.
 fn demangle(symbol: &str) -> String {
-    let Some(mut rest) = symbol.strip_prefix("_Z") else { return sanitize(symbol) };
+    let Some(mut rest) = symbol.strip_prefix("_Z") else { return sanitize_function_name(symbol) };
     let is_nested = rest.starts_with('N');
     rest = rest.trim_start_matches(['N', 'K', 'L']);
     let mut parts = Vec::new();
@@ -201,11 +207,15 @@ fn demangle(symbol: &str) -> String {
         parts.extend((!is_hash).then_some(part));
         rest = after;
     }
-    if parts.is_empty() { sanitize(symbol) } else { sanitize(&parts.join(".")) }
+    if parts.is_empty() {
+        sanitize_function_name(symbol)
+    } else {
+        sanitize_function_name(&parts.join("."))
+    }
 }
 
 /// Removes the characters that are not allowed in a function name in a schedule.
-fn sanitize(name: &str) -> String {
+fn sanitize_function_name(name: &str) -> String {
     name.chars().filter(|it| it.is_ascii_alphanumeric() || "_.".contains(*it)).collect()
 }
 
@@ -215,7 +225,10 @@ mod tests {
 
     #[test]
     fn symbol_names_are_shortened() {
-        assert_eq!(short_go("go.etcd.io/etcd/v3/backend.(*tx).commit[a/b.T]"), "backend.tx.commit");
+        assert_eq!(
+            shorten_go_name("go.etcd.io/etcd/v3/backend.(*tx).commit[a/b.T]"),
+            "backend.tx.commit"
+        );
         for (symbol, name) in [
             ("flushAppendOnlyFile", "flushAppendOnlyFile"),
             ("_ZN3Log5flushEv", "Log.flush"),
@@ -225,8 +238,14 @@ mod tests {
         ] {
             assert_eq!(demangle(symbol), name);
         }
-        assert!(is_own_go("go.etcd.io/bbolt.(*Tx).write") && is_own_go("main.save"));
-        assert!(!is_own_go("net/http.Get") && !is_own_go("go.uber.org/zap.New"));
+        assert!(
+            is_application_go_function("go.etcd.io/bbolt.(*Tx).write")
+                && is_application_go_function("main.save")
+        );
+        assert!(
+            !is_application_go_function("net/http.Get")
+                && !is_application_go_function("go.uber.org/zap.New")
+        );
     }
 
     #[test]
@@ -248,7 +267,10 @@ mod tests {
         let mut table = vec![0xff; 128];
         for magic in [0xfb, 0xfa, 0xf1, 0] {
             table[0] = magic;
-            assert!(go_functions(&table, 0).is_none() && go_functions(&table[..9], 0).is_none());
+            assert!(
+                parse_go_function_table(&table, 0).is_none()
+                    && parse_go_function_table(&table[..9], 0).is_none()
+            );
         }
     }
 }

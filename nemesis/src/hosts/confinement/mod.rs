@@ -2,8 +2,8 @@
 //!
 //! The node gets a mount namespace in which every file system is read-only, and loses the
 //! capabilities that could undo that. Safety rests on those two steps alone. The rest is for
-//! compatibility: each directory that the node must write to is covered by a *private* directory,
-//! which can expose the original entries as read-only bind mounts.
+//! compatibility: a *private* directory, which only this node sees, is mounted over each directory
+//! that the node must write to. It can expose the original entries as read-only bind mounts.
 //!
 //! Overlayfs is unsuitable: without root it cannot write to a directory owned by another user, and
 //! it would expose the files of a production instance of the same database. Confinement protects
@@ -27,8 +27,9 @@ use rustix::thread::{
 
 use mounts::error_context;
 
-/// The entries of `/dev` that a node sees. A read-only mount does not protect a disk's device file.
-const DEVICES: [&str; 12] = [
+/// The entries of `/dev` that a node may see. All others are hidden, because a disk's device file
+/// stays writable on a read-only mount.
+const VISIBLE_DEVICES: [&str; 12] = [
     "fd", "full", "null", "ptmx", "pts", "random", "stderr", "stdin", "stdout", "tty", "urandom",
     "zero",
 ];
@@ -44,9 +45,9 @@ const DROPPED_CAPABILITIES: [CapabilitySet; 6] = [
     CapabilitySet::SYS_MODULE,
 ];
 
-/// The subdirectory of a node's data that holds its private directories, so that disk faults affect
-/// them.
-const PRIVATE: &str = "private";
+/// Subdirectory of the node's data directory that backs its private writable directories. They are
+/// stored there so that disk faults affect them too.
+const PRIVATE_SUBDIRECTORY: &str = "private";
 
 /// The locations that a confined node can write to. See [`Hosts::start`](super::Hosts::start).
 ///
@@ -60,19 +61,19 @@ pub struct Confinement {
     working_directory: PathBuf,
     writable: Vec<PathBuf>,
     visible: Vec<PathBuf>,
-    private: BTreeMap<PathBuf, Private>,
-    /// The unpacked image that the node sees in place of the machine's files.
+    private: BTreeMap<PathBuf, PrivateDirectory>,
+    /// The unpacked container image, if any, that is the node's root file system.
     root: Option<PathBuf>,
     host_name: Option<String>,
 }
 
 /// Settings of a private directory, which is mounted over one of the machine's directories.
 #[derive(Clone, Debug, Default)]
-struct Private {
+struct PrivateDirectory {
     /// Whether the directory is stored with the node's data rather than in the scratch directory.
     is_data: bool,
-    /// Whether the machine's entries are hidden, except as required by
-    /// [`Confinement::keep_visible`].
+    /// Whether the directory's original entries are hidden from the node, except for paths passed
+    /// to [`Confinement::keep_visible`].
     is_empty: bool,
     /// Name prefixes of the entries to hide.
     hidden: Vec<OsString>,
@@ -82,7 +83,7 @@ impl Confinement {
     /// Confines a node to `data`. Its temporary files are stored in `scratch`. Both must be below
     /// the `/run` of a [`sandbox`](super::sandbox), and the caller removes them.
     pub fn new(data: &Path, scratch: &Path, working_directory: &Path) -> Self {
-        let working_directory = resolve(working_directory);
+        let working_directory = resolve_path(working_directory);
         let temporary = ["/tmp".into(), "/var/tmp".into(), std::env::temp_dir()];
         let directories = temporary.iter().chain([&working_directory]);
         Confinement {
@@ -90,7 +91,9 @@ impl Confinement {
             scratch: scratch.to_owned(),
             writable: Vec::new(),
             visible: vec![working_directory.clone()],
-            private: directories.map(|path| (resolve(path), Private::default())).collect(),
+            private: directories
+                .map(|path| (resolve_path(path), PrivateDirectory::default()))
+                .collect(),
             working_directory,
             root: None,
             host_name: None,
@@ -99,36 +102,38 @@ impl Confinement {
 
     /// Allows the node to write to the machine's `directory`.
     pub fn allow_writes(&mut self, directory: &Path) {
-        self.writable.push(resolve(directory));
+        self.writable.push(resolve_path(directory));
         self.keep_visible(directory);
     }
 
-    /// Keeps `path` readable even if it is below a private directory.
+    /// Keeps `path` readable by the node even if an empty private directory is mounted over one of
+    /// its ancestors.
     pub fn keep_visible(&mut self, path: &Path) {
-        self.visible.push(resolve(path));
+        self.visible.push(resolve_path(path));
     }
 
     /// Gives the node an empty private directory at `path`, which need not exist on the machine.
     pub fn private_directory(&mut self, path: &Path) {
-        let private = self.private.entry(resolve(path)).or_default();
+        let private = self.private.entry(resolve_path(path)).or_default();
         (private.is_data, private.is_empty) = (true, true);
     }
 
-    /// Allows the node to create a private file at `path`, and others in the same directory. The
-    /// machine's files whose paths begin with `path`, such as numbered log segments, are hidden.
+    /// Allows the node to create the file `path`, and others in the same directory, without
+    /// changing the machine's files. Existing files whose paths begin with `path`, such as numbered
+    /// log segments, are hidden from the node.
     pub fn private_file(&mut self, path: &Path) {
         if let (Some(directory), Some(name)) = (path.parent(), path.file_name()) {
-            let private = self.private.entry(resolve(directory)).or_default();
+            let private = self.private.entry(resolve_path(directory)).or_default();
             private.is_data = true;
             private.hidden.push(name.to_owned());
         }
     }
 
-    /// Makes `directory`, an unpacked container image, the node's root. Of the machine's files, the
-    /// node then sees only its working directory. It can write anywhere: changes are kept in its
-    /// scratch directory. Needs Linux 5.11.
+    /// Makes `directory`, an unpacked container image, the node's root file system. The only
+    /// machine directory that stays visible is the node's working directory. The node can write
+    /// anywhere, and its changes are kept in its scratch directory. Needs Linux 5.11.
     pub fn root_file_system(&mut self, directory: &Path) {
-        self.root = Some(resolve(directory));
+        self.root = Some(resolve_path(directory));
         self.keep_visible(directory);
     }
 
@@ -139,10 +144,10 @@ impl Confinement {
 
     /// Confines the calling thread, and so every process that it starts.
     fn confine_thread(&self) -> io::Result<()> {
-        mounts::unshare()?;
+        mounts::unshare_mount_namespace()?;
         let machine = mounts::mount_points()?;
         for directory in &self.writable {
-            mounts::bind(directory, directory)?;
+            mounts::bind_mount(directory, directory)?;
         }
         // `/run` is private to the sandbox, and `/proc` must stay writable for the uid maps of
         // nested namespaces.
@@ -150,20 +155,20 @@ impl Confinement {
         for mount_point in machine.iter().filter(|path| !is_exempt(path)) {
             mounts::make_read_only(mount_point)?;
         }
-        self.cover_run()?;
-        let is_harmless = |name: &OsStr, _| DEVICES.iter().any(|device| name == *device);
-        self.cover(Path::new("/dev"), &self.scratch, is_harmless)?;
-        // MariaDB treats files on the device of `/dev/shm` as persistent memory, so it must not be
-        // that of the data.
+        self.replace_run_directory()?;
+        let is_harmless = |name: &OsStr, _| VISIBLE_DEVICES.iter().any(|device| name == *device);
+        self.mount_private_over(Path::new("/dev"), &self.scratch, is_harmless)?;
+        // Give `/dev/shm` its own tmpfs. MariaDB treats files on the same device as `/dev/shm` as
+        // persistent memory, so the data directory must be on a different device.
         create_directory(Path::new("/dev/shm"))?;
         mounts::mount_tmpfs(Path::new("/dev/shm"))?;
         // The map is sorted, so a directory comes before those below it.
         for (directory, private) in &self.private {
             if self.root.is_none() || !private.is_data {
-                self.make_private(directory, private)?;
+                self.make_directory_private(directory, private)?;
             }
         }
-        self.root.iter().try_for_each(|image| self.enter_image(image))?;
+        self.root.iter().try_for_each(|image| self.switch_root_to_image(image))?;
         self.host_name.iter().try_for_each(|name| mounts::set_host_name(name))?;
         // Change directory again, because the current one is now hidden under a mount.
         std::env::set_current_dir(&self.working_directory)
@@ -173,7 +178,7 @@ impl Confinement {
 
     /// Replaces `/` with a writable overlay of `image`, plus the mounts that a container normally
     /// gets from its host.
-    fn enter_image(&self, image: &Path) -> io::Result<()> {
+    fn switch_root_to_image(&self, image: &Path) -> io::Result<()> {
         let [root, changes, work] = ["root", "changes", "work"].map(|it| self.scratch.join(it));
         [&root, &changes, &work].into_iter().try_for_each(|it| create_directory(it))?;
         mounts::mount_overlay(image, &changes, &work, &root)?;
@@ -182,12 +187,12 @@ impl Confinement {
         let own = Some(&*self.working_directory).filter(|it| it.parent().is_some());
         for directory in shared.chain(own) {
             create_directory(&inside(directory))?;
-            mounts::replace(&inside(directory), directory)?;
+            mounts::mount_over(&inside(directory), directory)?;
         }
         for (directory, _) in self.private.iter().filter(|(_, it)| it.is_data) {
-            let storage = self.data.join(PRIVATE).join(storage_name(directory));
+            let storage = self.data.join(PRIVATE_SUBDIRECTORY).join(storage_name(directory));
             [&storage, &inside(directory)].into_iter().try_for_each(|it| create_directory(it))?;
-            mounts::bind(&storage, &inside(directory))?;
+            mounts::bind_mount(&storage, &inside(directory))?;
         }
         let hosts = Path::new("/etc/hosts");
         if hosts.is_file() {
@@ -195,13 +200,13 @@ impl Confinement {
             // A symbolic link here could point outside the image.
             let _ = fs::remove_file(inside(hosts));
             File::create_new(inside(hosts)).map_err(error_context("create", hosts))?;
-            mounts::bind(hosts, &inside(hosts))?;
+            mounts::bind_mount(hosts, &inside(hosts))?;
         }
-        mounts::replace(Path::new("/"), &root)
+        mounts::mount_over(Path::new("/"), &root)
     }
 
     /// Replaces `/run` by a directory that has only this node's data and scratch directory.
-    fn cover_run(&self) -> io::Result<()> {
+    fn replace_run_directory(&self) -> io::Result<()> {
         let run = self.scratch.join("run");
         for directory in [&self.scratch, &self.data] {
             let relative = directory.strip_prefix("/run").map_err(|_| {
@@ -209,12 +214,16 @@ impl Confinement {
             })?;
             create_directory(directory)?;
             create_directory(&run.join(relative))?;
-            mounts::bind(directory, &run.join(relative))?;
+            mounts::bind_mount(directory, &run.join(relative))?;
         }
-        mounts::replace(Path::new("/run"), &run)
+        mounts::mount_over(Path::new("/run"), &run)
     }
 
-    fn make_private(&self, directory: &Path, private: &Private) -> io::Result<()> {
+    fn make_directory_private(
+        &self,
+        directory: &Path,
+        private: &PrivateDirectory,
+    ) -> io::Result<()> {
         let is_writable = |path: &PathBuf| directory.starts_with(path);
         if self.writable.iter().chain([&self.data]).any(is_writable) {
             return Ok(());
@@ -227,11 +236,12 @@ impl Confinement {
             return Ok(());
         }
         if fs::create_dir_all(directory).is_err() {
-            self.cover(existing, &self.scratch, |_, _| true)?;
+            self.mount_private_over(existing, &self.scratch, |_, _| true)?;
             create_directory(directory)?;
         }
         let leads_to_visible = |path: &Path| self.visible.iter().any(|it| it.starts_with(path));
-        // A directory that contains the binary may also contain its libraries.
+        // Show subdirectories if a path that must stay visible, such as the binary, is in this
+        // directory: they may contain the binary's libraries.
         let shows_subdirectories = leads_to_visible(directory);
         let is_shown = |name: &OsStr, kind: FileType| {
             let has_prefix =
@@ -240,13 +250,17 @@ impl Confinement {
                 || !private.hidden.iter().any(has_prefix)
                     && (!private.is_empty || shows_subdirectories && !kind.is_file())
         };
-        let storage = if private.is_data { self.data.join(PRIVATE) } else { self.scratch.clone() };
-        self.cover(directory, &storage, is_shown)
+        let storage = if private.is_data {
+            self.data.join(PRIVATE_SUBDIRECTORY)
+        } else {
+            self.scratch.clone()
+        };
+        self.mount_private_over(directory, &storage, is_shown)
     }
 
     /// Mounts a subdirectory of `storage` over `directory`, and bind-mounts into it the original
     /// entries that pass `is_shown`.
-    fn cover(
+    fn mount_private_over(
         &self,
         directory: &Path,
         storage: &Path,
@@ -254,7 +268,8 @@ impl Confinement {
     ) -> io::Result<()> {
         let cover = storage.join(storage_name(directory));
         create_directory(&cover)?;
-        // A directory can be searchable although it cannot be listed.
+        // Add the paths that must stay visible explicitly, because the directory may have execute
+        // permission but no read permission, and then cannot be listed.
         let known = self.visible.iter().filter_map(|path| path.strip_prefix(directory).ok());
         let known = known.filter_map(|path| path.iter().next()).map(OsStr::to_owned);
         let listed = fs::read_dir(directory).into_iter().flatten().flatten();
@@ -263,16 +278,16 @@ impl Confinement {
         for name in names {
             let source = directory.join(&name);
             let Ok(kind) = fs::symlink_metadata(&source).map(|it| it.file_type()) else { continue };
-            // A read-only mount does not stop writes to another program's socket or pipe.
+            // Hide sockets and pipes, because a read-only mount does not stop writes to them.
             if !kind.is_socket() && !kind.is_fifo() && is_shown(&name, kind) {
-                mounts::mirror(&source, kind, &cover.join(&name))?;
+                mounts::expose_entry(&source, kind, &cover.join(&name))?;
             }
         }
-        mounts::replace(directory, &cover)
+        mounts::mount_over(directory, &cover)
     }
 }
 
-/// A node's network namespace and confinement.
+/// A node's network namespace, and the restrictions on where it can write files.
 #[derive(Debug)]
 pub(crate) struct ConfinedHost {
     /// The file of the network namespace.
@@ -293,7 +308,8 @@ fn create_directory(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path).map_err(error_context("create", path))
 }
 
-/// Returns a short name that is the same at every start of a node, and differs between directories.
+/// Returns the name of the subdirectory that backs the node's private version of `directory`. The
+/// name is the same at every start of the node, and differs between directories.
 fn storage_name(directory: &Path) -> String {
     let mut hasher = DefaultHasher::new();
     directory.hash(&mut hasher);
@@ -302,7 +318,7 @@ fn storage_name(directory: &Path) -> String {
 }
 
 /// Makes `path` absolute, and resolves symbolic links in the part of it that exists.
-fn resolve(path: &Path) -> PathBuf {
+fn resolve_path(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let mut resolved = PathBuf::new();
     for component in path.components() {

@@ -26,9 +26,11 @@ pub(super) fn error_context<E: Into<io::Error>>(
     }
 }
 
-/// Gives the thread its own mount namespace and working directory. Unmounts still propagate into
-/// it: otherwise it would keep other nodes' disks mounted and prevent their power loss.
-pub(super) fn unshare() -> io::Result<()> {
+/// Gives the calling thread its own mount namespace and working directory.
+///
+/// Unmounts in the parent namespace still propagate to the new one. A simulated power loss unmounts
+/// and remounts a node's disk, which would fail if another node's namespace kept that disk mounted.
+pub(super) fn unshare_mount_namespace() -> io::Result<()> {
     #[expect(deprecated, reason = "only unsharing the table of open files is unsound")]
     rustix::thread::unshare(UnshareFlags::NEWNS | UnshareFlags::FS)?;
     mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)
@@ -45,13 +47,13 @@ fn parse_mounts(table: &[u8]) -> Vec<PathBuf> {
     let mount_point = |line: &[u8]| {
         let mut fields = line.split(|byte| *byte == b' ').skip(1);
         let (path, kind) = (fields.next()?, fields.next()?);
-        (kind != b"autofs").then(|| unescape(path))
+        (kind != b"autofs").then(|| unescape_mount_path(path))
     };
     table.split(|byte| *byte == b'\n').filter_map(mount_point).collect()
 }
 
 /// Decodes the octal escapes of the mount table, such as `\040` for a space.
-fn unescape(mut text: &[u8]) -> PathBuf {
+fn unescape_mount_path(mut text: &[u8]) -> PathBuf {
     let mut path = Vec::new();
     loop {
         text = match text {
@@ -73,7 +75,8 @@ fn unescape(mut text: &[u8]) -> PathBuf {
 pub(super) fn make_read_only(mount_point: &Path) -> io::Result<()> {
     let remounted = statvfs(mount_point).and_then(|status| {
         let mut flags = MountFlags::BIND | MountFlags::RDONLY;
-        // A user namespace is not allowed to clear these flags.
+        // Keep `nosuid`, `nodev` and `noexec` as they are, because a remount in a user namespace
+        // may not clear them.
         flags.set(MountFlags::NOSUID, status.f_flag.contains(StatVfsMountFlags::NOSUID));
         flags.set(MountFlags::NODEV, status.f_flag.contains(StatVfsMountFlags::NODEV));
         flags.set(MountFlags::NOEXEC, status.f_flag.contains(StatVfsMountFlags::NOEXEC));
@@ -89,7 +92,7 @@ pub(super) fn make_read_only(mount_point: &Path) -> io::Result<()> {
 }
 
 /// Mounts the directory `source`, without the mounts below it, at `target`.
-pub(super) fn bind(source: &Path, target: &Path) -> io::Result<()> {
+pub(super) fn bind_mount(source: &Path, target: &Path) -> io::Result<()> {
     mount_bind(source, target).map_err(error_context("mount", source))
 }
 
@@ -113,7 +116,7 @@ pub(super) fn mount_overlay(
     let options =
         CString::new(format!("userxattr,lowerdir={lower_text},upperdir={upper},workdir={work}"))?;
     mount("overlay", target, "overlay", MountFlags::empty(), &*options)
-        .map_err(error_context("mount an overlay (it needs Linux 5.11) of", lower))
+        .map_err(error_context("mount an overlayfs (needs Linux 5.11) on top of", lower))
 }
 
 /// Sets the host name in a new UTS namespace for the calling thread.
@@ -124,9 +127,10 @@ pub(super) fn set_host_name(name: &str) -> io::Result<()> {
 }
 
 /// Mounts `cover`, including its submounts, over `directory`.
-pub(super) fn replace(directory: &Path, cover: &Path) -> io::Result<()> {
+pub(super) fn mount_over(directory: &Path, cover: &Path) -> io::Result<()> {
     if directory.parent().is_some() {
-        return mount_bind_recursive(cover, directory).map_err(error_context("cover", directory));
+        return mount_bind_recursive(cover, directory)
+            .map_err(error_context("mount a private directory over", directory));
     }
     // Paths are resolved from the old root until `chroot`. The new root must also be the top mount
     // at `/`, or the kernel rejects nested user namespaces.
@@ -134,11 +138,12 @@ pub(super) fn replace(directory: &Path, cover: &Path) -> io::Result<()> {
         .and_then(|()| rustix::process::chdir(cover))
         .and_then(|()| mount_move(".", "/"))
         .and_then(|()| rustix::process::chroot("."));
-    replaced.map_err(error_context("cover", directory))
+    replaced.map_err(error_context("mount a private directory over", directory))
 }
 
-/// Makes `source` appear at `target`, unless the node has written something there.
-pub(super) fn mirror(source: &Path, kind: FileType, target: &Path) -> io::Result<()> {
+/// Makes the file, directory or symbolic link `source` appear at `target`, unless the node has
+/// already written its own data at `target`.
+pub(super) fn expose_entry(source: &Path, kind: FileType, target: &Path) -> io::Result<()> {
     let created = if kind.is_symlink() {
         fs::read_link(source).and_then(|path| std::os::unix::fs::symlink(path, target))
     } else if kind.is_dir() {
@@ -150,7 +155,7 @@ pub(super) fn mirror(source: &Path, kind: FileType, target: &Path) -> io::Result
         Ok(()) if kind.is_symlink() => return Ok(()),
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            if kind.is_symlink() || !is_placeholder(target, kind) {
+            if kind.is_symlink() || !is_leftover_mount_point(target, kind) {
                 return Ok(());
             }
         }
@@ -167,7 +172,7 @@ pub(super) fn mirror(source: &Path, kind: FileType, target: &Path) -> io::Result
 }
 
 /// Returns `true` if `path` is an empty mount point left by an earlier start of the node.
-fn is_placeholder(path: &Path, kind: FileType) -> bool {
+fn is_leftover_mount_point(path: &Path, kind: FileType) -> bool {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => {
             kind.is_dir() && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())

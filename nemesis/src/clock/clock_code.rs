@@ -1,27 +1,28 @@
 //! The x86-64 machine code that implements a skewed clock, with three 64-bit words of data.
 //!
-//! The stub reads the real time with a system call. That is about 100 ns slower than the vDSO's own
-//! code, but avoids having to decode or relocate that code. It then returns `target + ((now - base)
-//! * rate >> 32)` in nanoseconds, using a 128-bit product.
+//! This stub reads the real time with a system call. That is about 100 ns slower than the vDSO's
+//! own code, but avoids having to decode or relocate that code. It then returns `target + ((now -
+//! base) * rate >> 32)` in nanoseconds, using a 128-bit product.
 
-use super::Skew;
+use super::ClockSkew;
 
 /// Offsets of the data words and functions in [`CODE`].
-const BASE: usize = 0x00;
-const TARGET: usize = 0x08;
-const RATE: usize = 0x10;
-const CLOCK_GETTIME: usize = 0x18;
-const GETTIMEOFDAY: usize = 0x36;
-const TIME: usize = 0x53;
+const BASE_OFFSET: usize = 0x00;
+const TARGET_OFFSET: usize = 0x08;
+const RATE_OFFSET: usize = 0x10;
+const CLOCK_GETTIME_OFFSET: usize = 0x18;
+const GETTIMEOFDAY_OFFSET: usize = 0x36;
+const TIME_OFFSET: usize = 0x53;
 
-/// The vDSO functions that are redirected to the stub, with the offsets of their replacements.
+/// The vDSO functions to redirect, each with the offset of its replacement in [`CODE`].
 pub(super) const FUNCTIONS: [(&str, usize); 3] = [
-    ("__vdso_clock_gettime", CLOCK_GETTIME),
-    ("__vdso_gettimeofday", GETTIMEOFDAY),
-    ("__vdso_time", TIME),
+    ("__vdso_clock_gettime", CLOCK_GETTIME_OFFSET),
+    ("__vdso_gettimeofday", GETTIMEOFDAY_OFFSET),
+    ("__vdso_time", TIME_OFFSET),
 ];
 
-/// The stub. It is position-independent and works at any 8-byte-aligned address.
+/// Machine code of the skewed clock functions. It is position-independent and works at any
+/// 8-byte-aligned address.
 #[rustfmt::skip]
 const CODE: [u8; 0xca] = [
     // base, target, rate: .quad 0
@@ -85,31 +86,37 @@ const CODE: [u8; 0xca] = [
     0xc3,                                           // c9  ret
 ];
 
-/// Size of the stub in bytes.
+/// Size of the injected machine code in bytes.
 pub(super) const SIZE: usize = CODE.len();
 
 /// Size of a `jmp rel32` instruction in bytes.
 pub(super) const JUMP_SIZE: usize = 5;
 
-/// Returns the stub with `skew` stored in its data words.
-pub(super) fn code(skew: Skew) -> [u8; SIZE] {
+/// Returns the machine code to inject, with `skew` stored in its data words.
+pub(super) fn code_with_skew(skew: ClockSkew) -> [u8; SIZE] {
     let mut code = CODE;
-    for (at, word) in [(BASE, skew.base), (TARGET, skew.target), (RATE, skew.rate)] {
+    for (at, word) in
+        [(BASE_OFFSET, skew.base), (TARGET_OFFSET, skew.target), (RATE_OFFSET, skew.rate)]
+    {
         code[at..at + 8].copy_from_slice(&word.to_le_bytes());
     }
     code
 }
 
-/// Reads the skew stored in `code`, or returns `None` if `code` is not the stub.
-pub(super) fn skew(code: &[u8]) -> Option<Skew> {
-    let is_stub = code.get(CLOCK_GETTIME..SIZE)? == &CODE[CLOCK_GETTIME..];
+/// Reads the skew stored in `code`, or returns `None` if `code` is not this module's machine code.
+pub(super) fn read_skew(code: &[u8]) -> Option<ClockSkew> {
+    let is_stub = code.get(CLOCK_GETTIME_OFFSET..SIZE)? == &CODE[CLOCK_GETTIME_OFFSET..];
     let word = |at: usize| Some(i64::from_le_bytes(code.get(at..at + 8)?.try_into().ok()?));
-    let skew = Skew { base: word(BASE)?, target: word(TARGET)?, rate: word(RATE)? };
+    let skew = ClockSkew {
+        base: word(BASE_OFFSET)?,
+        target: word(TARGET_OFFSET)?,
+        rate: word(RATE_OFFSET)?,
+    };
     is_stub.then_some(skew)
 }
 
 /// Encodes `jmp to` for the address `from`. Returns `None` if the distance exceeds 32 bits.
-pub(super) fn jump(from: usize, to: usize) -> Option<[u8; JUMP_SIZE]> {
+pub(super) fn encode_jump(from: usize, to: usize) -> Option<[u8; JUMP_SIZE]> {
     let after = i64::try_from(from + JUMP_SIZE).ok()?;
     let distance = i32::try_from(i64::try_from(to).ok()? - after).ok()?;
     let [a, b, c, d] = distance.to_le_bytes();
@@ -122,18 +129,18 @@ mod tests {
 
     #[test]
     fn skew_round_trips_and_other_code_is_rejected() {
-        let known = Skew { base: 1, target: -2, rate: 3 << 32 };
-        let mut code = code(known);
-        assert_eq!(skew(&code), Some(known));
+        let known = ClockSkew { base: 1, target: -2, rate: 3 << 32 };
+        let mut code = code_with_skew(known);
+        assert_eq!(read_skew(&code), Some(known));
         code[SIZE - 1] ^= 1;
-        assert_eq!(skew(&code), None);
-        assert_eq!(skew(&code[..SIZE - 1]), None);
+        assert_eq!(read_skew(&code), None);
+        assert_eq!(read_skew(&code[..SIZE - 1]), None);
     }
 
     #[test]
     fn jump_is_relative_to_the_next_instruction() {
-        assert_eq!(jump(0x100, 0x200), Some([0xe9, 0xfb, 0, 0, 0]));
-        assert_eq!(jump(0x200, 0x100), Some([0xe9, 0xfb, 0xfe, 0xff, 0xff]));
-        assert_eq!(jump(0, 1 << 40), None);
+        assert_eq!(encode_jump(0x100, 0x200), Some([0xe9, 0xfb, 0, 0, 0]));
+        assert_eq!(encode_jump(0x200, 0x100), Some([0xe9, 0xfb, 0xfe, 0xff, 0xff]));
+        assert_eq!(encode_jump(0, 1 << 40), None);
     }
 }

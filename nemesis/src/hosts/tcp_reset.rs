@@ -9,20 +9,22 @@ use std::net::Ipv4Addr;
 
 use serde_json::Value;
 
+use super::external_tool::{NFT, ToolCommand};
 use super::network::Network;
-use super::switch::Link;
-use super::tool::{NFT, ToolCommand};
+use super::packet_filter::Link;
 use super::{CONTROL, HostsError};
 
-/// Creates the table and its chains, leaving existing ones unchanged.
-const TABLE: &str = "\
+/// An nftables script that creates the table and chains for reset rules, leaving existing ones
+/// unchanged.
+const CREATE_TABLE_SCRIPT: &str = "\
 add table inet rashomon
 add chain inet rashomon output { type filter hook output priority 0; policy accept; }
 add chain inet rashomon input { type filter hook input priority 0; policy accept; }
 ";
 
-/// The host and chain in which a link's packets are matched. This is the sender's host, or the
-/// receiver's for packets from the control side, which has no namespace of its own.
+/// The network namespace and nftables chain in which a link's packets are matched. This is the
+/// sender's namespace. Clients have none of their own, so their packets are matched in the
+/// receiver's.
 struct RuleLocation {
     host: String,
     chain: &'static str,
@@ -36,20 +38,25 @@ impl RuleLocation {
             CONTROL => (to, "input", "saddr", from),
             _ => (from, "output", "daddr", to),
         };
-        RuleLocation { host: network.host(host), chain, field, peer: network.address(peer) }
+        RuleLocation {
+            host: network.node_namespace(host),
+            chain,
+            field,
+            peer: network.address(peer),
+        }
     }
 }
 
 /// Resets the connection that carries the next message on `link`.
-pub(super) async fn reset(network: Network, link: Link) -> Result<(), HostsError> {
+pub(super) async fn reset_next_connection(network: Network, link: Link) -> Result<(), HostsError> {
     let RuleLocation { host, chain, field, peer } = RuleLocation::of(network, link);
     // The limit of one packet per day makes the rule fire once. Packets that are resets themselves
     // are not matched.
     let rule = format!(
-        "{TABLE}add rule inet rashomon {chain} tcp flags & rst == 0 ip {field} {peer} \
+        "{CREATE_TABLE_SCRIPT}add rule inet rashomon {chain} tcp flags & rst == 0 ip {field} {peer} \
          limit rate 1/day burst 1 packets counter reject with tcp reset\n"
     );
-    ToolCommand::within(&host, NFT, ["-f", "-"])?.with_input(rule).wait().await.map(drop)
+    ToolCommand::in_namespace(&host, NFT, ["-f", "-"])?.with_input(rule).run_async().await.map(drop)
 }
 
 /// Returns the number of bytes rejected with a reset on each of `links`.
@@ -61,7 +68,7 @@ pub(super) async fn rejected_bytes(
     for &link in links {
         let RuleLocation { host, chain, peer, .. } = RuleLocation::of(network, link);
         let arguments = ["-j", "list", "chain", "inet", "rashomon", chain];
-        let listed = ToolCommand::within(&host, NFT, arguments)?.wait().await?;
+        let listed = ToolCommand::in_namespace(&host, NFT, arguments)?.run_async().await?;
         let parse_error =
             |error: serde_json::Error| HostsError::failed("nft -j list chain", error.to_string());
         let listed: Value = serde_json::from_str(&listed).map_err(parse_error)?;
@@ -76,12 +83,18 @@ pub(super) async fn rejected_bytes(
 }
 
 /// Removes the reset rules of `links`, if there are any.
-pub(super) async fn clear(network: Network, links: &BTreeSet<Link>) -> Result<(), HostsError> {
+pub(super) async fn clear_reset_rules(
+    network: Network,
+    links: &BTreeSet<Link>,
+) -> Result<(), HostsError> {
     let hosts: BTreeSet<String> =
         links.iter().map(|link| RuleLocation::of(network, *link).host).collect();
     for host in hosts {
         let delete_table = "add table inet rashomon\ndelete table inet rashomon\n";
-        ToolCommand::within(&host, NFT, ["-f", "-"])?.with_input(delete_table).wait().await?;
+        ToolCommand::in_namespace(&host, NFT, ["-f", "-"])?
+            .with_input(delete_table)
+            .run_async()
+            .await?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Limits bandwidth with token buckets on the switch's ports.
+//! Limits bandwidth with token buckets on the ports of the virtual switch that connects the nodes.
 //!
 //! The receiver's port has a hierarchical token bucket (`htb(8)`) with one class per limited
 //! sender. As in a router, packets above the rate are queued, and dropped when the queue is full.
@@ -6,26 +6,26 @@
 use std::collections::BTreeMap;
 
 use super::HostsError;
+use super::external_tool::{TC, ToolCommand};
 use super::network::Network;
-use super::switch::Link;
-use super::tool::{TC, ToolCommand};
+use super::packet_filter::Link;
 use crate::link_fault::Rate;
 use crate::nodes::Node;
 
 /// The rate of each limited link.
-pub(super) type Limits = BTreeMap<Link, Rate>;
+pub(super) type BandwidthLimits = BTreeMap<Link, Rate>;
 
 /// Limits `links` to `rate`, and records the change in `limits`.
-pub(super) async fn limit(
+pub(super) async fn limit_bandwidth(
     network: Network,
-    limits: &mut Limits,
+    limits: &mut BandwidthLimits,
     links: impl Iterator<Item = Link>,
     rate: Rate,
 ) -> Result<(), HostsError> {
     let mut batch = String::new();
     for (from, to) in links {
         let (port, class) = (network.port(to), format!("1:{:x}", from.0));
-        if !ports(network, limits).contains_key(&to) {
+        if !receiver_ports(network, limits).contains_key(&to) {
             batch += &format!("qdisc add dev {port} root handle 1: htb\n");
         }
         batch += &format!(
@@ -40,20 +40,23 @@ pub(super) async fn limit(
             );
         }
     }
-    ToolCommand::within(&network.switch(), TC, ["-batch", "-"])?
+    ToolCommand::in_namespace(&network.switch_namespace(), TC, ["-batch", "-"])?
         .with_input(batch)
-        .wait()
+        .run_async()
         .await
         .map(drop)
 }
 
 /// Removes all bandwidth limits.
-pub(super) async fn clear(network: Network, limits: &Limits) -> Result<(), HostsError> {
+pub(super) async fn clear_limits(
+    network: Network,
+    limits: &BandwidthLimits,
+) -> Result<(), HostsError> {
     let remove_qdisc = |port| format!("qdisc replace dev {port} root noqueue\n");
-    let batch: String = ports(network, limits).into_values().map(remove_qdisc).collect();
-    ToolCommand::within(&network.switch(), TC, ["-batch", "-"])?
+    let batch: String = receiver_ports(network, limits).into_values().map(remove_qdisc).collect();
+    ToolCommand::in_namespace(&network.switch_namespace(), TC, ["-batch", "-"])?
         .with_input(batch)
-        .wait()
+        .run_async()
         .await
         .map(drop)
 }
@@ -61,20 +64,23 @@ pub(super) async fn clear(network: Network, limits: &Limits) -> Result<(), Hosts
 /// Returns the number of bytes sent on each limited link that exceeded its rate.
 pub(super) async fn throttled_bytes(
     network: Network,
-    limits: &Limits,
+    limits: &BandwidthLimits,
 ) -> Result<BTreeMap<Link, u64>, HostsError> {
     let mut throttled_bytes = BTreeMap::new();
-    for (to, port) in ports(network, limits) {
+    for (to, port) in receiver_ports(network, limits) {
         let arguments = ["-s", "class", "show", "dev", &port];
-        let output = ToolCommand::within(&network.switch(), TC, arguments)?.wait().await?;
+        let output = ToolCommand::in_namespace(&network.switch_namespace(), TC, arguments)?
+            .run_async()
+            .await?;
         throttled_bytes
             .extend(parse_throttled_classes(&output).map(|(from, bytes)| ((from, to), bytes)));
     }
     Ok(throttled_bytes)
 }
 
-/// Returns the switch port of each node that is the receiver of a limited link.
-fn ports(network: Network, limits: &Limits) -> BTreeMap<Node, String> {
+/// Returns the virtual switch's port for each node at the receiving end of a bandwidth-limited
+/// link.
+fn receiver_ports(network: Network, limits: &BandwidthLimits) -> BTreeMap<Node, String> {
     limits.keys().map(|(_, to)| (*to, network.port(*to))).collect()
 }
 

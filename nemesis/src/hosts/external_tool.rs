@@ -1,4 +1,4 @@
-//! Finds and runs the external tools that virtual hosts need.
+//! Finds and runs the external networking tools, such as `ip` and `nft`.
 
 use std::ffi::OsStr;
 use std::io::{self, Write};
@@ -58,7 +58,7 @@ impl ToolCommand {
     }
 
     /// Creates a command that runs `tool` inside a network namespace.
-    pub(super) fn within<S: AsRef<OsStr>>(
+    pub(super) fn in_namespace<S: AsRef<OsStr>>(
         namespace: &str,
         tool: Tool,
         args: impl IntoIterator<Item = S>,
@@ -98,7 +98,7 @@ impl ToolCommand {
     }
 
     /// Runs the command without blocking the runtime.
-    pub(super) async fn wait(self) -> Result<String, HostsError> {
+    pub(super) async fn run_async(self) -> Result<String, HostsError> {
         let command_line = self.command_line();
         let result = tokio::task::spawn_blocking(|| self.run()).await;
         result.unwrap_or_else(|error| Err(HostsError::failed(&command_line, error.to_string())))

@@ -1,4 +1,5 @@
-//! The switch's nftables rules, which drop and count packets.
+//! The nftables rules that drop and count packets on the virtual switch (a Linux bridge) that
+//! connects the nodes.
 //!
 //! The bridge has one table with fixed rules, and faults are elements of its sets. Each element is
 //! a directed link, `source . destination`, with its own counter. This gives a loss count per link,
@@ -10,9 +11,9 @@ use std::net::SocketAddrV4;
 use serde_json::Value;
 
 use super::HostsError;
+use super::external_tool::{NFT, ToolCommand};
 use super::half_open::Connection;
 use super::network::Network;
-use super::tool::{NFT, ToolCommand};
 use crate::node_fault::Percent;
 use crate::nodes::Node;
 
@@ -21,28 +22,28 @@ pub(super) type Link = (Node, Node);
 
 /// The named sets in the nftables table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Set {
+pub(super) enum NftSet {
     /// Links that drop all packets.
     Cut,
     /// Links that drop a percentage of packets.
     Lossy,
     /// Half-open connections, whose packets are all dropped.
     HalfOpen,
-    /// All links. Its counters record delivered packets.
+    /// All links. The counters of this set record delivered packets.
     Links,
 }
 
-impl Set {
-    const ALL: [Set; 4] = [Set::Cut, Set::Lossy, Set::HalfOpen, Set::Links];
+impl NftSet {
+    const ALL: [NftSet; 4] = [NftSet::Cut, NftSet::Lossy, NftSet::HalfOpen, NftSet::Links];
     /// The sets that drop packets.
-    pub(super) const FAULTS: [Set; 3] = [Set::Cut, Set::Lossy, Set::HalfOpen];
+    pub(super) const FAULTS: [NftSet; 3] = [NftSet::Cut, NftSet::Lossy, NftSet::HalfOpen];
 
     fn name(self) -> &'static str {
         match self {
-            Set::Cut => "cut",
-            Set::Lossy => "lossy",
-            Set::HalfOpen => "stranded",
-            Set::Links => "links",
+            NftSet::Cut => "cut",
+            NftSet::Lossy => "lossy",
+            NftSet::HalfOpen => "stranded",
+            NftSet::Links => "links",
         }
     }
 }
@@ -54,10 +55,11 @@ pub(super) struct PacketCounts {
     pub(super) bytes: u64,
 }
 
-/// Creates the table. Each packet gets a random number from 0 to 99, and a lossy link drops it if
-/// the number is in the link's range. IPv6 is blocked so that all traffic is counted.
-pub(super) async fn set_up(network: Network, links: &[Link]) -> Result<(), HostsError> {
-    let links: Vec<String> = links.iter().map(|link| pair(network, *link)).collect();
+/// Creates the nftables table that drops and counts packets. Each packet gets a random number from
+/// 0 to 99, and a lossy link drops it if the number is below the link's loss percentage. IPv6 is
+/// blocked so that all traffic is counted.
+pub(super) async fn create_table(network: Network, links: &[Link]) -> Result<(), HostsError> {
+    let links: Vec<String> = links.iter().map(|link| address_pair(network, *link)).collect();
     let elements = match &*links.join(", ") {
         "" => String::new(),
         links => format!("elements = {{ {links} }}"),
@@ -83,37 +85,46 @@ pub(super) async fn set_up(network: Network, links: &[Link]) -> Result<(), Hosts
          }}
         "
     );
-    nft(network, table).await
+    run_nft_script(network, table).await
 }
 
 /// Adds `links` to the set that counts delivered packets.
-pub(super) async fn add(network: Network, links: &[Link]) -> Result<(), HostsError> {
-    let links: Vec<String> = links.iter().map(|link| pair(network, *link)).collect();
-    nft(network, format!("add element bridge rashomon links {{ {} }}\n", links.join(", "))).await
+pub(super) async fn count_links(network: Network, links: &[Link]) -> Result<(), HostsError> {
+    let links: Vec<String> = links.iter().map(|link| address_pair(network, *link)).collect();
+    run_nft_script(
+        network,
+        format!("add element bridge rashomon links {{ {} }}\n", links.join(", ")),
+    )
+    .await
 }
 
 /// Drops all packets on `links`.
-pub(super) async fn cut(
+pub(super) async fn cut_links(
     network: Network,
     links: impl Iterator<Item = Link>,
 ) -> Result<(), HostsError> {
-    let elements: Vec<String> = links.map(|link| pair(network, link)).collect();
+    let elements: Vec<String> = links.map(|link| address_pair(network, link)).collect();
     if elements.is_empty() {
         return Ok(());
     }
-    nft(network, format!("add element bridge rashomon cut {{ {} }}\n", elements.join(", "))).await
+    run_nft_script(
+        network,
+        format!("add element bridge rashomon cut {{ {} }}\n", elements.join(", ")),
+    )
+    .await
 }
 
 /// Makes links drop `share` of their packets. `links` pairs each link with its current loss rate,
 /// if any.
-pub(super) async fn lose(
+pub(super) async fn set_packet_loss(
     network: Network,
     links: impl Iterator<Item = (Link, Option<Percent>)>,
     share: Percent,
 ) -> Result<(), HostsError> {
     // Cap the loss rate at 100%.
-    let element =
-        |link, share: Percent| format!("{} . 0-{}", pair(network, link), share.get().min(100) - 1);
+    let element = |link, share: Percent| {
+        format!("{} . 0-{}", address_pair(network, link), share.get().min(100) - 1)
+    };
     let mut changes = String::new();
     for (link, before) in links {
         if before == Some(share) {
@@ -126,7 +137,7 @@ pub(super) async fn lose(
         let now = element(link, share);
         changes += &format!("add element bridge rashomon lossy {{ {now} }}\n");
     }
-    nft(network, changes).await
+    run_nft_script(network, changes).await
 }
 
 /// Drops all packets of `connections`, in both directions.
@@ -143,27 +154,29 @@ pub(super) async fn drop_connections(
     };
     let elements: Vec<String> = connections.iter().map(both).collect();
     let elements = elements.join(", ");
-    nft(network, format!("add element bridge rashomon stranded {{ {elements} }}\n")).await
+    run_nft_script(network, format!("add element bridge rashomon stranded {{ {elements} }}\n"))
+        .await
 }
 
 /// Stops dropping packets on all links.
-pub(super) async fn clear(network: Network) -> Result<(), HostsError> {
-    let flush = |set: Set| format!("flush set bridge rashomon {}\n", set.name());
-    nft(network, Set::FAULTS.map(flush).concat()).await
+pub(super) async fn clear_drop_rules(network: Network) -> Result<(), HostsError> {
+    let flush = |set: NftSet| format!("flush set bridge rashomon {}\n", set.name());
+    run_nft_script(network, NftSet::FAULTS.map(flush).concat()).await
 }
 
-/// Reads the counters of all elements, by set and link.
-pub(super) async fn read(
+/// Reads the packet and byte counters of every link in every nftables set.
+pub(super) async fn read_counters(
     network: Network,
-) -> Result<BTreeMap<(Set, Link), PacketCounts>, HostsError> {
+) -> Result<BTreeMap<(NftSet, Link), PacketCounts>, HostsError> {
     let arguments = ["-j", "list", "table", "bridge", "rashomon"];
-    let listed = ToolCommand::within(&network.switch(), NFT, arguments)?.wait().await?;
+    let listed =
+        ToolCommand::in_namespace(&network.switch_namespace(), NFT, arguments)?.run_async().await?;
     let parse_error =
         |error: serde_json::Error| HostsError::failed("nft -j list", error.to_string());
     let listed: Value = serde_json::from_str(&listed).map_err(parse_error)?;
     let mut totals = BTreeMap::new();
     for set in listed["nftables"].as_array().into_iter().flatten().map(|item| &item["set"]) {
-        let Some(which) = Set::ALL.into_iter().find(|known| set["name"] == known.name()) else {
+        let Some(which) = NftSet::ALL.into_iter().find(|known| set["name"] == known.name()) else {
             continue;
         };
         for element in set["elem"].as_array().into_iter().flatten().map(|item| &item["elem"]) {
@@ -181,21 +194,22 @@ pub(super) async fn read(
 /// are skipped.
 fn parse_element(network: Network, element: &Value) -> Option<(Link, PacketCounts)> {
     let parts = element["val"]["concat"].as_array()?;
-    let mut ends = parts.iter().filter_map(|part| network.node(part.as_str()?.parse().ok()?));
+    let mut ends =
+        parts.iter().filter_map(|part| network.node_with_address(part.as_str()?.parse().ok()?));
     let counter = &element["counter"];
     let counts =
         PacketCounts { packets: counter["packets"].as_u64()?, bytes: counter["bytes"].as_u64()? };
     Some(((ends.next()?, ends.next()?), counts))
 }
 
-fn pair(network: Network, (from, to): Link) -> String {
+fn address_pair(network: Network, (from, to): Link) -> String {
     format!("{} . {}", network.address(from), network.address(to))
 }
 
-async fn nft(network: Network, script: String) -> Result<(), HostsError> {
-    ToolCommand::within(&network.switch(), NFT, ["-f", "-"])?
+async fn run_nft_script(network: Network, script: String) -> Result<(), HostsError> {
+    ToolCommand::in_namespace(&network.switch_namespace(), NFT, ["-f", "-"])?
         .with_input(script)
-        .wait()
+        .run_async()
         .await
         .map(drop)
 }

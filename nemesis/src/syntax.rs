@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::duration::{FORMS, parse_duration, unit_nanoseconds};
+use crate::duration::{DURATION_SYNTAX_HINT, parse_duration, unit_nanoseconds};
 use crate::node_fault::Percent;
 
 /// An error from parsing a schedule, fault, node set or list of fault kinds.
@@ -44,8 +44,8 @@ fn line_prefix(line: Option<usize>) -> String {
     line.map_or(String::new(), |line| format!("line {line}: "))
 }
 
-/// Returns "did you mean …?" if there is a close match, followed by the first word of the list of
-/// valid names.
+/// Returns the text that precedes "names are …" in an error: "did you mean X? Valid" if there is a
+/// close match, otherwise "valid".
 fn suggestion(nearest: Option<&str>) -> String {
     nearest.map_or("valid".into(), |nearest| format!("did you mean {nearest}? Valid"))
 }
@@ -59,7 +59,7 @@ fn join_names(names: &[&str]) -> String {
 }
 
 /// Returns the name most similar to `word`, if it is similar enough.
-fn nearest(word: &str, names: &[&'static str]) -> Option<&'static str> {
+fn most_similar_name(word: &str, names: &[&'static str]) -> Option<&'static str> {
     /// Jaro-Winkler threshold that accepts one or two wrong letters and rejects unrelated words.
     const MIN_SIMILARITY: f64 = 0.8;
     let similarity = |name: &&str| strsim::jaro_winkler(word, name);
@@ -80,7 +80,7 @@ const PUNCTUATION: [&str; 4] = ["->", "|", ",", ";"];
 
 /// Splits `text` into words, punctuation and newlines. A double-quoted string is one token. Outside
 /// quotes, `#` starts a comment that runs to the end of the line.
-fn tokens(text: &str) -> Vec<Token<'_>> {
+fn tokenize(text: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
     let mut end = (1, 1);
     for (index, line) in text.lines().enumerate() {
@@ -138,17 +138,17 @@ pub(crate) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     pub(crate) fn new(text: &'a str) -> Self {
-        Cursor { tokens: tokens(text), next: 0 }
+        Cursor { tokens: tokenize(text), next: 0 }
     }
 
-    fn token(&self) -> Token<'a> {
+    fn next_token(&self) -> Token<'a> {
         // The last token is the end of the text, and the position never moves past it.
         self.tokens[self.next.min(self.tokens.len() - 1)]
     }
 
     /// Returns the next token without consuming it, or an empty string at the end of the text.
     pub(crate) fn peek(&self) -> &'a str {
-        self.token().text
+        self.next_token().text
     }
 
     /// Returns the token that is `distance` tokens after the next; empty beyond the end of the
@@ -163,7 +163,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Moves past the next token if it is `text`. Returns whether it was.
-    pub(crate) fn take(&mut self, text: &str) -> bool {
+    pub(crate) fn consume_if(&mut self, text: &str) -> bool {
         let found = self.peek() == text;
         if found {
             self.advance();
@@ -173,7 +173,7 @@ impl<'a> Cursor<'a> {
 
     /// Parses the next token with `read` and consumes it. `expected` describes valid input for the
     /// error.
-    pub(crate) fn word<T>(
+    pub(crate) fn parse_token<T>(
         &mut self,
         expected: &str,
         read: impl FnOnce(&str) -> Option<T>,
@@ -184,52 +184,61 @@ impl<'a> Cursor<'a> {
     }
 
     /// Parses an unsigned integer.
-    pub(crate) fn number<T: std::str::FromStr>(&mut self, expected: &str) -> Result<T, ParseError> {
+    pub(crate) fn parse_number<T: std::str::FromStr>(
+        &mut self,
+        expected: &str,
+    ) -> Result<T, ParseError> {
         let digits_only = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        self.word(expected, |text| digits_only(text).then(|| text.parse().ok()).flatten())
+        self.parse_token(expected, |text| digits_only(text).then(|| text.parse().ok()).flatten())
     }
 
     /// Parses a duration with [`parse_duration`]. The unit may be a separate token.
-    pub(crate) fn time(&mut self) -> Result<Duration, ParseError> {
+    pub(crate) fn parse_time(&mut self) -> Result<Duration, ParseError> {
         let tokens = if unit_nanoseconds(self.peek_at(1)).is_some() { 2 } else { 1 };
         let text = Vec::from_iter((0..tokens).map(|distance| self.peek_at(distance))).join(" ");
-        let time =
-            parse_duration(&text).map_err(|_| self.error(&format!("a duration ({FORMS})")))?;
+        let time = parse_duration(&text)
+            .map_err(|_| self.error(&format!("a duration ({DURATION_SYNTAX_HINT})")))?;
         (0..tokens).for_each(|_| self.advance());
         Ok(time)
     }
 
-    /// Parses `by` and a duration.
-    pub(crate) fn by(&mut self) -> Result<Duration, ParseError> {
-        self.word("`by` and a time, as in `by 3s`", |word| (word == "by").then_some(()))?;
-        self.time()
+    /// Parses the keyword `by` followed by a duration, as in `by 3s`.
+    pub(crate) fn parse_by_duration(&mut self) -> Result<Duration, ParseError> {
+        self.parse_token("`by` and a time, as in `by 3s`", |word| (word == "by").then_some(()))?;
+        self.parse_time()
     }
 
     /// Parses `every` and a duration of at least one millisecond.
-    pub(crate) fn period(&mut self) -> Result<Duration, ParseError> {
-        self.word("`every` and a time, as in `every 200ms`", |word| {
+    pub(crate) fn parse_period(&mut self) -> Result<Duration, ParseError> {
+        self.parse_token("`every` and a time, as in `every 200ms`", |word| {
             (word == "every").then_some(())
         })?;
         let error = self.error("a time of at least `1ms`");
-        self.time().and_then(|time| if time.as_millis() > 0 { Ok(time) } else { Err(error) })
+        self.parse_time().and_then(|time| if time.as_millis() > 0 { Ok(time) } else { Err(error) })
     }
 
     /// Parses `at` and a percentage up to `max`.
-    pub(crate) fn at_percent(&mut self, max: u16) -> Result<Percent, ParseError> {
-        self.word("`at` and a percentage, as in `at 50%`", |word| (word == "at").then_some(()))?;
-        self.word(&format!("a percentage from `1%` to `{max}%`"), |word| {
+    pub(crate) fn parse_at_percent(&mut self, max: u16) -> Result<Percent, ParseError> {
+        self.parse_token("`at` and a percentage, as in `at 50%`", |word| {
+            (word == "at").then_some(())
+        })?;
+        self.parse_token(&format!("a percentage from `1%` to `{max}%`"), |word| {
             Percent::from_word(word).filter(|percent| percent.get() <= max)
         })
     }
 
     /// Checks that the text ends here.
-    pub(crate) fn end(&mut self, expected: &str) -> Result<(), ParseError> {
+    pub(crate) fn expect_end(&mut self, expected: &str) -> Result<(), ParseError> {
         if self.peek().is_empty() { Ok(()) } else { Err(self.error(expected)) }
     }
 
     /// Returns an error stating that the next token is not one of `names`.
-    pub(crate) fn unknown(&self, what: &'static str, names: &[&'static str]) -> ParseError {
-        let token = self.token();
+    pub(crate) fn unknown_name_error(
+        &self,
+        what: &'static str,
+        names: &[&'static str],
+    ) -> ParseError {
+        let token = self.next_token();
         if !token.text.starts_with(char::is_alphanumeric) {
             return self.error(&format!("a {what}: {}", join_names(names)));
         }
@@ -238,14 +247,14 @@ impl<'a> Cursor<'a> {
             line: has_lines.then_some(token.line),
             what,
             name: escape_and_truncate(token.text),
-            nearest: nearest(token.text, names),
+            nearest: most_similar_name(token.text, names),
             names: names.to_vec(),
         }
     }
 
     /// Returns an error stating that `expected` was expected in place of the next token.
     pub(crate) fn error(&self, expected: &str) -> ParseError {
-        let token = self.token();
+        let token = self.next_token();
         ParseError::Unexpected {
             line: token.line,
             column: token.column,
@@ -273,12 +282,12 @@ fn escape_and_truncate(text: &str) -> String {
 }
 
 /// Formats a count with a singular or plural noun: `1 file`, `2 files`.
-pub(crate) fn counted(number: u64, noun: &str) -> String {
+pub(crate) fn count_with_noun(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{number} {noun}{plural}")
 }
 
-/// Formats a duration in seconds at full precision, in a form that [`Cursor::time`] parses.
+/// Formats a duration in seconds at full precision, in a form that [`Cursor::parse_time`] parses.
 pub(crate) fn display_time(time: Duration) -> String {
     let text = format!("{}.{:09}", time.as_secs(), time.subsec_nanos());
     format!("{}s", text.trim_end_matches('0').trim_end_matches('.'))
@@ -297,7 +306,7 @@ const ESCAPES: [(char, char); 5] =
     [('"', '"'), ('\\', '\\'), ('n', '\n'), ('r', '\r'), ('t', '\t')];
 
 /// Quotes and escapes `text` as a single token.
-pub(crate) fn in_quotes(text: &str) -> String {
+pub(crate) fn quote_token(text: &str) -> String {
     let mut token = String::from('"');
     for c in text.chars() {
         match ESCAPES.iter().find(|(_, meant)| *meant == c) {
@@ -308,8 +317,9 @@ pub(crate) fn in_quotes(text: &str) -> String {
     token + "\""
 }
 
-/// The inverse of [`in_quotes`].
-pub(crate) fn from_quotes(token: &str) -> Option<String> {
+/// Removes the quotes and escapes that [`quote_token`] adds. Returns `None` if `token` is not
+/// validly quoted.
+pub(crate) fn unquote_token(token: &str) -> Option<String> {
     let mut chars = token.strip_prefix('"')?.strip_suffix('"')?.chars();
     let mut text = String::new();
     while let Some(mut c) = chars.next() {
@@ -328,7 +338,7 @@ pub struct TextDuration(pub Duration);
 
 impl TextDuration {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        cursor.time().map(TextDuration)
+        cursor.parse_time().map(TextDuration)
     }
 }
 
@@ -338,19 +348,19 @@ impl fmt::Display for TextDuration {
     }
 }
 
-text_form!(TextDuration);
+impl_from_str_and_serde!(TextDuration);
 
 /// Implements `FromStr` using the type's `parse(&mut Cursor)` function, and serde using the same
 /// text form.
-macro_rules! text_form {
+macro_rules! impl_from_str_and_serde {
     ($type:ty) => {
         impl std::str::FromStr for $type {
-            type Err = $crate::text::ParseError;
+            type Err = $crate::syntax::ParseError;
 
             fn from_str(text: &str) -> Result<Self, Self::Err> {
-                let mut cursor = $crate::text::Cursor::new(text);
+                let mut cursor = $crate::syntax::Cursor::new(text);
                 let value = Self::parse(&mut cursor)?;
-                cursor.end("end of input")?;
+                cursor.expect_end("end of input")?;
                 Ok(value)
             }
         }
@@ -369,7 +379,7 @@ macro_rules! text_form {
         }
     };
 }
-pub(crate) use text_form;
+pub(crate) use impl_from_str_and_serde;
 
 #[cfg(test)]
 mod tests {
@@ -392,7 +402,7 @@ mod tests {
         fn any_duration_round_trips(seconds: u64, nanoseconds in 0u32..1_000_000_000) {
             let time = Duration::new(seconds, nanoseconds);
             let text = display_time(time);
-            prop_assert_eq!(Cursor::new(&text).time(), Ok(time));
+            prop_assert_eq!(Cursor::new(&text).parse_time(), Ok(time));
         }
 
         #[test]

@@ -1,4 +1,5 @@
-//! The crash points that a node has reached.
+//! Records the crash points (disk calls, function entries and log lines) that a traced node has
+//! reached.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
@@ -6,65 +7,66 @@ use std::ops::RangeInclusive;
 use super::symbols::Function;
 use crate::crash_point::{CrashPoint, SeenPoint};
 
-/// Maximum number of crash points recorded, in case file names are random.
-const POINTS_MAX: usize = 20_000;
+/// Maximum number of crash points recorded. Random file names could otherwise make the list grow
+/// without bound.
+const MAX_CRASH_POINTS: usize = 20_000;
 
-/// Allowed length in bytes of the text of a log crash point.
-const PHRASE_LENGTH: RangeInclusive<usize> = 12..=60;
+/// Allowed length in bytes of the log text that identifies a crash point.
+const LOG_TEXT_LENGTH: RangeInclusive<usize> = 12..=60;
 
-/// The phases that [`SeenPoint`] counts.
+/// The phase of a run in which a crash point is reached. [`SeenPoint`] has a counter for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum RunPhase {
     FirstStart,
     Recovery,
     Work,
 }
 
-/// Maps each stack, given as function addresses, to the function that identifies it in a crash
-/// point.
-type Stacks = HashMap<Vec<u64>, Option<String>>;
+/// Maps each call stack, given as function addresses, to the name of the function that
+/// distinguishes it from the other stacks of the same disk call.
+type StackNames = HashMap<Vec<u64>, Option<String>>;
 
 #[derive(Debug, Default)]
-pub(super) struct Catalogue {
+pub(super) struct SeenCrashPoints {
     pub(super) points: BTreeMap<CrashPoint, SeenPoint>,
-    /// The stacks seen for each call and file pattern.
-    stacks: HashMap<(&'static str, String), Stacks>,
+    /// The call stacks seen for each pair of system call name and file pattern.
+    stacks: HashMap<(&'static str, String), StackNames>,
 }
 
-impl Catalogue {
-    pub(super) fn count(&mut self, point: CrashPoint, phase: Phase) {
-        if self.points.len() >= POINTS_MAX && !self.points.contains_key(&point) {
+impl SeenCrashPoints {
+    pub(super) fn record_point(&mut self, point: CrashPoint, phase: RunPhase) {
+        if self.points.len() >= MAX_CRASH_POINTS && !self.points.contains_key(&point) {
             return;
         }
         let seen = self.points.entry(point).or_insert_with_key(|it| SeenPoint::new(it.clone()));
         *match phase {
-            Phase::FirstStart => &mut seen.first_start,
-            Phase::Recovery => &mut seen.recovery,
-            Phase::Work => &mut seen.work,
+            RunPhase::FirstStart => &mut seen.first_start,
+            RunPhase::Recovery => &mut seen.recovery,
+            RunPhase::Work => &mut seen.work,
         } += 1;
     }
 
-    /// Counts a crash point for each line of `text` that has a fixed message.
-    pub(super) fn count_log(&mut self, text: &str, phase: Phase) {
-        for phrase in text.lines().filter_map(phrase) {
-            self.count(CrashPoint::Log(phrase.to_owned()), phase);
+    /// Records a log crash point for each line of `text` that contains a constant message.
+    pub(super) fn record_log_lines(&mut self, text: &str, phase: RunPhase) {
+        for phrase in text.lines().filter_map(constant_message) {
+            self.record_point(CrashPoint::Log(phrase.to_owned()), phase);
         }
     }
 
-    /// Counts a disk call. The first stack seen for a call and pattern is recorded without a
-    /// function. Each further stack is identified by its innermost function that no earlier stack
-    /// contains.
-    pub(super) fn count_call(
+    /// Records a disk call as a crash point. The same call on the same file pattern may be made
+    /// from several call stacks. The first stack needs no function name. Each further stack is
+    /// named by its innermost function that no earlier stack contains.
+    pub(super) fn record_disk_call(
         &mut self,
         call: &'static str,
         path: &str,
         stack: &[&Function],
-        phase: Phase,
+        phase: RunPhase,
     ) {
-        let files = pattern(path);
-        let own = || stack.iter().filter(|function| function.is_own);
+        let files = path_pattern(path);
+        let own = || stack.iter().filter(|function| function.is_application_code);
         let mut within = None;
-        if self.points.len() < POINTS_MAX {
+        if self.points.len() < MAX_CRASH_POINTS {
             let known = self.stacks.entry((call, files.clone())).or_default();
             let key: Vec<u64> = own().map(|function| function.start).collect();
             within = known.get(&key).cloned().unwrap_or_else(|| {
@@ -75,19 +77,19 @@ impl Catalogue {
                 name
             });
         }
-        self.count(CrashPoint::Call { call: call.to_owned(), files, within }, phase);
+        self.record_point(CrashPoint::Call { call: call.to_owned(), files, within }, phase);
     }
 }
 
-/// Returns the part of a log line that is probably its fixed message: the longest run of plain
-/// words.
-fn phrase(line: &str) -> Option<&str> {
+/// Returns the part of a log line that is probably its constant message: the longest sequence of
+/// plain words.
+fn constant_message(line: &str) -> Option<&str> {
     let (mut start, mut end, mut longest) = (0, 0, "");
     for piece in line.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
-        // Short words such as `a` and `add` only look hexadecimal.
+        // Short words such as `a` and `add` consist of hexadecimal digits, but are not numbers.
         let is_fixed =
-            !is_variable(word) || word.len() < 6 && word.chars().all(char::is_alphabetic);
+            !is_number_or_random(word) || word.len() < 6 && word.chars().all(char::is_alphabetic);
         let run = line[start..end + word.len()].trim();
         if is_fixed && run.contains(' ') && run.len() > longest.len() {
             longest = run;
@@ -97,32 +99,33 @@ fn phrase(line: &str) -> Option<&str> {
             start = end;
         }
     }
-    let phrase = longest[..longest.len().min(*PHRASE_LENGTH.end())].trim_end();
-    PHRASE_LENGTH.contains(&phrase.len()).then_some(phrase)
+    let phrase = longest[..longest.len().min(*LOG_TEXT_LENGTH.end())].trim_end();
+    LOG_TEXT_LENGTH.contains(&phrase.len()).then_some(phrase)
 }
 
 /// Returns `true` if `word` is probably a number or a random name.
-fn is_variable(word: &str) -> bool {
+fn is_number_or_random(word: &str) -> bool {
     // ZooKeeper numbers its logs `log.a`, `log.1f` and so on.
     let is_hexadecimal = !word.is_empty() && word.chars().all(|it| it.is_ascii_hexdigit());
     let capitals = word.chars().skip(1).filter(char::is_ascii_uppercase).count();
-    // `mkstemp` adds six characters.
+    // In a six-character word, one inner capital is enough, because `mkstemp` generates names of
+    // that length.
     let min_capitals = if word.len() == 6 { 1 } else { 2 };
     let is_random = capitals >= min_capitals && word.contains(|it: char| it.is_ascii_lowercase());
     word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db" || is_random
 }
 
 /// Replaces the variable parts of a path with `*`: numbers, random names and unusual characters.
-fn pattern(path: &str) -> String {
+fn path_pattern(path: &str) -> String {
     let mut pattern = String::new();
-    let mut push = |text: &str, is_variable: bool| match is_variable {
+    let mut push = |text: &str, is_number_or_random: bool| match is_number_or_random {
         true if pattern.ends_with('*') => {}
         true => pattern.push('*'),
         false => pattern.push_str(text),
     };
     for piece in path.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
-        push(word, is_variable(word));
+        push(word, is_number_or_random(word));
         let separator = &piece[word.len()..];
         push(separator, !separator.chars().all(|it| "_./$@:+-".contains(it)));
     }
@@ -130,7 +133,7 @@ fn pattern(path: &str) -> String {
 }
 
 /// Returns `true` if `path` matches `pattern`, in which `*` matches any text.
-pub(super) fn matches(pattern: &str, path: &str) -> bool {
+pub(super) fn matches_pattern(pattern: &str, path: &str) -> bool {
     let Some((prefix, rest)) = pattern.split_once('*') else { return pattern == path };
     let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
     let between = path.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
@@ -143,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_line_is_named_by_its_fixed_words() {
+    fn constant_message_is_extracted_from_a_log_line() {
         for (line, expected) in [
             (
                 r#"{"level":"info","ts":"12:00","msg":"saved a snapshot","index":7}"#,
@@ -157,7 +160,7 @@ mod tests {
             ("12:00 ok then", None),
             ("", None),
         ] {
-            assert_eq!(phrase(line), expected);
+            assert_eq!(constant_message(line), expected);
         }
     }
 
@@ -173,10 +176,18 @@ mod tests {
             ("sentinel.conf.abcxYz", "sentinel.conf.*"),
             (".", "."),
         ] {
-            assert_eq!(pattern(path), expected);
-            assert!(matches(expected, path), "{path}");
+            assert_eq!(path_pattern(path), expected);
+            assert!(matches_pattern(expected, path), "{path}");
         }
-        assert!(matches("*", "a/b") && matches("wal/*", "wal/1") && matches("a*b*c", "abc"));
-        assert!(!matches("wal/*", "snap/1") && !matches("log", "log.1") && !matches("a*a", "a"));
+        assert!(
+            matches_pattern("*", "a/b")
+                && matches_pattern("wal/*", "wal/1")
+                && matches_pattern("a*b*c", "abc")
+        );
+        assert!(
+            !matches_pattern("wal/*", "snap/1")
+                && !matches_pattern("log", "log.1")
+                && !matches_pattern("a*a", "a")
+        );
     }
 }

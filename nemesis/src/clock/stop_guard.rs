@@ -13,7 +13,7 @@ use super::{ClockError, io_error, proc_error};
 
 /// Timeout for all threads to stop, which can be slow on a busy machine.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// Keeps a process stopped. Dropping the guard resumes the process, unless it was already stopped.
 #[derive(Debug)]
@@ -22,13 +22,13 @@ pub(super) struct StopGuard {
 }
 
 impl StopGuard {
-    /// Stops a process with no thread inside the `sensitive` address ranges. If `is_paused`, the
-    /// process is never resumed.
+    /// Stops a process at a moment when none of its threads is executing in the `patched_ranges` of
+    /// addresses. If `is_paused`, the process is never resumed.
     pub(super) fn new(
         pid: u32,
         process: &Process,
         is_paused: bool,
-        sensitive: &[Range<u64>],
+        patched_ranges: &[Range<u64>],
     ) -> Result<Self, ClockError> {
         let began = Instant::now();
         loop {
@@ -37,20 +37,21 @@ impl StopGuard {
                 if began.elapsed() > STOP_TIMEOUT {
                     return Err(ClockError::Restless { pid, limit: STOP_TIMEOUT });
                 }
-                thread::sleep(POLL);
+                thread::sleep(POLL_INTERVAL);
             }
-            let is_sensitive =
-                |counter: &u64| sensitive.iter().any(|range| range.contains(counter));
-            if !program_counters(pid, process)?.iter().any(is_sensitive) {
+            let is_in_patch =
+                |counter: &u64| patched_ranges.iter().any(|range| range.contains(counter));
+            if !program_counters(pid, process)?.iter().any(is_in_patch) {
                 return Ok(guard);
             }
-            // Resume the process so that the thread moves on, then retry. That is impossible if the
-            // process was already stopped.
+            // A thread stopped inside the code to be patched. Resume the process so that the thread
+            // moves on, then retry. A process that was already paused must not be resumed, so that
+            // case fails.
             if guard.handle.is_none() || began.elapsed() > STOP_TIMEOUT {
                 return Err(ClockError::Restless { pid, limit: STOP_TIMEOUT });
             }
             drop(guard);
-            thread::sleep(POLL);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -59,7 +60,8 @@ impl StopGuard {
         let number = Pid::from_raw(process.pid()).ok_or(ClockError::Gone { pid })?;
         let handle = pidfd_open(number, PidfdFlags::empty());
         let handle = handle.map_err(|error| io_error(pid, error.into()))?;
-        // If this succeeds, the id was not reused, so the pidfd refers to the right process.
+        // If reading the state succeeds, the process id was not reused, so the pidfd refers to the
+        // right process.
         let state = process.stat().map_err(|error| proc_error(pid, error))?.state;
         match state {
             'Z' | 'X' => return Err(ClockError::Gone { pid }),

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use super::DiskError;
 
 /// Returns the Debian package that provides `program`.
-pub(super) fn package(program: &str) -> &'static str {
+pub(super) fn debian_package(program: &str) -> &'static str {
     match program {
         "mkfs.ext4" => "e2fsprogs",
         "strace" => "strace",
@@ -18,7 +18,7 @@ pub(super) fn package(program: &str) -> &'static str {
 
 /// Runs `command` and returns its standard output. The command gets its own process group, so that
 /// Ctrl-C in the terminal cannot interrupt it while it heals a fault.
-pub(super) fn run(command: &mut Command) -> Result<String, DiskError> {
+pub(super) fn run_tool(command: &mut Command) -> Result<String, DiskError> {
     let output = command.process_group(0).stdin(Stdio::null()).output();
     let output = output.map_err(|error| spawn_error(command, &error))?;
     if output.status.success() {
@@ -33,7 +33,9 @@ pub(super) fn run(command: &mut Command) -> Result<String, DiskError> {
 pub(super) fn spawn_error(command: &Command, error: &io::Error) -> DiskError {
     let program = command.get_program().to_string_lossy().into_owned();
     match error.kind() {
-        io::ErrorKind::NotFound => DiskError::Missing { package: package(&program), program },
+        io::ErrorKind::NotFound => {
+            DiskError::Missing { package: debian_package(&program), program }
+        }
         _ => DiskError::Tool { command: command_line(command), said: error.to_string() },
     }
 }

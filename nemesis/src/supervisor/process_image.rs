@@ -5,31 +5,32 @@ use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::symbols::{Function, Symbols};
-use super::sys::{Registers, Tid};
+use super::ptrace::{Registers, Tid};
+use super::symbols::{Function, SymbolTable};
 
 /// The instruction `int3`.
 const BREAKPOINT: u8 = 0xcc;
-const FRAMES_MAX: usize = 48;
+const MAX_STACK_FRAMES: usize = 48;
 
 /// Interpreters, whose native functions reveal nothing about the program that they run.
 const INTERPRETERS: [&str; 9] =
     ["bash", "beam.smp", "dash", "java", "node", "perl", "python", "ruby", "sh"];
 
 /// Symbol tables by device, inode and ctime of the executable, shared by all nodes and runs.
-type Cache = BTreeMap<(u64, u64, i64), Arc<Symbols>>;
-static CACHE: Mutex<Cache> = Mutex::new(BTreeMap::new());
+type SymbolCache = BTreeMap<(u64, u64, i64), Arc<SymbolTable>>;
+static SYMBOL_CACHE: Mutex<SymbolCache> = Mutex::new(BTreeMap::new());
 
 #[derive(Debug)]
-pub(super) struct Image {
+pub(super) struct ProcessImage {
     memory: File,
-    pub(super) symbols: Arc<Symbols>,
+    pub(super) symbols: Arc<SymbolTable>,
     /// The load bias: the offset from addresses in the file to addresses in memory.
     bias: u64,
 }
 
-impl Image {
-    /// Returns `None` if the process is gone, is an interpreter, or has no known functions.
+impl ProcessImage {
+    /// Opens the memory and symbols of `process`. Returns `None` if the process is gone, is an
+    /// interpreter, or has no known functions.
     pub(super) fn open(process: Tid) -> Option<Self> {
         let executable = format!("/proc/{process}/exe");
         let path = fs::read_link(&executable).ok()?;
@@ -40,8 +41,8 @@ impl Image {
             return None;
         }
         let status = fs::metadata(&executable).ok()?;
-        let load = || fs::read(&executable).ok().and_then(|bytes| Symbols::parse(&bytes));
-        let symbols = (CACHE.lock().unwrap_or_else(PoisonError::into_inner))
+        let load = || fs::read(&executable).ok().and_then(|bytes| SymbolTable::parse(&bytes));
+        let symbols = (SYMBOL_CACHE.lock().unwrap_or_else(PoisonError::into_inner))
             .entry((status.dev(), status.ino(), status.ctime()))
             .or_insert_with(|| load().unwrap_or_default().into())
             .clone();
@@ -53,7 +54,11 @@ impl Image {
             vector.as_chunks().0.iter().map(|it| u64::from_le_bytes(*it)).collect();
         let entry = words.chunks_exact(2).find(|pair| pair[0] == libc::AT_ENTRY)?[1];
         let memory = File::options().read(true).write(true).open(format!("/proc/{process}/mem"));
-        Some(Image { memory: memory.ok()?, bias: entry.wrapping_sub(symbols.entry), symbols })
+        Some(ProcessImage {
+            memory: memory.ok()?,
+            bias: entry.wrapping_sub(symbols.entry),
+            symbols,
+        })
     }
 
     /// Sets a breakpoint at the start of each of `functions`.
@@ -64,25 +69,25 @@ impl Image {
         }
     }
 
-    /// Removes the breakpoint of a function of the image, if it has one.
-    pub(super) fn remove(&self, function: &Function) {
+    /// Removes the breakpoint at the start of `function`, if there is one.
+    pub(super) fn remove_breakpoint(&self, function: &Function) {
         let _ =
             self.memory.write_at(&[function.first_byte], function.start.wrapping_add(self.bias));
     }
 
-    /// If `thread` has stopped at a breakpoint, removes it, steps the thread back and returns the
-    /// function.
+    /// If `thread` has stopped at a breakpoint, removes the breakpoint, rewinds the instruction
+    /// pointer to it, and returns the function that was entered.
     pub(super) fn take_breakpoint(
         &self,
         thread: Tid,
         registers: &mut Registers,
     ) -> Option<&Function> {
-        let address = registers.instruction().wrapping_sub(1);
+        let address = registers.instruction_pointer().wrapping_sub(1);
         let start = address.wrapping_sub(self.bias);
         let function = self.symbols.containing(start)?;
         (function.start == start && function.first_byte != BREAKPOINT).then_some(())?;
-        self.remove(function);
-        registers.jump(thread, address);
+        self.remove_breakpoint(function);
+        registers.set_instruction_pointer(thread, address);
         Some(function)
     }
 
@@ -96,10 +101,11 @@ impl Image {
             Some((words as u64, (words >> 64) as u64))
         };
         // A function without a frame has its return address on top of the stack.
-        let caller = read(registers.stack()).map(|(address, _)| address.wrapping_sub(1));
-        let mut addresses: Vec<u64> = [registers.instruction()].into_iter().chain(caller).collect();
-        let (mut frame, mut floor) = (registers.frame(), registers.stack());
-        while addresses.len() < FRAMES_MAX
+        let caller = read(registers.stack_pointer()).map(|(address, _)| address.wrapping_sub(1));
+        let mut addresses: Vec<u64> =
+            [registers.instruction_pointer()].into_iter().chain(caller).collect();
+        let (mut frame, mut floor) = (registers.frame_pointer(), registers.stack_pointer());
+        while addresses.len() < MAX_STACK_FRAMES
             && frame >= floor
             && let Some((next, address)) = read(frame)
         {

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{DiskError, tool};
+use super::{DiskError, external_tool};
 use crate::journal::{CleanupJournal, Identity, JournalEntry, Resource};
 
 /// Timeout for attaching to or detaching from a process.
-const TIMEOUT: Duration = Duration::from_secs(20);
-const POLL: Duration = Duration::from_millis(10);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A fault of `fsync` and `fdatasync`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,8 @@ impl FsyncFault {
 pub struct FsyncInjector {
     pid: u32,
     tracer: Child,
-    /// Journal entry of the tracer, dropped after the tracer has exited.
+    /// Clean-up journal entry for the `strace` process. It is dropped after that process has
+    /// exited.
     entry: Option<JournalEntry>,
 }
 
@@ -65,7 +66,8 @@ impl FsyncInjector {
         // Ctrl-C in the terminal must reach only the harness, which then heals the fault.
         command.process_group(0);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let tracer = command.spawn().map_err(|error| tool::spawn_error(&command, &error))?;
+        let tracer =
+            command.spawn().map_err(|error| external_tool::spawn_error(&command, &error))?;
         let identity = Identity::of(tracer.id());
         let mut fsyncs = FsyncInjector { pid, tracer, entry: None };
         let of = format!("strace of process {pid}");
@@ -91,15 +93,15 @@ impl FsyncInjector {
                 let stderr = stderr.and_then(Result::ok).unwrap_or_default();
                 return untraced(format!("strace exited with {status}: {}", stderr.trim()));
             }
-            match tracers(self.pid) {
+            match tracer_pids(self.pid) {
                 Some(tracers) if tracers.iter().all(|tracer| *tracer == self.tracer.id()) => {
                     return Ok(());
                 }
-                None => return untraced("it has exited".into()),
-                Some(_) if began.elapsed() > TIMEOUT => {
+                None => return untraced("the process has exited".into()),
+                Some(_) if began.elapsed() > ATTACH_TIMEOUT => {
                     return untraced("strace did not attach in time".into());
                 }
-                Some(_) => thread::sleep(POLL),
+                Some(_) => thread::sleep(POLL_INTERVAL),
             }
         }
     }
@@ -111,13 +113,13 @@ impl FsyncInjector {
         let pid = i32::try_from(self.tracer.id()).ok().and_then(Pid::from_raw);
         while self.tracer.try_wait().map_err(failed)?.is_none() {
             match pid {
-                Some(pid) if began.elapsed() < TIMEOUT => {
+                Some(pid) if began.elapsed() < ATTACH_TIMEOUT => {
                     // The tracer has not been reaped, so its id cannot have been reused.
                     let _ = kill_process(pid, Signal::TERM);
                 }
                 _ => self.tracer.kill().map_err(failed)?,
             }
-            thread::sleep(POLL);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -133,7 +135,7 @@ impl Drop for FsyncInjector {
 }
 
 /// Returns the id of each thread's tracer (0 if untraced), or `None` if the process has exited.
-fn tracers(pid: u32) -> Option<Vec<u32>> {
+fn tracer_pids(pid: u32) -> Option<Vec<u32>> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
     let tracers = threads.filter_map(|thread| {
         let status = fs::read_to_string(thread.ok()?.path().join("status")).ok()?;

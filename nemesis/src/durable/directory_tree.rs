@@ -8,66 +8,68 @@ use std::os::unix::fs::{DirEntryExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::at;
-use super::files::{Files, Id, copy_attributes, open, path_of};
+use super::error_with_path;
+use super::tracked_files::{FileId, TrackedFiles, copy_attributes, open, proc_fd_path};
 
-/// Maximum number of passes over a tree that keeps changing.
+/// Maximum number of times to rescan a directory tree that keeps changing.
 const MAX_PASSES: usize = 6;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
-    File(Id),
-    Directory(Id),
+    File(FileId),
+    Directory(FileId),
     Symlink(PathBuf),
     /// A socket, pipe or device.
     Special,
 }
 
-/// All entries by their path from the root. A directory sorts before its contents.
-pub(super) type Listing = BTreeMap<PathBuf, Entry>;
+/// All directory entries, by path relative to the data directory. A directory sorts before its
+/// contents.
+pub(super) type TreeListing = BTreeMap<PathBuf, Entry>;
 
 #[derive(Debug, Default)]
-pub(super) struct Scan {
+pub(super) struct ScanResult {
     pub(super) changed: bool,
-    /// Whether the last pass found no change, so that no concurrent rename was seen half done.
+    /// Whether the last pass over the tree found no change. If so, the listing cannot contain a
+    /// half-finished concurrent rename.
     pub(super) consistent: bool,
     /// Files that replaced another file under the same name.
-    pub(super) replacements: Vec<Id>,
+    pub(super) replacements: Vec<FileId>,
 }
 
 #[derive(Debug)]
-struct Directory {
+struct TrackedDirectory {
     handle: File,
     entries: BTreeMap<OsString, Entry>,
-    subdirectories: Vec<Id>,
-    /// The directory's ctime when `entries` was read. `None` if it was too recent to reveal later
-    /// changes.
+    subdirectories: Vec<FileId>,
+    /// The directory's ctime when `entries` was read. `None` if that ctime was so recent that a
+    /// later change could leave it unchanged.
     listed: Option<Duration>,
 }
 
 #[derive(Debug)]
-pub(super) struct Names {
+pub(super) struct DirectoryTree {
     path: PathBuf,
-    root: Option<Id>,
-    directories: HashMap<Id, Directory>,
+    root: Option<FileId>,
+    directories: HashMap<FileId, TrackedDirectory>,
 }
 
-impl Names {
-    pub(super) fn new(root: &Path) -> Names {
-        Names { path: root.to_owned(), root: None, directories: HashMap::new() }
+impl DirectoryTree {
+    pub(super) fn new(root: &Path) -> DirectoryTree {
+        DirectoryTree { path: root.to_owned(), root: None, directories: HashMap::new() }
     }
 
     /// Brings the tree up to date, and adds new files to `files`. An unchanged directory costs one
     /// `fstat`.
-    pub(super) fn scan(&mut self, files: &mut Files) -> io::Result<Scan> {
-        let mut scan = Scan::default();
+    pub(super) fn scan(&mut self, files: &mut TrackedFiles) -> io::Result<ScanResult> {
+        let mut scan = ScanResult::default();
         for _ in 0..MAX_PASSES {
-            match self.pass(files, &mut scan.replacements) {
-                Ok(false) => return Ok(Scan { consistent: true, ..scan }),
+            match self.scan_once(files, &mut scan.replacements) {
+                Ok(false) => return Ok(ScanResult { consistent: true, ..scan }),
                 Ok(true) => {}
                 // An entry disappeared during the pass.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(at(&self.path)(error)),
+                Err(error) => return Err(error_with_path(&self.path)(error)),
             }
             scan.changed = true;
         }
@@ -75,9 +77,13 @@ impl Names {
     }
 
     /// Visits every directory once. Returns whether any had changed.
-    fn pass(&mut self, files: &mut Files, replacements: &mut Vec<Id>) -> io::Result<bool> {
+    fn scan_once(
+        &mut self,
+        files: &mut TrackedFiles,
+        replacements: &mut Vec<FileId>,
+    ) -> io::Result<bool> {
         let root = match fs::metadata(&self.path) {
-            Ok(metadata) => Some(self.track(&self.path.clone(), &metadata)?),
+            Ok(metadata) => Some(self.track_directory(&self.path.clone(), &metadata)?),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
@@ -85,36 +91,41 @@ impl Names {
         let (mut pending, mut seen) = (Vec::from_iter(root), HashSet::new());
         while let Some(id) = pending.pop() {
             if seen.insert(id) {
-                changed |= self.refresh(id, files, replacements)?;
+                changed |= self.refresh_directory(id, files, replacements)?;
                 pending.extend(&self.directories[&id].subdirectories);
             }
         }
         Ok(changed)
     }
 
-    fn track(&mut self, path: &Path, metadata: &Metadata) -> io::Result<Id> {
-        let id = Id::of(metadata);
+    fn track_directory(&mut self, path: &Path, metadata: &Metadata) -> io::Result<FileId> {
+        let id = FileId::of(metadata);
         if let hash_map::Entry::Vacant(slot) = self.directories.entry(id) {
             let (handle, entries) = (open(path, id)?, BTreeMap::new());
-            slot.insert(Directory { handle, entries, subdirectories: Vec::new(), listed: None });
+            slot.insert(TrackedDirectory {
+                handle,
+                entries,
+                subdirectories: Vec::new(),
+                listed: None,
+            });
         }
         Ok(id)
     }
 
     /// Lists a directory again if it may have changed. Returns whether its entries changed.
-    fn refresh(
+    fn refresh_directory(
         &mut self,
-        id: Id,
-        files: &mut Files,
-        replacements: &mut Vec<Id>,
+        id: FileId,
+        files: &mut TrackedFiles,
+        replacements: &mut Vec<FileId>,
     ) -> io::Result<bool> {
         let directory = &self.directories[&id];
-        let listed = settled_change_time(&directory.handle)?;
+        let listed = reliable_ctime(&directory.handle)?;
         if listed.is_some() && listed == directory.listed {
             return Ok(false);
         }
         let (mut entries, mut subdirectories) = (BTreeMap::new(), Vec::new());
-        for found in fs::read_dir(path_of(&directory.handle))? {
+        for found in fs::read_dir(proc_fd_path(&directory.handle))? {
             let found = found?;
             let name = found.file_name();
             let old = self.directories[&id].entries.get(&name).cloned();
@@ -122,7 +133,7 @@ impl Names {
                 Some(Entry::File(old)) if old.inode == found.ino() && files.get(old).is_some() => {
                     Entry::File(old)
                 }
-                _ => self.examine(&found.path(), files)?,
+                _ => self.classify_entry(&found.path(), files)?,
             };
             match (&old, &entry) {
                 (Some(Entry::File(old)), Entry::File(new)) if old != new => replacements.push(*new),
@@ -138,12 +149,12 @@ impl Names {
         Ok(changed)
     }
 
-    fn examine(&mut self, path: &Path, files: &mut Files) -> io::Result<Entry> {
+    fn classify_entry(&mut self, path: &Path, files: &mut TrackedFiles) -> io::Result<Entry> {
         let metadata = fs::symlink_metadata(path)?;
         Ok(if metadata.is_file() {
             Entry::File(files.track(path, &metadata)?)
         } else if metadata.is_dir() {
-            Entry::Directory(self.track(path, &metadata)?)
+            Entry::Directory(self.track_directory(path, &metadata)?)
         } else if metadata.is_symlink() {
             Entry::Symlink(fs::read_link(path)?)
         } else {
@@ -151,8 +162,8 @@ impl Names {
         })
     }
 
-    pub(super) fn listing(&self) -> Listing {
-        let (mut listing, mut seen) = (Listing::new(), HashSet::new());
+    pub(super) fn listing(&self) -> TreeListing {
+        let (mut listing, mut seen) = (TreeListing::new(), HashSet::new());
         let mut pending = Vec::from_iter(self.root.map(|root| (PathBuf::new(), root)));
         while let Some((path, id)) = pending.pop() {
             if !seen.insert(id) {
@@ -170,7 +181,7 @@ impl Names {
 
     /// Closes the directories that have left the tree. Returns the ids of all files and directories
     /// still in it.
-    pub(super) fn forget_unreachable(&mut self) -> HashSet<Id> {
+    pub(super) fn forget_unreachable(&mut self) -> HashSet<FileId> {
         let (mut pending, mut reachable) = (Vec::from_iter(self.root), HashSet::new());
         while let Some(id) = pending.pop() {
             if !reachable.insert(id) {
@@ -192,9 +203,9 @@ impl Names {
     /// Returns a line for each entry that changed.
     pub(super) fn revert(
         &self,
-        current: &Listing,
-        target: &Listing,
-        files: &Files,
+        current: &TreeListing,
+        target: &TreeListing,
+        files: &TrackedFiles,
     ) -> io::Result<Vec<String>> {
         let is_unchanged = |path: &PathBuf| match (current.get(path), target.get(path)) {
             (Some(Entry::Directory(_)), Some(Entry::Directory(_))) => true,
@@ -208,13 +219,14 @@ impl Names {
                 Entry::Directory(_) => fs::remove_dir_all(&real),
                 _ => fs::remove_file(&real),
             }
-            .map_err(at(&real))?;
+            .map_err(error_with_path(&real))?;
             if !target.contains_key(path) {
                 lines.push(format!("{}: unsynced directory entry lost", path.display()));
             }
         }
 
-        // One existing path for each file, used to restore hard links as links.
+        // One existing path for each file, so that a file's other names can be restored as hard
+        // links to it.
         let mut linked = HashMap::new();
         for (path, entry) in target.iter().filter(|(path, _)| is_unchanged(path)) {
             if let Entry::File(id) = entry {
@@ -223,7 +235,7 @@ impl Names {
         }
         let mut created = Vec::new();
         if self.root.is_none() && !target.is_empty() {
-            fs::create_dir_all(&self.path).map_err(at(&self.path))?;
+            fs::create_dir_all(&self.path).map_err(error_with_path(&self.path))?;
         }
         for (path, entry) in target.iter().filter(|(path, _)| !is_unchanged(path)) {
             let real = self.path.join(path);
@@ -240,21 +252,22 @@ impl Names {
                     (None, None) => Err(io::Error::other("no durable copy")),
                 },
             }
-            .map_err(at(&real))?;
+            .map_err(error_with_path(&real))?;
             let change = if current.contains_key(path) { "replacement" } else { "removal" };
             lines.push(format!("{}: unsynced {change} undone", path.display()));
         }
         // Set permissions last, because they may forbid adding entries.
         for (id, real) in created.iter().rev() {
-            copy_attributes(&self.directories[id].handle, &File::open(real)?).map_err(at(real))?;
+            copy_attributes(&self.directories[id].handle, &File::open(real)?)
+                .map_err(error_with_path(real))?;
         }
         Ok(lines)
     }
 }
 
-/// Returns the change time of a directory, unless it is so recent that another change could get the
-/// same one. File times advance by timer ticks, or by whole seconds on some file systems.
-fn settled_change_time(directory: &File) -> io::Result<Option<Duration>> {
+/// Returns the ctime of a directory, or `None` if it is so recent that another change could get the
+/// same ctime. File times advance by timer ticks, or by whole seconds on some file systems.
+fn reliable_ctime(directory: &File) -> io::Result<Option<Duration>> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let metadata = directory.metadata()?;
     let changed = Duration::new(metadata.ctime().unsigned_abs(), metadata.ctime_nsec() as u32);

@@ -1,9 +1,9 @@
-//! Generates random schedules in rounds: fault kinds take turns, and each fault is healed before
-//! the next.
+//! Generates random fault schedules in rounds. Each round injects one fault and heals it, and the
+//! fault kinds take turns.
 //!
-//! Rounds are generated lazily, because a run of months has a huge number of them. The random
-//! stream holds the times of all rounds first, followed by the faults. ChaCha can seek, so two
-//! generators read the two parts in step.
+//! Rounds are generated lazily, because a run of months has a huge number of them. The seed's
+//! random stream is used first for the times of all rounds, and then for their faults. ChaCha can
+//! seek, so one generator reads the times while a second, positioned after them, reads the faults.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,17 +14,18 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::generate::{FaultKinds, FaultPicker};
 use crate::schedule::{Schedule, Step};
-use crate::steps::{Batch, in_order};
+use crate::step_order::{FaultSteps, in_time_order};
 
 /// Time before the first fault, for electing a leader and writing some data.
-const WARM_UP: Duration = Duration::from_millis(1200);
+const WARM_UP_TIME: Duration = Duration::from_millis(1200);
 /// Time after the last fault is healed, for the cluster to recover.
 const RECOVERY_TIME: Duration = Duration::from_millis(2500);
 /// Minimum and maximum length of a round, which is one fault followed by a quiet period. This is
 /// long enough for a new leader to be elected and serve reads during the fault.
-const ROUND: (Duration, Duration) = (Duration::from_millis(2800), Duration::from_millis(4200));
+const ROUND_LENGTH_RANGE: (Duration, Duration) =
+    (Duration::from_millis(2800), Duration::from_millis(4200));
 /// Number of 32-bit words of the random stream used for the times of one round: two 64-bit numbers.
-const WORDS_PER_ROUND: u128 = 4;
+const RNG_WORDS_PER_ROUND: u128 = 4;
 
 impl Schedule {
     /// Generates a random schedule with faults of `kinds`, for a run of duration `run` on `nodes`
@@ -35,13 +36,13 @@ impl Schedule {
     /// before the final recovery period. The same arguments always give the same schedule, byte for
     /// byte.
     pub fn generate(kinds: &FaultKinds, seed: u64, run: Duration, nodes: u16) -> Self {
-        Schedule::new(seed, in_order(Rounds::new(kinds, seed, run, nodes)).collect())
+        Schedule::new(seed, in_time_order(FaultRounds::new(kinds, seed, run, nodes)).collect())
     }
 }
 
-/// Iterator over the remaining rounds, each as one batch of steps.
+/// Iterator that yields the steps of one fault at a time: its injection and its healing.
 #[derive(Clone, Debug)]
-pub(crate) struct Rounds {
+pub(crate) struct FaultRounds {
     remaining: Range<u32>,
     /// Start time of the first round.
     warm_up: Duration,
@@ -50,31 +51,34 @@ pub(crate) struct Rounds {
     faults: ChaCha8Rng,
     nodes: u16,
     pickers: Vec<FaultPicker>,
-    /// Index in `pickers` of the kind whose turn is next.
+    /// Index in `pickers` of the fault kind to inject next.
     turn: usize,
 }
 
-impl Rounds {
-    /// Divides the time between warm-up and recovery into equal rounds, at least one per kind. If
-    /// the run is too short for one round, all times are scaled down proportionally.
+impl FaultRounds {
+    /// Divides the time between warm-up and recovery into equal rounds of one fault each, with at
+    /// least one round per fault kind. If the run is too short for one round, all times are scaled
+    /// down proportionally.
     pub(crate) fn new(kinds: &FaultKinds, seed: u64, run: Duration, nodes: u16) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let pickers: Vec<FaultPicker> =
             kinds.0.iter().map(|kind| FaultPicker::new(*kind)).collect();
-        let shortest = WARM_UP + ROUND.1 + RECOVERY_TIME;
+        let shortest = WARM_UP_TIME + ROUND_LENGTH_RANGE.1 + RECOVERY_TIME;
         let scale = (run.as_secs_f64() / shortest.as_secs_f64()).min(1.0);
-        let warm_up = WARM_UP.mul_f64(scale);
+        let warm_up = WARM_UP_TIME.mul_f64(scale);
         let window = run.saturating_sub(warm_up + RECOVERY_TIME.mul_f64(scale));
         let rounds_that_fit = |round: Duration| window.as_secs_f64() / round.as_secs_f64();
-        let wanted = rounds_that_fit(rng.random_range(ROUND.0..=ROUND.1)).round();
-        let count = wanted.min(rounds_that_fit(ROUND.0).floor()).max(pickers.len() as f64);
+        let wanted =
+            rounds_that_fit(rng.random_range(ROUND_LENGTH_RANGE.0..=ROUND_LENGTH_RANGE.1)).round();
+        let count =
+            wanted.min(rounds_that_fit(ROUND_LENGTH_RANGE.0).floor()).max(pickers.len() as f64);
         let (length, rounds) = match pickers.len() {
             0 => (Duration::ZERO, 0),
             _ => (window.div_f64(count), count as u32),
         };
         let times = rng.clone();
-        rng.set_word_pos(rng.get_word_pos() + WORDS_PER_ROUND * u128::from(rounds));
-        Rounds {
+        rng.set_word_pos(rng.get_word_pos() + RNG_WORDS_PER_ROUND * u128::from(rounds));
+        FaultRounds {
             remaining: 0..rounds,
             warm_up,
             length,
@@ -88,7 +92,7 @@ impl Rounds {
 
     /// Returns the times at which the next fault is injected and healed, or `None` after the last
     /// round.
-    fn next_times(&mut self) -> Option<(Duration, Duration)> {
+    fn next_fault_interval(&mut self) -> Option<(Duration, Duration)> {
         let start = self.warm_up + self.length * self.remaining.next()?;
         let within = |fraction| round_to_10ms(start + self.length.mul_f64(fraction));
         let begins = within(self.times.random_range(0.05..0.15));
@@ -96,18 +100,19 @@ impl Rounds {
     }
 }
 
-impl Iterator for Rounds {
-    type Item = Batch;
+impl Iterator for FaultRounds {
+    type Item = FaultSteps;
 
-    fn next(&mut self) -> Option<Batch> {
+    fn next(&mut self) -> Option<FaultSteps> {
         let (begins, ends) = loop {
             // Skip faults that would last less than 10 ms, which happens in very short runs.
-            let (begins, ends) = self.next_times()?;
+            let (begins, ends) = self.next_fault_interval()?;
             if begins < ends {
                 break (begins, ends);
             }
         };
-        // The first cycle uses the kinds in declaration order, with partitions first.
+        // Reshuffle once every fault kind has been used. Until then, the kinds are used in
+        // declaration order, with partitions first.
         if self.turn == self.pickers.len() {
             self.turn = 0;
             self.pickers.shuffle(&mut self.faults);
@@ -120,7 +125,7 @@ impl Iterator for Rounds {
         };
         let mut steps: Vec<Step> = faults.map(step).collect();
         steps.push(Step::at(ends, picker.kind().healing_step()));
-        Some(Batch { begins, steps })
+        Some(FaultSteps { begins, steps })
     }
 }
 
@@ -134,14 +139,14 @@ fn round_to_10ms(time: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// The fault generator must start exactly where the time generator ends.
+    /// The random numbers used for faults must start exactly where those used for times end.
     #[test]
-    fn the_fault_stream_starts_where_the_time_stream_ends() {
+    fn fault_rng_starts_where_the_timing_rng_ends() {
         for seed in 0..200 {
             let kinds = "partition,link".parse().expect("valid fault kinds");
             let run = Duration::from_millis(seed * seed * 20);
-            let mut rounds = Rounds::new(&kinds, seed, run, 5);
-            while rounds.next_times().is_some() {}
+            let mut rounds = FaultRounds::new(&kinds, seed, run, 5);
+            while rounds.next_fault_interval().is_some() {}
             assert_eq!(rounds.times, rounds.faults, "{run:?}");
         }
     }

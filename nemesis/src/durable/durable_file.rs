@@ -1,4 +1,5 @@
-//! The durable bytes of one file, and the ranges in which the real file may differ from them.
+//! Models one file for simulated power loss: keeps its durable bytes, and the ranges in which the
+//! real file may differ from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions, Permissions};
@@ -12,54 +13,58 @@ use rand_chacha::ChaCha8Rng;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
-use super::files::{copy_attributes, path_of};
-use crate::text::counted;
+use super::tracked_files::{copy_attributes, proc_fd_path};
+use crate::syntax::count_with_noun;
 
-const SECTOR: usize = 512;
-const PAGE: u64 = 4096;
-/// Number of pages per read. Shorter ranges are read without looking for holes.
-const CHUNK: u64 = 64;
+const SECTOR_SIZE: usize = 512;
+const PAGE_SIZE: u64 = 4096;
+/// Number of pages read at a time. Shorter ranges are read without first seeking past holes in a
+/// sparse file.
+const PAGES_PER_READ: u64 = 64;
 /// A page number beyond the end of any file.
-const END: u64 = u64::MAX / PAGE;
+const MAX_PAGE: u64 = u64::MAX / PAGE_SIZE;
 
-type Page = [u8; PAGE as usize];
-static ZEROS: Page = [0; PAGE as usize];
+type Page = [u8; PAGE_SIZE as usize];
+static ZERO_PAGE: Page = [0; PAGE_SIZE as usize];
 
-/// Pages by number.
+/// Page contents by page number.
 type Pages = BTreeMap<u64, Box<Page>>;
 
-pub(super) struct Contents {
+/// The durable contents of one file, and its changes since the last sync.
+pub(super) struct DurableFile {
     /// The real file, open for reading.
     file: File,
-    /// The durable size.
+    /// The file size in bytes that would survive a power loss.
     len: u64,
     /// The durable pages that are not all zeros. Bytes from `len` on are zero.
     pages: Pages,
     /// Numbers of the pages that were written and not synced.
     dirty: BTreeSet<u64>,
-    /// The highest end of a write since the last sync.
+    /// The highest file offset that a write has reached since the last sync.
     written_end: u64,
-    /// If set, the file's size and any page from this page number on may differ from the copy.
+    /// If set, the real file's size, and any page from this page number on, may differ from the
+    /// durable copy.
     dirty_from: Option<u64>,
     mapped: bool,
-    /// The smallest size that the file was truncated to since the last commit, if below `len`.
+    /// The smallest size that the file was truncated to since the last file system journal commit,
+    /// if below `len`.
     shrunk_to: Option<u64>,
-    /// The size that was preallocated since the last commit.
+    /// The size to which the file was preallocated since the last file system journal commit.
     grown_to: Option<u64>,
-    /// An error that makes the copy unreliable.
+    /// An I/O error from reading the real file, after which the durable copy is unreliable.
     error: Option<io::Error>,
 }
 
-impl fmt::Debug for Contents {
+impl fmt::Debug for DurableFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut fields = f.debug_struct("Contents");
+        let mut fields = f.debug_struct("DurableFile");
         fields.field("file", &self.file).field("len", &self.len).finish_non_exhaustive()
     }
 }
 
-impl Contents {
-    pub(super) fn new(file: File) -> Contents {
-        Contents {
+impl DurableFile {
+    pub(super) fn new(file: File) -> DurableFile {
+        DurableFile {
             file,
             len: 0,
             pages: Pages::new(),
@@ -81,27 +86,29 @@ impl Contents {
         self.mapped
     }
 
-    pub(super) fn map(&mut self) {
+    pub(super) fn on_mapped(&mut self) {
         self.mapped = true;
         self.dirty_from = Some(0);
     }
 
-    /// Ends the mapping. The whole file stays dirty until the next sync.
-    pub(super) fn unmap(&mut self) {
+    /// Records that the file is not memory-mapped any more. The whole file stays dirty until the
+    /// next sync.
+    pub(super) fn on_unmapped(&mut self) {
         self.mapped = false;
     }
 
-    pub(super) fn wrote(&mut self, range: Range<u64>) {
+    pub(super) fn on_write(&mut self, range: Range<u64>) {
         if !range.is_empty() {
             self.written_end = self.written_end.max(range.end);
-            self.dirty.extend(range.start / PAGE..range.end.div_ceil(PAGE));
+            self.dirty.extend(range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE));
         }
     }
 
-    pub(super) fn changed_from(&mut self, offset: u64) {
-        self.attempt(|this| {
-            let size = this.size()?;
-            this.dirty_from = Some(this.dirty_from.unwrap_or(END).min(offset.min(size) / PAGE));
+    pub(super) fn on_change_from(&mut self, offset: u64) {
+        self.run_and_record_error(|this| {
+            let size = this.real_size()?;
+            this.dirty_from =
+                Some(this.dirty_from.unwrap_or(MAX_PAGE).min(offset.min(size) / PAGE_SIZE));
             this.written_end = this.written_end.min(size);
             this.grown_to = this.grown_to.map(|grown| grown.min(size));
             let base = this.shrunk_to.unwrap_or(this.len);
@@ -115,7 +122,7 @@ impl Contents {
         });
     }
 
-    /// Makes truncation and preallocation durable.
+    /// Makes a pending truncation or preallocation of the file durable.
     pub(super) fn commit_size(&mut self) {
         let shrunk_to = self.shrunk_to.take();
         if let Some(size) = shrunk_to {
@@ -130,17 +137,18 @@ impl Contents {
     }
 
     pub(super) fn sync(&mut self) {
-        self.attempt(|this| {
-            let size = this.size()?;
-            let changes = this.unsynced(size)?;
-            this.store(changes);
+        self.run_and_record_error(|this| {
+            let size = this.real_size()?;
+            let changes = this.unsynced_pages(size)?;
+            this.store_pages(changes);
             this.resize(size);
             this.mark_clean();
             Ok(())
         });
     }
 
-    /// Makes the whole file durable, including changes that were not reported.
+    /// Rereads the real file and treats all of it as durable, including changes for which no write
+    /// was observed.
     pub(super) fn reload(&mut self) {
         self.error = None;
         self.dirty_from = Some(0);
@@ -153,12 +161,13 @@ impl Contents {
         if range.is_empty() {
             return;
         }
-        self.attempt(|this| {
-            let size = this.size()?;
-            let pages = range.start.min(this.len) / PAGE..range.end.div_ceil(PAGE).min(END);
-            let changes = this.differences(pages.clone(), size)?;
-            this.store(changes);
-            this.len = this.len.max(size.min(pages.end * PAGE));
+        self.run_and_record_error(|this| {
+            let size = this.real_size()?;
+            let pages =
+                range.start.min(this.len) / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE).min(MAX_PAGE);
+            let changes = this.changed_pages(pages.clone(), size)?;
+            this.store_pages(changes);
+            this.len = this.len.max(size.min(pages.end * PAGE_SIZE));
             for page in this.dirty.range(pages).copied().collect::<Vec<_>>() {
                 this.dirty.remove(&page);
             }
@@ -166,43 +175,49 @@ impl Contents {
         });
     }
 
-    /// Describes any change to the real file that the reported writes do not explain.
+    /// Compares the real file with the durable copy, and describes any difference that the observed
+    /// writes do not explain.
     pub(super) fn audit(&self) -> Option<String> {
         if let Some(error) = &self.error {
             return Some(format!("cannot be read: {error}"));
         }
-        self.unreported().unwrap_or_else(|error| Some(format!("cannot be read: {error}")))
+        self.find_unobserved_change()
+            .unwrap_or_else(|error| Some(format!("cannot be read: {error}")))
     }
 
-    fn unreported(&self) -> io::Result<Option<String>> {
-        let (size, expected) = (self.size()?, self.len.max(self.written_end));
+    fn find_unobserved_change(&self) -> io::Result<Option<String>> {
+        let (size, expected) = (self.real_size()?, self.len.max(self.written_end));
         if self.dirty_from.is_none() && size != expected {
             return Ok(Some(format!("has {size} bytes, but the observed writes give {expected}")));
         }
-        let changes = self.differences(0..self.dirty_from.unwrap_or(END), size)?;
+        let changes = self.changed_pages(0..self.dirty_from.unwrap_or(MAX_PAGE), size)?;
         let page = changes.keys().find(|page| !self.dirty.contains(page));
         Ok(page.map(|page| {
-            format!("the page at byte {} changed without an observed write", page * PAGE)
+            format!("the page at byte {} changed without an observed write", page * PAGE_SIZE)
         }))
     }
 
     /// Drops the unsynced data from the real file: a random part if `torn`, otherwise all of it.
     /// Returns a description of the loss, if there is any.
-    pub(super) fn lose(&mut self, torn: bool, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
-        let (old_len, size) = (self.len, self.size()?);
+    pub(super) fn drop_unsynced_data(
+        &mut self,
+        torn: bool,
+        rng: &mut ChaCha8Rng,
+    ) -> io::Result<Option<String>> {
+        let (old_len, size) = (self.len, self.real_size()?);
         let torn = torn && size >= old_len;
-        let len = if torn { torn_size(old_len, size, rng) } else { old_len };
+        let len = if torn { size_after_torn_append(old_len, size, rng) } else { old_len };
         let (mut unsynced, mut lost) = (0, 0);
-        let mut survivors = self.unsynced(size)?;
+        let mut survivors = self.unsynced_pages(size)?;
         let mut rewrite = Vec::new();
         for (number, page) in &mut survivors {
-            let (old, lost_before) = (self.page(*number), lost);
-            let sectors = page.chunks_mut(SECTOR).zip(old.chunks(SECTOR));
-            for (start, (new, old)) in (number * PAGE..).step_by(SECTOR).zip(sectors) {
+            let (old, lost_before) = (self.durable_page(*number), lost);
+            let sectors = page.chunks_mut(SECTOR_SIZE).zip(old.chunks(SECTOR_SIZE));
+            for (start, (new, old)) in (number * PAGE_SIZE..).step_by(SECTOR_SIZE).zip(sectors) {
                 if new == old {
                     continue;
                 }
-                let appended = start + SECTOR as u64 > old_len;
+                let appended = start + SECTOR_SIZE as u64 > old_len;
                 let survives =
                     if appended { len > start.max(old_len) } else { torn && rng.random() };
                 unsynced += 1;
@@ -215,14 +230,14 @@ impl Contents {
                 rewrite.push(*number);
             }
         }
-        self.store(survivors);
+        self.store_pages(survivors);
         self.resize(len);
         self.mark_clean();
         if lost == 0 && len == size {
             return Ok(None);
         }
         self.write_to(&self.open_for_writing()?, rewrite)?;
-        let sectors = format!("{lost} of {} lost", counted(unsynced, "unsynced sector"));
+        let sectors = format!("{lost} of {} lost", count_with_noun(unsynced, "unsynced sector"));
         Ok(Some(match (lost, len == size) {
             (_, true) => sectors,
             (0, false) => format!("{len} bytes instead of {size}"),
@@ -230,7 +245,7 @@ impl Contents {
         }))
     }
 
-    /// Creates a file with the durable bytes.
+    /// Creates a file at `path` that contains this file's durable bytes.
     pub(super) fn create_at(&self, path: &Path) -> io::Result<()> {
         let file = File::create_new(path)?;
         self.write_to(&file, self.pages.keys().copied())?;
@@ -241,15 +256,15 @@ impl Contents {
     fn write_to(&self, file: &File, pages: impl IntoIterator<Item = u64>) -> io::Result<()> {
         file.set_len(self.len)?;
         for number in pages {
-            let len = self.len.saturating_sub(number * PAGE).min(PAGE) as usize;
-            file.write_all_at(&self.page(number)[..len], number * PAGE)?;
+            let len = self.len.saturating_sub(number * PAGE_SIZE).min(PAGE_SIZE) as usize;
+            file.write_all_at(&self.durable_page(number)[..len], number * PAGE_SIZE)?;
         }
         Ok(())
     }
 
     /// Opens the real file for writing, even if its mode is read-only.
     fn open_for_writing(&self) -> io::Result<File> {
-        let open = || OpenOptions::new().write(true).open(path_of(&self.file));
+        let open = || OpenOptions::new().write(true).open(proc_fd_path(&self.file));
         match open() {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 let permissions = self.file.metadata()?.permissions();
@@ -262,18 +277,18 @@ impl Contents {
         }
     }
 
-    fn attempt(&mut self, action: impl FnOnce(&mut Self) -> io::Result<()>) {
+    fn run_and_record_error(&mut self, action: impl FnOnce(&mut Self) -> io::Result<()>) {
         if let Err(error) = action(self) {
             self.error = Some(error);
         }
     }
 
-    fn size(&self) -> io::Result<u64> {
+    fn real_size(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
-    fn page(&self, number: u64) -> &Page {
-        self.pages.get(&number).map_or(&ZEROS, |page| page)
+    fn durable_page(&self, number: u64) -> &Page {
+        self.pages.get(&number).map_or(&ZERO_PAGE, |page| page)
     }
 
     fn mark_clean(&mut self) {
@@ -282,9 +297,9 @@ impl Contents {
         (self.written_end, self.shrunk_to, self.grown_to) = (0, None, None);
     }
 
-    fn store(&mut self, changes: Pages) {
+    fn store_pages(&mut self, changes: Pages) {
         for (number, page) in changes {
-            if *page == ZEROS {
+            if *page == ZERO_PAGE {
                 self.pages.remove(&number);
             } else {
                 self.pages.insert(number, page);
@@ -294,42 +309,43 @@ impl Contents {
 
     fn resize(&mut self, len: u64) {
         if len < self.len {
-            self.pages.split_off(&len.div_ceil(PAGE));
-            if let Some(page) = self.pages.get_mut(&(len / PAGE)) {
-                page[(len % PAGE) as usize..].fill(0);
+            self.pages.split_off(&len.div_ceil(PAGE_SIZE));
+            if let Some(page) = self.pages.get_mut(&(len / PAGE_SIZE)) {
+                page[(len % PAGE_SIZE) as usize..].fill(0);
             }
         }
         self.len = len;
     }
 
-    /// Returns the dirty pages of the real file that actually differ from the copy.
-    fn unsynced(&self, size: u64) -> io::Result<Pages> {
+    /// Returns the dirty pages of the real file that actually differ from the durable copy.
+    fn unsynced_pages(&self, size: u64) -> io::Result<Pages> {
         // Another thread may have extended the file with a write that is not yet reported.
-        let resized = if size == self.len { END } else { size.min(self.len) / PAGE };
-        let tail = self.dirty_from.unwrap_or(END).min(resized);
-        let mut changes = self.differences(tail..END, size)?;
+        let resized = if size == self.len { MAX_PAGE } else { size.min(self.len) / PAGE_SIZE };
+        let tail = self.dirty_from.unwrap_or(MAX_PAGE).min(resized);
+        let mut changes = self.changed_pages(tail..MAX_PAGE, size)?;
         let mut dirty = self.dirty.range(..tail).copied().peekable();
         while let Some(start) = dirty.next() {
             let mut end = start + 1;
             while dirty.next_if_eq(&end).is_some() {
                 end += 1;
             }
-            changes.extend(self.differences(start..end, size)?);
+            changes.extend(self.changed_pages(start..end, size)?);
         }
         Ok(changes)
     }
 
-    /// Returns the pages in a range that differ from the copy. Bytes from `size` on count as zero.
-    fn differences(&self, pages: Range<u64>, size: u64) -> io::Result<Pages> {
+    /// Returns the real file's pages in the range `pages` that differ from the durable copy. Bytes
+    /// from `size` on count as zero.
+    fn changed_pages(&self, pages: Range<u64>, size: u64) -> io::Result<Pages> {
         let mut changes = Pages::new();
         let zeroed =
-            |hole: Range<u64>| self.pages.range(hole).map(|(at, _)| (*at, Box::new(ZEROS)));
+            |hole: Range<u64>| self.pages.range(hole).map(|(at, _)| (*at, Box::new(ZERO_PAGE)));
         let mut next = pages.start;
-        self.read(pages.clone(), size, |number, page| {
+        self.visit_pages(pages.clone(), size, |number, page| {
             if number > next {
                 changes.extend(zeroed(next..number));
             }
-            if page != self.page(number) {
+            if page != self.durable_page(number) {
                 changes.insert(number, Box::new(*page));
             }
             next = number + 1;
@@ -340,34 +356,38 @@ impl Contents {
 
     fn is_zero(&self, bytes: Range<u64>) -> io::Result<bool> {
         let mut zero = true;
-        self.read(bytes.start / PAGE..END, bytes.end, |number, page| {
-            let skip = bytes.start.saturating_sub(number * PAGE) as usize;
-            zero &= page[skip..] == ZEROS[skip..];
+        self.visit_pages(bytes.start / PAGE_SIZE..MAX_PAGE, bytes.end, |number, page| {
+            let skip = bytes.start.saturating_sub(number * PAGE_SIZE) as usize;
+            zero &= page[skip..] == ZERO_PAGE[skip..];
         })?;
         Ok(zero)
     }
 
     /// Visits the pages of the real file in a range, in order and up to `size`. May skip holes.
-    fn read(
+    fn visit_pages(
         &self,
         pages: Range<u64>,
         size: u64,
         mut visit: impl FnMut(u64, &Page),
     ) -> io::Result<()> {
-        let (mut next, end) = (pages.start, pages.end.min(size.div_ceil(PAGE)));
+        let (mut next, end) = (pages.start, pages.end.min(size.div_ceil(PAGE_SIZE)));
         while next < end {
-            if end - next > CHUNK {
-                match seek(&self.file, SeekFrom::Data(next * PAGE)) {
-                    Ok(data) if data / PAGE < end => next = data / PAGE,
+            if end - next > PAGES_PER_READ {
+                match seek(&self.file, SeekFrom::Data(next * PAGE_SIZE)) {
+                    Ok(data) if data / PAGE_SIZE < end => next = data / PAGE_SIZE,
                     Ok(_) | Err(Errno::NXIO) => break,
                     Err(error) => return Err(error.into()),
                 }
             }
-            let count = CHUNK.min(end - next);
-            let mut buffer = vec![0; (count * PAGE) as usize];
-            let (mut filled, wanted) = (0, (size - next * PAGE).min(count * PAGE) as usize);
+            let count = PAGES_PER_READ.min(end - next);
+            let mut buffer = vec![0; (count * PAGE_SIZE) as usize];
+            let (mut filled, wanted) =
+                (0, (size - next * PAGE_SIZE).min(count * PAGE_SIZE) as usize);
             while filled < wanted {
-                match self.file.read_at(&mut buffer[filled..wanted], next * PAGE + filled as u64)? {
+                match self
+                    .file
+                    .read_at(&mut buffer[filled..wanted], next * PAGE_SIZE + filled as u64)?
+                {
                     0 => break,
                     read => filled += read,
                 }
@@ -381,12 +401,12 @@ impl Contents {
     }
 }
 
-/// Chooses the size of a file that grew from `old` to `new` bytes: one of the two, or a sector
-/// boundary between them.
-fn torn_size(old: u64, new: u64, rng: &mut ChaCha8Rng) -> u64 {
+/// Chooses the size, after a power loss, of a file that grew from `old` to `new` bytes without a
+/// sync: one of the two, or a sector boundary between them.
+fn size_after_torn_append(old: u64, new: u64, rng: &mut ChaCha8Rng) -> u64 {
     if old == new {
         return old;
     }
-    let sector = SECTOR as u64;
+    let sector = SECTOR_SIZE as u64;
     (rng.random_range(old / sector..=new.div_ceil(sector)) * sector).clamp(old, new)
 }

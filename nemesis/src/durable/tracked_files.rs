@@ -11,40 +11,42 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::contents::Contents;
+use super::durable_file::DurableFile;
 
-/// Identifies a file or directory. An open descriptor keeps the inode from being reused.
+/// Identifies a file or directory by device and inode. The model keeps the file open, so that the
+/// inode is not reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Id {
+pub(super) struct FileId {
     device: u64,
     pub(super) inode: u64,
 }
 
-impl Id {
-    pub(super) fn of(metadata: &Metadata) -> Id {
-        Id { device: metadata.dev(), inode: metadata.ino() }
+impl FileId {
+    pub(super) fn of(metadata: &Metadata) -> FileId {
+        FileId { device: metadata.dev(), inode: metadata.ino() }
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Files {
-    open: HashMap<Id, Contents>,
+pub(super) struct TrackedFiles {
+    open: HashMap<FileId, DurableFile>,
     /// Files that could not be opened, with the error.
-    failed: HashMap<Id, String>,
-    /// Number of files that remained after the last `forget_deleted`.
-    kept: usize,
+    failed: HashMap<FileId, String>,
+    /// Number of tracked files that remained after the last `forget_deleted`.
+    count_after_pruning: usize,
 }
 
-impl Files {
-    /// Starts to track the file at `path`, unless it is known. A new file is durably empty.
+impl TrackedFiles {
+    /// Starts to track the file at `path`, unless it is already tracked. The durable copy of a new
+    /// file is empty.
     ///
     /// # Errors
-    /// If the file is no longer at `path`. Other errors are kept for the audit.
-    pub(super) fn track(&mut self, path: &Path, metadata: &Metadata) -> io::Result<Id> {
-        let id = Id::of(metadata);
+    /// Fails if the file has left `path`. Other errors are stored, and returned by `audit`.
+    pub(super) fn track(&mut self, path: &Path, metadata: &Metadata) -> io::Result<FileId> {
+        let id = FileId::of(metadata);
         if let Entry::Vacant(slot) = self.open.entry(id) {
             match open(path, id) {
-                Ok(file) => _ = slot.insert(Contents::new(file)),
+                Ok(file) => _ = slot.insert(DurableFile::new(file)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(error),
                 Err(error) => _ = self.failed.insert(id, format!("cannot be opened: {error}")),
             }
@@ -52,20 +54,21 @@ impl Files {
         Ok(id)
     }
 
-    pub(super) fn get(&self, id: Id) -> Option<&Contents> {
+    pub(super) fn get(&self, id: FileId) -> Option<&DurableFile> {
         self.open.get(&id)
     }
 
-    pub(super) fn get_mut(&mut self, id: Id) -> Option<&mut Contents> {
+    pub(super) fn get_mut(&mut self, id: FileId) -> Option<&mut DurableFile> {
         self.open.get_mut(&id)
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Contents> {
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut DurableFile> {
         self.open.values_mut()
     }
 
-    /// Returns the reason why the model cannot account for a file, or `None` if it can.
-    pub(super) fn audit(&self, id: Id) -> Option<String> {
+    /// Returns the reason why a power loss cannot be simulated for a file (it is unreadable, or
+    /// changed unobserved), or `None` if it can.
+    pub(super) fn audit(&self, id: FileId) -> Option<String> {
         match (self.failed.get(&id), self.open.get(&id)) {
             (Some(error), _) => Some(error.clone()),
             (None, Some(contents)) => contents.audit(),
@@ -73,43 +76,43 @@ impl Files {
         }
     }
 
-    pub(super) fn forget_failures(&mut self) {
+    pub(super) fn clear_open_errors(&mut self) {
         self.failed.clear();
     }
 
     /// Returns `true` if enough files were added to make `forget_deleted` worth its cost.
     pub(super) fn needs_pruning(&self) -> bool {
-        self.open.len() > self.kept * 2 + 64
+        self.open.len() > self.count_after_pruning * 2 + 64
     }
 
     /// Closes the deleted files, except those in `named`.
-    pub(super) fn forget_deleted(&mut self, named: &HashSet<Id>) {
+    pub(super) fn forget_deleted(&mut self, named: &HashSet<FileId>) {
         self.open.retain(|id, contents| named.contains(id) || !contents.is_deleted());
-        self.kept = self.open.len();
+        self.count_after_pruning = self.open.len();
     }
 }
 
 /// Opens `path` for reading. Fails with `NotFound` if it no longer refers to `id`.
-pub(super) fn open(path: &Path, id: Id) -> io::Result<File> {
+pub(super) fn open(path: &Path, id: FileId) -> io::Result<File> {
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     raise_descriptor_limit(&file);
-    if Id::of(&file.metadata()?) == id { Ok(file) } else { Err(io::ErrorKind::NotFound.into()) }
+    if FileId::of(&file.metadata()?) == id { Ok(file) } else { Err(io::ErrorKind::NotFound.into()) }
 }
 
-/// Doubles the soft limit on open files once half of it is used. It is not raised to the hard limit
-/// at once, because nodes inherit it and some size their tables by it.
+/// Doubles the soft limit on open files once half of the limit is used. Raising it straight to the
+/// hard limit would be wasteful: nodes inherit the limit, and some allocate tables of that size.
 fn raise_descriptor_limit(newest: &File) {
     let Rlimit { current: Some(current), maximum } = getrlimit(Resource::Nofile) else { return };
     if u64::from(newest.as_raw_fd().unsigned_abs()) >= current / 2 {
         let current = Some(current.saturating_mul(2).min(maximum.unwrap_or(u64::MAX)));
-        // If this fails, a later `open` reports the shortage.
+        // If the limit cannot be raised, a later `open` fails with "too many open files".
         let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
     }
 }
 
 /// Returns a path that reopens `file`, even if it has been renamed or deleted.
-pub(super) fn path_of(file: &File) -> PathBuf {
+pub(super) fn proc_fd_path(file: &File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
 }
 

@@ -1,5 +1,4 @@
-//! The valve of a link, which holds its fault state and traffic counters and decides whether bytes
-//! may pass.
+//! The fault state and traffic counters of a proxied link, which decide whether bytes may pass.
 //!
 //! A `tokio::sync::watch` channel serves as both lock and signal. A relay holds the channel's read
 //! lock while it writes, so no byte passes once the link is cut or held. Tasks waiting on the
@@ -19,7 +18,7 @@ use crate::node_fault::Percent;
 
 /// Whether a link forwards, drops or holds data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(super) enum LinkMode {
     /// Data is forwarded.
     #[default]
     Open,
@@ -32,8 +31,8 @@ pub(super) enum Mode {
 /// The fault state of a link.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LinkState {
-    pub(super) mode: Mode,
-    /// Number of times the link has been cut. No connection survives a cut, however short.
+    pub(super) mode: LinkMode,
+    /// Number of times the link has been cut. Even the shortest cut closes all open connections.
     pub(super) cuts: u64,
     /// Number of times the link's connections have been made half-open.
     half_opens: u64,
@@ -47,9 +46,9 @@ pub(super) struct LinkState {
 /// The latency, loss and bandwidth faults of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Impairments {
-    /// Average delay added to each chunk.
+    /// Average delay added to each chunk of forwarded data.
     pub(super) slow: Duration,
-    /// Probability that a chunk is lost and must be retransmitted.
+    /// Probability that a chunk of forwarded data is treated as lost and retransmitted.
     pub(super) lose: Option<Percent>,
     /// Bandwidth limit.
     pub(super) limit: Option<Rate>,
@@ -66,10 +65,10 @@ pub struct Counters {
     pub answered_bytes: u64,
     /// Number of connections reset by a cut or in the middle of a message.
     pub severed: u64,
-    /// Number of connection attempts while the link was cut or held.
+    /// Number of connection attempts while a `cut` or `hold` fault blocked the link.
     pub stopped_connections: u64,
-    /// Number of bytes from the sender that a cut dropped or another fault delayed. While a link is
-    /// held, most bytes stay with the sender and are not counted.
+    /// Number of bytes from the sender that a cut dropped or another fault delayed. During a `hold`
+    /// fault, most bytes stay in the sender's buffers and are not counted.
     pub stopped_bytes: u64,
 }
 
@@ -88,38 +87,38 @@ pub(super) struct SharedCounters {
     busy_until: Mutex<Option<Instant>>,
 }
 
-/// The controlling side of a link's state, which injects and heals faults.
+/// Injects and heals the faults of one link. Dropping it closes the link.
 #[derive(Debug)]
-pub(super) struct Valve {
+pub(super) struct FaultControl {
     state: watch::Sender<LinkState>,
     shared: Arc<SharedCounters>,
 }
 
-/// The relay's read-only view of a [`Valve`].
+/// The proxy's read-only view of the faults that a [`FaultControl`] injects.
 #[derive(Clone, Debug)]
-pub(super) struct ValveHandle {
+pub(super) struct FaultWatcher {
     state: watch::Receiver<LinkState>,
     pub(super) shared: Arc<SharedCounters>,
 }
 
-/// The result of trying to write through a valve.
+/// The result of trying to write to a link that may have a fault.
 #[derive(Debug)]
 pub(super) enum WriteAttempt {
     /// The link was open. Contains the result of the write.
     Written(io::Result<usize>),
-    /// The link is held. Try again later.
+    /// A `hold` fault blocks the link. Try again after it is healed.
     Held,
     /// The link has been cut since the connection was opened.
     Cut,
 }
 
-impl Valve {
+impl FaultControl {
     pub(super) fn new() -> Self {
-        Valve { state: watch::Sender::default(), shared: Arc::default() }
+        FaultControl { state: watch::Sender::default(), shared: Arc::default() }
     }
 
-    pub(super) fn handle(&self) -> ValveHandle {
-        ValveHandle { state: self.state.subscribe(), shared: Arc::clone(&self.shared) }
+    pub(super) fn handle(&self) -> FaultWatcher {
+        FaultWatcher { state: self.state.subscribe(), shared: Arc::clone(&self.shared) }
     }
 
     /// Returns `true` if no fault has been injected since the link was last healed.
@@ -127,16 +126,16 @@ impl Valve {
         !self.state.borrow().has_fault
     }
 
-    /// Injects a fault. Holding a cut link leaves it cut.
+    /// Injects a fault. A `hold` fault has no effect on a link that is already cut.
     pub(super) fn inject(&self, link_fault: LinkFault) {
         self.state.send_modify(|state| {
             state.has_fault = true;
             match link_fault {
-                LinkFault::Cut if state.mode != Mode::Cut => {
-                    state.mode = Mode::Cut;
+                LinkFault::Cut if state.mode != LinkMode::Cut => {
+                    state.mode = LinkMode::Cut;
                     state.cuts += 1;
                 }
-                LinkFault::Hold if state.mode != Mode::Cut => state.mode = Mode::Hold,
+                LinkFault::Hold if state.mode != LinkMode::Cut => state.mode = LinkMode::Hold,
                 LinkFault::Cut | LinkFault::Hold => {}
                 LinkFault::Slow(by) => state.impairments.slow = by,
                 LinkFault::Lose(chance) => state.impairments.lose = Some(chance),
@@ -151,7 +150,7 @@ impl Valve {
     pub(super) fn heal(&self) {
         self.state.send_modify(|state| {
             self.shared.reset_pending.store(false, Relaxed);
-            state.mode = Mode::Open;
+            state.mode = LinkMode::Open;
             state.impairments = Impairments::default();
             state.has_fault = false;
             state.heals += 1;
@@ -171,14 +170,15 @@ impl Valve {
     }
 }
 
-impl ValveHandle {
+impl FaultWatcher {
     /// Returns the link's current fault state.
     pub(super) fn state(&self) -> LinkState {
         *self.state.borrow()
     }
 
-    /// Calls `write` if the link is open and its cut count still equals `cuts`. `write` must not
-    /// block, because injecting a fault waits for it.
+    /// Calls `write` if no fault blocks the link, and the link has been cut exactly `cuts` times,
+    /// as when the connection was opened. `write` must not block, because injecting a fault waits
+    /// for it.
     pub(super) fn try_write(
         &self,
         cuts: u64,
@@ -187,20 +187,20 @@ impl ValveHandle {
         let state = self.state.borrow();
         match state.mode {
             _ if state.cuts != cuts => WriteAttempt::Cut,
-            Mode::Cut => WriteAttempt::Cut,
-            Mode::Hold => WriteAttempt::Held,
-            Mode::Open => WriteAttempt::Written(write()),
+            LinkMode::Cut => WriteAttempt::Cut,
+            LinkMode::Hold => WriteAttempt::Held,
+            LinkMode::Open => WriteAttempt::Written(write()),
         }
     }
 
-    /// Returns `true` once after a reset fault has been injected.
+    /// Returns `true` if a connection-reset fault is pending, and clears it so that it fires once.
     pub(super) fn take_pending_reset(&self) -> bool {
         self.shared.reset_pending.load(Relaxed) && self.shared.reset_pending.swap(false, Relaxed)
     }
 
-    /// Reserves the link for `duration` after all earlier reservations, and returns the time at
-    /// which this one ends.
-    pub(super) fn reserve(&self, duration: Duration) -> Instant {
+    /// Reserves a bandwidth-limited link for `duration`, after all earlier reservations. Returns
+    /// the time at which this reservation ends.
+    pub(super) fn reserve_bandwidth(&self, duration: Duration) -> Instant {
         let mut busy_until = self.shared.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         let end = busy_until.map_or(now, |until| until.max(now)) + duration;
@@ -208,36 +208,36 @@ impl ValveHandle {
         end
     }
 
-    /// Waits until the link is not held. Returns `None` if the valve was dropped.
-    pub(super) async fn released(&mut self) -> Option<()> {
-        self.state.wait_for(|state| state.mode != Mode::Hold).await.ok().map(drop)
+    /// Waits until no `hold` fault blocks the link. Returns `None` if the link was closed.
+    pub(super) async fn wait_until_unblocked(&mut self) -> Option<()> {
+        self.state.wait_for(|state| state.mode != LinkMode::Hold).await.ok().map(drop)
     }
 
-    /// Waits until the link has been healed since `initial`, or the valve is dropped.
-    pub(super) async fn healed(&mut self, initial: LinkState) {
+    /// Waits until the link has been healed since the state `initial`, or is closed.
+    pub(super) async fn wait_until_healed(&mut self, initial: LinkState) {
         let _ = self.state.wait_for(|state| state.heals != initial.heals).await;
     }
 
-    /// Waits until the link's connections have been made half-open since `initial`, or the valve is
-    /// dropped.
-    pub(super) async fn made_half_open(&mut self, initial: LinkState) {
+    /// Waits until the link's connections have been made half-open since the state `initial`, or
+    /// the link is closed.
+    pub(super) async fn wait_for_half_open(&mut self, initial: LinkState) {
         let _ = self.state.wait_for(|state| state.half_opens != initial.half_opens).await;
     }
 
-    /// Waits until the link's cut count differs from `cuts`, or the valve is dropped.
-    pub(super) async fn cut_since(&mut self, cuts: u64) {
-        // An error means that the valve was dropped, which also ends the connection.
+    /// Waits until the link has been cut more than `cuts` times, or is closed.
+    pub(super) async fn wait_for_cut(&mut self, cuts: u64) {
+        // An error means that the link was closed, which also ends the connection.
         let _ = self.state.wait_for(|state| state.cuts != cuts).await;
     }
 
-    /// Waits until the valve is dropped.
-    pub(super) async fn dropped(&mut self) {
+    /// Waits until the link is closed.
+    pub(super) async fn wait_until_closed(&mut self) {
         while self.state.changed().await.is_ok() {}
     }
 }
 
 /// Adds `amount` to `counter`.
-pub(super) fn count(counter: &AtomicU64, amount: usize) {
+pub(super) fn add_to_counter(counter: &AtomicU64, amount: usize) {
     counter.fetch_add(amount as u64, Relaxed);
 }
 
@@ -247,24 +247,24 @@ mod tests {
 
     #[test]
     fn writes_pass_only_on_an_open_link_without_an_intervening_cut() {
-        let valve = Valve::new();
-        let handle = valve.handle();
+        let faults = FaultControl::new();
+        let handle = faults.handle();
         let passes =
             |cuts| matches!(handle.try_write(cuts, || Ok(1)), WriteAttempt::Written(Ok(1)));
         assert!(passes(0));
-        valve.inject(LinkFault::Hold);
+        faults.inject(LinkFault::Hold);
         assert!(matches!(handle.try_write(0, || Ok(1)), WriteAttempt::Held));
-        valve.inject(LinkFault::Cut);
+        faults.inject(LinkFault::Cut);
         assert!(matches!(handle.try_write(0, || Ok(1)), WriteAttempt::Cut));
         assert!(matches!(handle.try_write(1, || Ok(1)), WriteAttempt::Cut));
-        valve.inject(LinkFault::Hold);
-        assert_eq!((handle.state().mode, handle.state().cuts), (Mode::Cut, 1));
+        faults.inject(LinkFault::Hold);
+        assert_eq!((handle.state().mode, handle.state().cuts), (LinkMode::Cut, 1));
         // Even after immediate healing, connections opened before the cut are reset.
-        valve.heal();
+        faults.heal();
         assert!(matches!(handle.try_write(0, || Ok(1)), WriteAttempt::Cut));
         assert!(passes(1));
-        valve.heal();
-        assert_eq!((handle.state().mode, handle.state().cuts), (Mode::Open, 1));
-        assert!(valve.is_healthy());
+        faults.heal();
+        assert_eq!((handle.state().mode, handle.state().cuts), (LinkMode::Open, 1));
+        assert!(faults.is_healthy());
     }
 }

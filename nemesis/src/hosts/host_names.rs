@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
-const HOSTS: &str = "/etc/hosts";
+const HOSTS_FILE: &str = "/etc/hosts";
 /// The sandbox's private copy of `/etc/hosts`.
-const COPY: &str = "/run/hosts";
+const PRIVATE_HOSTS_FILE: &str = "/run/hosts";
 
 /// Makes each name resolve to its address for all processes in the sandbox. Call this before the
 /// nodes start.
@@ -15,19 +15,24 @@ const COPY: &str = "/run/hosts";
 /// # Errors
 /// Fails outside a sandbox, or if the machine has no `/etc/hosts`.
 pub fn publish_names(names: impl IntoIterator<Item = (IpAddr, String)>) -> io::Result<()> {
-    static IS_COVERED: Mutex<bool> = Mutex::new(false);
-    let mut is_covered = IS_COVERED.lock().unwrap_or_else(PoisonError::into_inner);
-    if !*is_covered {
+    static IS_MOUNTED: Mutex<bool> = Mutex::new(false);
+    let mut is_mounted = IS_MOUNTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if !*is_mounted {
         // Outside a sandbox, root would mount over the machine's real `/etc/hosts`.
-        if !super::sandbox::is_inside() {
-            return Err(io::Error::other("host names work only inside a sandbox"));
+        if !super::sandbox::is_inside_sandbox() {
+            return Err(io::Error::other(
+                "cannot add the nodes' host names to /etc/hosts outside a sandbox",
+            ));
         }
-        fs::write(COPY, fs::read_to_string(HOSTS)? + "\n")?;
-        rustix::mount::mount_bind(COPY, HOSTS)?;
-        *is_covered = true;
+        fs::write(PRIVATE_HOSTS_FILE, fs::read_to_string(HOSTS_FILE)? + "\n")?;
+        rustix::mount::mount_bind(PRIVATE_HOSTS_FILE, HOSTS_FILE)?;
+        *is_mounted = true;
     }
-    let known = fs::read_to_string(COPY)?;
+    let known = fs::read_to_string(PRIVATE_HOSTS_FILE)?;
     let lines = names.into_iter().map(|(address, name)| format!("{address} {name}"));
     let new = lines.filter(|line| known.lines().all(|it| it != line)).map(|line| line + "\n");
-    OpenOptions::new().append(true).open(COPY)?.write_all(new.collect::<String>().as_bytes())
+    OpenOptions::new()
+        .append(true)
+        .open(PRIVATE_HOSTS_FILE)?
+        .write_all(new.collect::<String>().as_bytes())
 }

@@ -1,4 +1,5 @@
-//! The system calls of the supervisor: ptrace, waitpid and seccomp. This is all of its unsafe code.
+//! Wrappers for the system calls that tracing needs: ptrace, waitpid and seccomp. All unsafe code
+//! of the supervisor is in this module.
 //!
 //! Every function passes the kernel either no pointer, or one to a local buffer of the size that
 //! the call writes. The layout of [`Registers`] is that of x86-64, and
@@ -15,12 +16,12 @@ use libc::{c_long, sock_filter, sock_fprog};
 /// The id of a thread.
 pub(super) type Tid = i32;
 
-const CONTINUE: c_long = 7;
-const GET_REGISTERS: c_long = 12;
-const SET_REGISTERS: c_long = 13;
-const SYSCALL: c_long = 24;
-const SEIZE: c_long = 0x4206;
-const LISTEN: c_long = 0x4208;
+const PTRACE_CONT: c_long = 7;
+const PTRACE_GETREGS: c_long = 12;
+const PTRACE_SETREGS: c_long = 13;
+const PTRACE_SYSCALL: c_long = 24;
+const PTRACE_SEIZE: c_long = 0x4206;
+const PTRACE_LISTEN: c_long = 0x4208;
 
 /// # Safety
 /// `data` must be a plain number, or point to as much memory as `request` reads or writes.
@@ -41,29 +42,29 @@ pub(super) fn seize(process: Tid) -> io::Result<()> {
         | libc::PTRACE_O_TRACEEXEC
         | libc::PTRACE_O_TRACESYSGOOD
         | libc::PTRACE_O_EXITKILL;
-    // SAFETY: the data is a number.
-    unsafe { ptrace(SEIZE, process, options as usize) }
+    // SAFETY: the `data` argument is a plain number, not a pointer.
+    unsafe { ptrace(PTRACE_SEIZE, process, options as usize) }
 }
 
 /// The way in which a stopped thread is resumed.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Resume {
-    /// Runs, and receives this signal unless it is 0.
+pub(super) enum ResumeMode {
+    /// The thread runs, and receives this signal unless it is 0.
     Run(i32),
-    /// Runs until the current system call returns.
+    /// The thread runs until its current system call returns.
     UntilReturn,
-    /// Stays stopped until it gets SIGCONT.
+    /// The thread stays stopped until it gets SIGCONT.
     Listen,
 }
 
 /// Resumes a stopped thread. A thread that was killed meanwhile is ignored.
-pub(super) fn resume(thread: Tid, how: Resume) {
+pub(super) fn resume(thread: Tid, how: ResumeMode) {
     let (request, signal) = match how {
-        Resume::Run(signal) => (CONTINUE, signal),
-        Resume::UntilReturn => (SYSCALL, 0),
-        Resume::Listen => (LISTEN, 0),
+        ResumeMode::Run(signal) => (PTRACE_CONT, signal),
+        ResumeMode::UntilReturn => (PTRACE_SYSCALL, 0),
+        ResumeMode::Listen => (PTRACE_LISTEN, 0),
     };
-    // SAFETY: the data is a number.
+    // SAFETY: the `data` argument is a plain number, not a pointer.
     let _ = unsafe { ptrace(request, thread, signal as usize) };
 }
 
@@ -72,27 +73,27 @@ pub(super) fn resume(thread: Tid, how: Resume) {
 pub(super) struct Registers([u64; 27]);
 
 impl Registers {
-    const FRAME: usize = 4;
-    const RESULT: usize = 10;
-    const CALL: usize = 15;
-    const INSTRUCTION: usize = 16;
-    const STACK: usize = 19;
+    const RBP_INDEX: usize = 4;
+    const RAX_INDEX: usize = 10;
+    const ORIG_RAX_INDEX: usize = 15;
+    const RIP_INDEX: usize = 16;
+    const RSP_INDEX: usize = 19;
 
-    /// Returns `None` if the thread was killed.
+    /// Reads the registers of a stopped thread. Returns `None` if the thread was killed.
     pub(super) fn of(thread: Tid) -> Option<Self> {
         let mut registers = [0_u64; 27];
         // SAFETY: the kernel writes one `user_regs_struct`, which has 27 words.
-        unsafe { ptrace(GET_REGISTERS, thread, registers.as_mut_ptr() as usize) }.ok()?;
+        unsafe { ptrace(PTRACE_GETREGS, thread, registers.as_mut_ptr() as usize) }.ok()?;
         Some(Registers(registers))
     }
 
-    fn store(&self, thread: Tid) {
+    fn write_to_thread(&self, thread: Tid) {
         // SAFETY: the kernel reads one `user_regs_struct`.
-        let _ = unsafe { ptrace(SET_REGISTERS, thread, self.0.as_ptr() as usize) };
+        let _ = unsafe { ptrace(PTRACE_SETREGS, thread, self.0.as_ptr() as usize) };
     }
 
-    pub(super) fn call(&self) -> u64 {
-        self.0[Self::CALL]
+    pub(super) fn syscall_number(&self) -> u64 {
+        self.0[Self::ORIG_RAX_INDEX]
     }
 
     /// Returns the six arguments of the system call.
@@ -101,40 +102,40 @@ impl Registers {
     }
 
     /// Returns the result of a system call that has returned, or `None` if it failed.
-    pub(super) fn result(&self) -> Option<u64> {
-        Some(self.0[Self::RESULT]).filter(|result| result.cast_signed() >= 0)
+    pub(super) fn syscall_result(&self) -> Option<u64> {
+        Some(self.0[Self::RAX_INDEX]).filter(|result| result.cast_signed() >= 0)
     }
 
-    pub(super) fn instruction(&self) -> u64 {
-        self.0[Self::INSTRUCTION]
+    pub(super) fn instruction_pointer(&self) -> u64 {
+        self.0[Self::RIP_INDEX]
     }
 
-    pub(super) fn stack(&self) -> u64 {
-        self.0[Self::STACK]
+    pub(super) fn stack_pointer(&self) -> u64 {
+        self.0[Self::RSP_INDEX]
     }
 
-    pub(super) fn frame(&self) -> u64 {
-        self.0[Self::FRAME]
+    pub(super) fn frame_pointer(&self) -> u64 {
+        self.0[Self::RBP_INDEX]
     }
 
     /// Makes the thread continue at `address`.
-    pub(super) fn jump(&mut self, thread: Tid, address: u64) {
-        self.0[Self::INSTRUCTION] = address;
-        self.store(thread);
+    pub(super) fn set_instruction_pointer(&mut self, thread: Tid, address: u64) {
+        self.0[Self::RIP_INDEX] = address;
+        self.write_to_thread(thread);
     }
 
     /// Skips the system call that the thread is about to make, which then returns `errno`.
-    pub(super) fn fail(mut self, thread: Tid, errno: i32) {
-        (self.0[Self::CALL], self.0[Self::RESULT]) =
+    pub(super) fn fail_syscall(mut self, thread: Tid, errno: i32) {
+        (self.0[Self::ORIG_RAX_INDEX], self.0[Self::RAX_INDEX]) =
             (u64::MAX, (-i64::from(errno)).cast_unsigned());
-        self.store(thread);
+        self.write_to_thread(thread);
     }
 }
 
 /// Returns the id and wait status of the next tracee of the calling thread that has stopped or
 /// exited. Returns `None` if there is none yet and `block` is false, and an error if no tracees
 /// remain.
-pub(super) fn wait(block: bool) -> io::Result<Option<(Tid, i32)>> {
+pub(super) fn wait_for_tracee(block: bool) -> io::Result<Option<(Tid, i32)>> {
     let options = libc::__WALL | libc::__WNOTHREAD | if block { 0 } else { libc::WNOHANG };
     let mut status = 0;
     // SAFETY: the kernel writes one integer.
@@ -149,7 +150,7 @@ pub(super) fn wait(block: bool) -> io::Result<Option<(Tid, i32)>> {
 }
 
 /// Makes `command` install the seccomp `filter` just before it executes its program.
-pub(super) fn add_filter(command: &mut Command, filter: Vec<sock_filter>) {
+pub(super) fn add_seccomp_filter(command: &mut Command, filter: Vec<sock_filter>) {
     let install = move || {
         let program = sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
         let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW);

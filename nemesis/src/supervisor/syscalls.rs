@@ -1,0 +1,220 @@
+//! The x86-64 system calls that change files: the seccomp filter that traps them, and the decoding
+//! of their arguments.
+
+use std::fs::{self, File};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use libc::sock_filter;
+
+use super::ptrace::{Registers, Tid};
+
+/// How a system call identifies its file, with the index of the relevant argument.
+#[derive(Clone, Copy, Debug)]
+enum FileArgument {
+    Descriptor(usize),
+    Path(usize),
+    /// A directory descriptor at this index, and a path relative to it in the next argument, as in
+    /// `openat`.
+    At(usize),
+    None,
+}
+
+/// The effect of a system call on a file's contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FileEffect {
+    /// Writes at the file's position.
+    Write,
+    /// Writes at the offset in the fourth argument.
+    WriteAt,
+    /// Like `WriteAt`, with flags in the sixth argument. The offset -1 means the file's position.
+    WriteWithFlags,
+    /// Copies data from another file, as `sendfile` does. The range written is not known.
+    Copy,
+    /// Sets the file's size to the call's second argument.
+    Truncate,
+    Allocate,
+    /// Opens the file. The field is the index of the argument that holds the open flags.
+    Open(usize),
+    /// Opens and truncates.
+    Create,
+    Map,
+    Sync,
+    SyncMappings,
+    SyncAll,
+    /// Changes only directory entries.
+    None,
+}
+
+/// A traced system call: its number, the name by which crash points refer to it (if any), how it
+/// identifies its file, and its effect on that file.
+struct TracedSyscall(u32, Option<&'static str>, FileArgument, FileEffect);
+
+const SYSCALLS: [TracedSyscall; 29] = {
+    use FileArgument::{At, Descriptor, Path};
+    [
+        TracedSyscall(1, Some("write"), Descriptor(0), FileEffect::Write),
+        TracedSyscall(18, Some("write"), Descriptor(0), FileEffect::WriteAt), // pwrite64
+        TracedSyscall(20, Some("write"), Descriptor(0), FileEffect::Write),   // writev
+        TracedSyscall(296, Some("write"), Descriptor(0), FileEffect::WriteAt), // pwritev
+        TracedSyscall(328, Some("write"), Descriptor(0), FileEffect::WriteWithFlags), // pwritev2
+        TracedSyscall(40, Some("write"), Descriptor(0), FileEffect::Copy),    // sendfile
+        TracedSyscall(275, Some("write"), Descriptor(2), FileEffect::Copy),   // splice
+        TracedSyscall(326, Some("write"), Descriptor(2), FileEffect::Copy),   // copy_file_range
+        TracedSyscall(74, Some("fsync"), Descriptor(0), FileEffect::Sync),
+        TracedSyscall(75, Some("fdatasync"), Descriptor(0), FileEffect::Sync),
+        TracedSyscall(26, Some("msync"), FileArgument::None, FileEffect::SyncMappings),
+        TracedSyscall(162, None, FileArgument::None, FileEffect::SyncAll), // sync
+        TracedSyscall(306, None, FileArgument::None, FileEffect::SyncAll), // syncfs
+        TracedSyscall(76, Some("truncate"), Path(0), FileEffect::Truncate),
+        TracedSyscall(77, Some("truncate"), Descriptor(0), FileEffect::Truncate), // ftruncate
+        TracedSyscall(285, Some("fallocate"), Descriptor(0), FileEffect::Allocate),
+        TracedSyscall(2, Some("create"), Path(0), FileEffect::Open(1)), // open
+        TracedSyscall(257, Some("create"), At(0), FileEffect::Open(2)), // openat
+        TracedSyscall(85, Some("create"), Path(0), FileEffect::Create), // creat
+        TracedSyscall(9, None, Descriptor(4), FileEffect::Map),         // mmap
+        TracedSyscall(82, Some("rename"), Path(1), FileEffect::None),
+        TracedSyscall(264, Some("rename"), At(2), FileEffect::None), // renameat
+        TracedSyscall(316, Some("rename"), At(2), FileEffect::None), // renameat2
+        TracedSyscall(87, Some("unlink"), Path(0), FileEffect::None),
+        TracedSyscall(84, Some("unlink"), Path(0), FileEffect::None), // rmdir
+        TracedSyscall(263, Some("unlink"), At(0), FileEffect::None),  // unlinkat
+        TracedSyscall(83, Some("mkdir"), Path(0), FileEffect::None),
+        TracedSyscall(258, Some("mkdir"), At(0), FileEffect::None), // mkdirat
+        TracedSyscall(86, Some("create"), Path(1), FileEffect::None), // link
+    ]
+};
+
+/// The system call numbers of `io_setup` and `io_uring_setup`. Asynchronous writes would bypass the
+/// tracer, so these calls fail with `ENOSYS`, and programs fall back to ordinary calls.
+const ASYNC_IO_SYSCALLS: [u32; 2] = [206, 425];
+
+/// Returns the seccomp filter that stops a thread at [`SYSCALLS`].
+pub(super) fn seccomp_filter() -> Vec<sock_filter> {
+    const X86_64: u32 = 0xc000_003e;
+    let instruction = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
+    let load = |offset| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
+    let skip_unless = |test: u32, k, count| instruction(libc::BPF_JMP | test, k, 0, count);
+    let result = |action| instruction(libc::BPF_RET, action, 0, 0);
+    let allow = result(libc::SECCOMP_RET_ALLOW);
+    let mut filter = vec![load(4), instruction(libc::BPF_JMP | libc::BPF_JEQ, X86_64, 1, 0), allow];
+    filter.push(load(0));
+    for TracedSyscall(number, _, _, effect) in &SYSCALLS {
+        // The call is trapped only if each listed argument has one of the given bits set.
+        let conditions = match *effect {
+            FileEffect::Open(flags) => vec![(flags, libc::O_CREAT | libc::O_TRUNC)],
+            FileEffect::Map => vec![(2, libc::PROT_WRITE), (3, libc::MAP_SHARED)],
+            _ => Vec::new(),
+        };
+        let mut body = vec![result(libc::SECCOMP_RET_TRACE), allow];
+        for (argument, bits) in conditions {
+            let test = skip_unless(libc::BPF_JSET, bits.cast_unsigned(), body.len() as u8 - 1);
+            body.splice(..0, [load(16 + 8 * argument as u32), test]);
+        }
+        filter.push(skip_unless(libc::BPF_JEQ, *number, body.len() as u8));
+        filter.extend(body);
+    }
+    for number in ASYNC_IO_SYSCALLS {
+        filter.push(skip_unless(libc::BPF_JEQ, number, 1));
+        filter.push(result(libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned()));
+    }
+    filter.push(allow);
+    filter
+}
+
+/// A system call that a thread is about to make.
+#[derive(Clone, Debug)]
+pub(super) struct FileSyscall {
+    /// The name by which crash points refer to the call.
+    pub(super) name: Option<&'static str>,
+    pub(super) effect: FileEffect,
+    pub(super) arguments: [u64; 6],
+    /// The file's path as the node sees it. Empty if the call has no file.
+    pub(super) path: PathBuf,
+    /// The file descriptor argument, if the call has one.
+    pub(super) descriptor: Option<i32>,
+}
+
+impl FileSyscall {
+    /// Decodes the system call that a stopped thread is about to make. Returns `None` if it acts on
+    /// a socket, a pipe or a device.
+    pub(super) fn of(thread: Tid, registers: &Registers) -> Option<Self> {
+        let TracedSyscall(_, name, target, effect) =
+            SYSCALLS.iter().find(|kind| u64::from(kind.0) == registers.syscall_number())?;
+        let arguments = registers.arguments();
+        let link = |descriptor: i32| match descriptor {
+            libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok(),
+            _ => fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok(),
+        };
+        let resolve_at = |directory: i32, address: u64| {
+            let path = read_path(thread, address)?;
+            if path.is_absolute() { Some(path) } else { Some(link(directory)?.join(path)) }
+        };
+        let (path, descriptor) = match *target {
+            FileArgument::Descriptor(at) => {
+                (link(arguments[at] as i32)?, Some(arguments[at] as i32))
+            }
+            FileArgument::Path(at) => (resolve_at(libc::AT_FDCWD, arguments[at])?, None),
+            FileArgument::At(at) => (resolve_at(arguments[at] as i32, arguments[at + 1])?, None),
+            FileArgument::None => (PathBuf::new(), None),
+        };
+        let is_special = ["/dev", "/proc", "/sys"].iter().any(|root| path.starts_with(root));
+        let is_file = path.is_absolute() && !is_special || matches!(target, FileArgument::None);
+        is_file.then_some(FileSyscall { name: *name, effect: *effect, arguments, path, descriptor })
+    }
+
+    /// Returns `true` if the call is about to create or truncate its file.
+    pub(super) fn makes_empty_file(&self) -> bool {
+        match self.effect {
+            FileEffect::Open(flags) => {
+                self.arguments[flags] as i32 & libc::O_TRUNC != 0 || !self.path.exists()
+            }
+            effect => effect == FileEffect::Create,
+        }
+    }
+
+    /// Returns a path by which the supervisor can open the file.
+    pub(super) fn proc_path(&self, thread: Tid) -> PathBuf {
+        match self.descriptor {
+            Some(descriptor) => format!("/proc/{thread}/fd/{descriptor}").into(),
+            None => Path::new(&format!("/proc/{thread}/root"))
+                .join(self.path.strip_prefix("/").unwrap_or(&self.path)),
+        }
+    }
+
+    /// Returns the first bytes of the data passed to a `write` or `writev` call.
+    pub(super) fn written_bytes(&self, thread: Tid, registers: &Registers) -> Vec<u8> {
+        const MAX_BYTES: u64 = 16 << 10;
+        let [_, address, count, ..] = self.arguments;
+        if registers.syscall_number() == 1 {
+            return read_memory(thread, address, count.min(MAX_BYTES));
+        }
+        let vectors = read_memory(thread, address, 16 * count.min(16));
+        let (words, _) = vectors.as_chunks::<8>();
+        let part = |pair: &[[u8; 8]]| {
+            read_memory(
+                thread,
+                u64::from_le_bytes(pair[0]),
+                u64::from_le_bytes(pair[1]).min(MAX_BYTES),
+            )
+        };
+        words.chunks_exact(2).flat_map(part).collect()
+    }
+}
+
+/// Reads up to `length` bytes of a thread's memory.
+fn read_memory(thread: Tid, address: u64, length: u64) -> Vec<u8> {
+    let mut bytes = vec![0; length as usize];
+    let memory = File::open(format!("/proc/{thread}/mem"));
+    let read = memory.and_then(|memory| memory.read_at(&mut bytes, address));
+    bytes.truncate(read.unwrap_or(0));
+    bytes
+}
+
+fn read_path(thread: Tid, address: u64) -> Option<PathBuf> {
+    let mut bytes = read_memory(thread, address, libc::PATH_MAX as u64);
+    bytes.truncate(bytes.iter().position(|byte| *byte == 0)?);
+    // Collecting the components drops any `.` from the path.
+    Some(PathBuf::from(std::ffi::OsString::from_vec(bytes)).components().collect())
+}
