@@ -16,11 +16,11 @@ pub use crate::deprecated::compare::*;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Simulates every run of every candidate. If `place` is given, each candidate's first run is saved
-/// there.
+/// Simulates every run of every store in `candidates`. If the directory `place` is given, each
+/// store's first run is saved there.
 ///
 /// # Errors
-/// Returns the first error, in order of candidates and seeds.
+/// Returns the first error, in order of stores and seeds.
 pub fn simulate(
     shared: &SharedPlan,
     candidates: &[Candidate],
@@ -30,8 +30,8 @@ pub fn simulate(
     unsaved.into_iter().next().map_or(Ok(summaries), Err)
 }
 
-/// Like [`simulate`], but returns errors from saving together with the results, so that they cannot
-/// mask a violation.
+/// Like [`simulate`], but errors from saving runs are returned together with the results, so that
+/// they cannot hide a violation.
 pub(crate) fn simulate_all(
     shared: &SharedPlan,
     candidates: &[Candidate],
@@ -48,7 +48,7 @@ pub(crate) fn simulate_all(
                 run.judged.results.waive(kind);
             }
             let place = place.filter(|_| seed == shared.seed);
-            let saved = place.map(|place| save(&mut run, &place.join(RunDir::file_name(name))));
+            let saved = place.map(|place| save_run(&mut run, &place.join(RunDir::file_name(name))));
             Ok((MeasuredRun::new(run.judged), saved.and_then(Result::err)))
         };
         let mut summary = StoreSummary::new(candidate, shared.workload);
@@ -70,7 +70,7 @@ pub(crate) fn simulate_all(
     Ok((summaries, unsaved))
 }
 
-fn save(run: &mut CheckedRun, directory: &Path) -> Result<(), Failure> {
+fn save_run(run: &mut CheckedRun, directory: &Path) -> Result<(), Failure> {
     fs::create_dir_all(directory)?;
     let directory = RunDir::open(directory);
     run.write_into(&directory)?;

@@ -35,7 +35,7 @@ pub enum Exit {
 }
 
 /// Every outcome.
-const ALL: [Exit; 8] = [
+const ALL_EXITS: [Exit; 8] = [
     Exit::Valid,
     Exit::Violation,
     Exit::Usage,
@@ -85,16 +85,16 @@ impl Exit {
 
     /// Returns the outcome whose exit code is `code`, if any.
     pub fn of_code(code: i32) -> Option<Exit> {
-        ALL.into_iter().find(|exit| i32::from(exit.code()) == code)
+        ALL_EXITS.into_iter().find(|exit| i32::from(exit.code()) == code)
     }
 
     /// Returns the more severe of two outcomes. A violation outranks everything, and errors outrank
     /// an unknown verdict.
     pub fn worst(self, other: Exit) -> Exit {
-        if self.rank() >= other.rank() { self } else { other }
+        if self.severity() >= other.severity() { self } else { other }
     }
 
-    fn rank(self) -> u8 {
+    fn severity(self) -> u8 {
         match self {
             Exit::Valid => 0,
             Exit::Unknown => 1,
@@ -115,18 +115,18 @@ impl From<Exit> for std::process::ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL, Exit};
+    use super::{ALL_EXITS, Exit};
 
     #[test]
     fn codes_are_those_documented() {
-        assert_eq!(ALL.map(Exit::code), [0, 1, 2, 3, 4, 70, 130, 143]);
-        assert_eq!(ALL.map(|exit| Exit::of_code(exit.code().into())), ALL.map(Some));
+        assert_eq!(ALL_EXITS.map(Exit::code), [0, 1, 2, 3, 4, 70, 130, 143]);
+        assert_eq!(ALL_EXITS.map(|exit| Exit::of_code(exit.code().into())), ALL_EXITS.map(Some));
         assert_eq!(Exit::of_code(9), None);
     }
 
     #[test]
-    fn nothing_masks_a_violation() {
-        for other in ALL {
+    fn violation_takes_precedence_over_every_other_exit() {
+        for other in ALL_EXITS {
             assert_eq!(Exit::Violation.worst(other), Exit::Violation);
             assert_eq!(other.worst(Exit::Violation), Exit::Violation);
             assert_eq!(other.worst(Exit::Valid), other);

@@ -9,14 +9,14 @@ use rashomon_report::terminal::one_line;
 use rashomon_systems::builtin::trace::shiviz;
 
 /// The first line of a scenario that `shrink` wrote.
-pub(crate) const SHRUNK: &str = "# Written by `rashomon shrink`.\n";
+pub(crate) const SHRUNK_SCENARIO_HEADER: &str = "# Written by `rashomon shrink`.\n";
 
 /// Number of leading bytes read to recognise the kind of a file.
 const HEAD_BYTES: u64 = 256;
 
 /// A kind of file that a command writes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Output {
+pub(crate) enum OutputKind {
     Page,
     Junit,
     Dot,
@@ -28,40 +28,42 @@ pub(crate) enum Output {
     Manual,
 }
 
-impl Output {
-    /// Returns the name of this kind, and the text that every such file begins with, apart from digits.
-    fn description(self) -> (&'static str, &'static str) {
+impl OutputKind {
+    /// Returns a description of this kind of file, and the text with which every such file begins.
+    /// Digits in that text are ignored when comparing.
+    fn name_and_signature(self) -> (&'static str, &'static str) {
         match self {
-            Output::Page => (
+            OutputKind::Page => (
                 "a Rashomon HTML report",
                 "<!doctype html>\n<html lang=\"en\"><head><meta charset=",
             ),
-            Output::Junit => (
+            OutputKind::Junit => (
                 "a Rashomon JUnit report",
                 "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites tests=",
             ),
-            Output::Dot => ("a Graphviz graph", "digraph"),
-            Output::Index => ("an index of runs", "{\"schema\":"),
-            Output::Shiviz => ("a log for ShiViz", shiviz::PATTERN),
-            Output::Traces => ("a node trace", "{\"node\":1,\"incarnation\":"),
-            Output::Scenario => ("a scenario that `shrink` wrote", SHRUNK),
-            Output::Shard => ("the result of a shard", "{\"work\":"),
-            Output::Manual => ("a generated manual page", ".ie \\n(.g .ds Aq "),
+            OutputKind::Dot => ("a Graphviz graph", "digraph"),
+            OutputKind::Index => ("an index of runs", "{\"schema\":"),
+            OutputKind::Shiviz => ("a log for ShiViz", shiviz::PATTERN),
+            OutputKind::Traces => ("a node trace", "{\"node\":1,\"incarnation\":"),
+            OutputKind::Scenario => ("a scenario that `shrink` wrote", SHRUNK_SCENARIO_HEADER),
+            OutputKind::Shard => ("the result of a shard", "{\"work\":"),
+            OutputKind::Manual => ("a generated manual page", ".ie \\n(.g .ds Aq "),
         }
     }
 
-    /// Returns `true` if writing to `path` would overwrite at most an earlier output of this kind.
+    /// Returns `true` if `path` is missing, empty, or holds an earlier output of this kind, so that
+    /// it may be overwritten.
     pub(crate) fn may_replace(self, path: &Path) -> bool {
-        self.refusal(path).is_none()
+        self.overwrite_error(path).is_none()
     }
 
     /// Returns an error message if `path` must not be overwritten.
-    pub(crate) fn refusal(self, path: &Path) -> Option<String> {
-        let (kind, signature) = self.description();
+    pub(crate) fn overwrite_error(self, path: &Path) -> Option<String> {
+        let (kind, signature) = self.name_and_signature();
         let without_digits = |bytes: &[u8]| -> Vec<u8> {
             bytes.iter().copied().filter(|byte| !byte.is_ascii_digit()).collect()
         };
-        refusal(path, kind, || {
+        overwrite_error(path, kind, || {
             let mut head = Vec::new();
             let read =
                 File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
@@ -71,14 +73,14 @@ impl Output {
 
     /// Fails if `path` must not be overwritten.
     pub(crate) fn check(self, path: &Path) -> io::Result<()> {
-        self.refusal(path).map_or(Ok(()), |refusal| Err(refused(refusal)))
+        self.overwrite_error(path).map_or(Ok(()), |refusal| Err(already_exists_error(refusal)))
     }
 }
 
 /// Returns an error message if `path` is a symlink, or a non-empty file that is not of this `kind`.
 /// Devices and pipes are allowed, as are standard streams such as `/dev/stdout`, which are
 /// symlinks.
-pub(crate) fn refusal(
+pub(crate) fn overwrite_error(
     path: &Path,
     kind: &str,
     is_of_kind: impl FnOnce() -> bool,
@@ -89,19 +91,19 @@ pub(crate) fn refusal(
         .any(|it| path.starts_with(it));
     let shown = one_line(path.display());
     if file.is_symlink() && !is_stream {
-        return Some(format!("{shown} is a link; name another file, or remove it"));
+        return Some(format!("{shown} is a symbolic link; name another file, or remove it"));
     }
     (file.is_file() && file.len() > 0 && !is_of_kind())
         .then(|| format!("{shown} exists and is not {kind}; name another file, or remove it"))
 }
 
 /// Wraps `message` in an `AlreadyExists` error.
-pub(crate) fn refused(message: String) -> io::Error {
+pub(crate) fn already_exists_error(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::AlreadyExists, message)
 }
 
 /// Returns `true` if the relative path `name` stays inside `root`, with no `..` and no symlinks.
-pub(crate) fn is_below(root: &Path, name: &str) -> bool {
+pub(crate) fn stays_inside(root: &Path, name: &str) -> bool {
     let mut path = root.to_owned();
     Path::new(name).components().all(|part| {
         path.push(part);
@@ -111,12 +113,14 @@ pub(crate) fn is_below(root: &Path, name: &str) -> bool {
 
 /// Creates the directory `name` inside `root`. Fails if its path or its entries include a symlink,
 /// so that files written there stay inside `root`.
-pub(crate) fn create_below(root: &Path, name: &str) -> io::Result<()> {
+pub(crate) fn create_directory_inside(root: &Path, name: &str) -> io::Result<()> {
     let path = root.join(name);
     let mut entries = fs::read_dir(&path).into_iter().flatten().flatten();
-    if !is_below(root, name) || entries.any(|entry| entry.path().is_symlink()) {
+    if !stays_inside(root, name) || entries.any(|entry| entry.path().is_symlink()) {
         let shown = one_line(path.display());
-        return Err(refused(format!("{shown} is or contains a link; remove it")));
+        return Err(already_exists_error(format!(
+            "{shown} is or contains a symbolic link; remove it"
+        )));
     }
     fs::create_dir_all(path)
 }

@@ -16,35 +16,35 @@ use serde_json::{Map, Value, json};
 
 /// Returns the name and the schema of each file format.
 pub fn all() -> Vec<(&'static str, Value)> {
-    let store = rashomon_systems::store_file_schema(generator());
+    let store = rashomon_systems::store_file_schema(draft7_generator());
     let history = SchemaSettings::draft07().for_serialize().into_generator();
     let comparison = SchemaSettings::draft07().for_serialize().into_generator();
     let schemas = [
-        ("store", "store file", for_toml(store)),
-        ("campaign", "campaign file", campaign()),
-        ("scenario", "scenario file", for_toml(scenario())),
-        ("plan", "plan.toml", for_toml(output::<PlanFile>(generator()))),
-        ("results", "results.json", output::<Results>(generator())),
-        ("history", "history.jsonl line", output::<Event>(history)),
-        ("comparison", "comparison.json", output::<Comparison>(comparison)),
-        ("summary", "campaign summary.json", output::<Summary>(generator())),
+        ("store", "store file", without_nulls(store)),
+        ("campaign", "campaign file", campaign_schema()),
+        ("scenario", "scenario file", without_nulls(scenario_schema())),
+        ("plan", "plan.toml", without_nulls(output_file_schema::<PlanFile>(draft7_generator()))),
+        ("results", "results.json", output_file_schema::<Results>(draft7_generator())),
+        ("history", "history.jsonl line", output_file_schema::<Event>(history)),
+        ("comparison", "comparison.json", output_file_schema::<Comparison>(comparison)),
+        ("summary", "campaign summary.json", output_file_schema::<Summary>(draft7_generator())),
     ];
     let finish = |(name, title, mut schema): (_, &str, Schema)| {
         schema.insert("title".into(), format!("Rashomon {title}").into());
-        RecursiveTransform(tidy).transform(&mut schema);
+        RecursiveTransform(remove_rust_details).transform(&mut schema);
         (name, json!(schema))
     };
     schemas.map(finish).into()
 }
 
-/// Returns a generator for draft 7, which editors support best.
-fn generator() -> SchemaGenerator {
+/// Returns a generator for JSON Schema draft 7, the version that editors support best.
+fn draft7_generator() -> SchemaGenerator {
     SchemaSettings::draft07().into_generator()
 }
 
 /// Returns the schema of a file that Rashomon writes. It allows unknown fields, because a later
 /// release may add some.
-fn output<T: JsonSchema>(generator: SchemaGenerator) -> Schema {
+fn output_file_schema<T: JsonSchema>(generator: SchemaGenerator) -> Schema {
     let mut schema = generator.into_root_schema_for::<T>();
     let allow_unknown_fields = |schema: &mut Schema| {
         if schema.get("additionalProperties") == Some(&Value::Bool(false)) {
@@ -56,7 +56,7 @@ fn output<T: JsonSchema>(generator: SchemaGenerator) -> Schema {
 }
 
 /// Removes `null`, which TOML lacks, from the types and defaults of optional fields.
-fn for_toml(mut schema: Schema) -> Schema {
+fn without_nulls(mut schema: Schema) -> Schema {
     let remove_null = |schema: &mut Schema| {
         if schema.get("default") == Some(&Value::Null) {
             schema.remove("default");
@@ -77,8 +77,8 @@ fn for_toml(mut schema: Schema) -> Schema {
 }
 
 /// Returns the schema of a scenario file, with the keys of earlier releases that are still read.
-fn scenario() -> Schema {
-    let mut schema = generator().into_root_schema_for::<Scenario>();
+fn scenario_schema() -> Schema {
+    let mut schema = draft7_generator().into_root_schema_for::<Scenario>();
     let properties = schema.get_mut("properties").expect("a scenario has fields");
     for (old, new) in [("climate", "environment"), ("contract", "guarantees")] {
         properties[old] = properties[new].clone();
@@ -93,7 +93,7 @@ fn scenario() -> Schema {
 }
 
 /// Returns the schema of a campaign file, whose keys are the options of `rashomon campaign`.
-fn campaign() -> Schema {
+fn campaign_schema() -> Schema {
     let command = crate::cli::campaign_command();
     let mut properties = Map::new();
     for option in command.get_arguments() {
@@ -110,7 +110,7 @@ fn campaign() -> Schema {
         }
     }
     json_schema!({
-        "$schema": generator().settings().meta_schema,
+        "$schema": draft7_generator().settings().meta_schema,
         "description": "The options of `rashomon campaign`. The command line overrides them.",
         "type": "object",
         "properties": properties,
@@ -135,18 +135,18 @@ fn option_schema(option: &Arg) -> Option<Value> {
     })
 }
 
-/// Removes the traces of Rust from one subschema.
-fn tidy(schema: &mut Schema) {
+/// Removes Rust-specific details from one subschema: integer formats and rustdoc markup.
+fn remove_rust_details(schema: &mut Schema) {
     // Formats such as `uint16` are not standard, and strict validators reject them.
     schema.remove("format");
     if let Some(Value::String(description)) = schema.get_mut("description") {
-        *description = plain_text(description);
+        *description = doc_comment_to_text(description);
     }
 }
 
 /// Converts a doc comment to a description: drops its examples, unwraps its lines, and replaces
 /// its links with their text.
-fn plain_text(comment: &str) -> String {
+fn doc_comment_to_text(comment: &str) -> String {
     let prose = comment.split("```").next().unwrap_or_default().trim();
     let paragraphs: Vec<String> = prose.split("\n\n").map(|text| text.replace('\n', " ")).collect();
     let prose = paragraphs.join("\n\n").replace("`None`", "`null` or absent");

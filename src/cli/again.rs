@@ -13,15 +13,15 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::replay::Stored;
 use rashomon_systems::UnknownSystem;
 
-use super::live::{Output, execute_plan};
+use super::live_run::{LiveRunOptions, execute_plan};
 use super::system::SelectedStore;
 use super::{one_line, print_error, printable, sim};
 use crate::exit::Exit;
 
 /// Name of the file from which a simulated run is replayed.
-const SCENARIO: &str = "scenario.toml";
+const SCENARIO_FILE: &str = "scenario.toml";
 /// Name of the file that marks a directory as a comparison.
-const COMPARISON: &str = "comparison.json";
+const COMPARISON_FILE: &str = "comparison.json";
 
 /// Repeat an earlier run with the same settings and seed
 #[derive(Debug, Args)]
@@ -31,12 +31,12 @@ pub(super) struct AgainArguments {
     #[arg(value_name = "RUN")]
     run: PathBuf,
     #[command(flatten)]
-    output: Output,
+    output: LiveRunOptions,
 }
 
 pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let run = &arguments.run;
-    if let Some(error) = comparison_error(run) {
+    if let Some(error) = reject_comparison_directory(run) {
         print_error(&*error, None);
         return Exit::Usage;
     }
@@ -44,12 +44,16 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         true => (RunDir::open(run), RunDir::open(run).plan()),
         false => (RunDir::open(run.with_file_name(".")), run.clone()),
     };
-    let is_compared = directory.path().join("..").join(COMPARISON).is_file();
-    let scenario = run.join(SCENARIO);
+    let is_compared = directory.path().join("..").join(COMPARISON_FILE).is_file();
+    let scenario = run.join(SCENARIO_FILE);
     if scenario.is_file() {
-        let Output { out, json, .. } = arguments.output.clone();
+        let LiveRunOptions { out, json, .. } = arguments.output.clone();
         return match Stored::of_run(&directory) {
-            Ok(stored) => sim::again(&scenario, json, sim::Again { stored, is_compared, out }),
+            Ok(stored) => sim::replay_stored_run(
+                &scenario,
+                json,
+                sim::RepeatedRun { stored, is_compared, out },
+            ),
             Err(error) => {
                 print_error(
                     &error,
@@ -70,14 +74,14 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         }
     };
     let plan = &stored.plan;
-    // Entering the sandbox re-executes the command, so anything printed earlier would appear
-    // twice.
+    // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
+    // printed earlier would appear twice.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
         warnings.iter().for_each(|warning| print_stderr!("warning: {}", printable(warning)));
         if was_simulated(&directory) {
             print_stderr!(
-                "warning: this run was simulated, but its plan now runs on real processes, so the verdict may differ; \
-                 to repeat the simulation, name a directory that has its {SCENARIO}"
+                "warning: the original run was simulated, but this one uses real processes, so the verdict may differ; \
+             to repeat the simulation, name a run directory that contains {SCENARIO_FILE}"
             );
         }
         announce_commands(&store);
@@ -90,7 +94,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
 
 fn was_simulated(run: &RunDir) -> bool {
     let results = || Results::read(run).ok().flatten();
-    run.path().join(SCENARIO).is_file()
+    run.path().join(SCENARIO_FILE).is_file()
         || results().is_some_and(|it| it.reproduce.starts_with("rashomon sim "))
 }
 
@@ -103,24 +107,29 @@ pub(super) fn announce_commands(store: &SelectedStore) {
         commands.extend(inputs.programs.iter().map(|program| program.display().to_string()));
     }
     if !commands.is_empty() {
-        print_stderr!("note: this run executes, with your permissions:");
+        print_stderr!("note: this run executes these commands, with your permissions:");
         commands.iter().for_each(|command| print_stderr!("  {}", one_line(command)));
     }
 }
 
-/// Returns an error if `directory` holds a comparison, which cannot be repeated as a whole.
-fn comparison_error(directory: &Path) -> Option<Box<dyn Error>> {
-    directory.join(COMPARISON).is_file().then_some(())?;
+/// Returns an error if `directory` holds the output of `rashomon compare`. Such a directory has one
+/// run per store, and `again` repeats only one run.
+fn reject_comparison_directory(directory: &Path) -> Option<Box<dyn Error>> {
+    directory.join(COMPARISON_FILE).is_file().then_some(())?;
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let is_run = |run: &PathBuf| run.join(SCENARIO).is_file() || RunDir::open(run).plan().is_file();
+    let is_run =
+        |run: &PathBuf| run.join(SCENARIO_FILE).is_file() || RunDir::open(run).plan().is_file();
     let first = entries.map(|entry| entry.path()).filter(is_run).min();
     let example = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
     Some(format!("{} is a comparison; repeat one of its runs{example}", directory.display()).into())
 }
 
-/// Reads and validates the plan in `file`, and points it at the input files saved in `run`. Returns
-/// the store, the plan and any warnings. If the store needs the original working directory, makes
-/// `out` absolute and changes to that directory.
+/// Reads and validates the plan in `file`. Paths in the plan are replaced by the copies of the
+/// input files that were saved in the directory `run`. Returns the store, the plan and any
+/// warnings.
+///
+/// If the store needs the original working directory, this makes `out` absolute and changes to that
+/// directory.
 pub(super) fn read_plan(
     file: &Path,
     run: Option<&RunDir>,

@@ -44,7 +44,7 @@ struct UpArguments {
 
 pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     let ClusterCommand::Up(arguments) = &arguments.command;
-    let (store, plan) = match plan(arguments) {
+    let (store, plan) = match cluster_plan(arguments) {
         Ok(planned) => planned,
         Err(error) => {
             print_error(&*Box::<dyn std::error::Error>::from(error), None);
@@ -52,7 +52,8 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
         }
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let result = runtime.map_err(Into::into).and_then(|it| it.block_on(up(&store, &plan)));
+    let result =
+        runtime.map_err(Into::into).and_then(|it| it.block_on(run_until_signal(&store, &plan)));
     match result {
         Ok(()) => Exit::Valid,
         Err(error) => {
@@ -62,7 +63,7 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     }
 }
 
-fn plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String> {
+fn cluster_plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String> {
     let store: SelectedStore =
         arguments.store.to_string().parse().map_err(|error: UnknownSystem| error.to_string())?;
     store.check_bug(arguments.bug.as_deref())?;
@@ -73,7 +74,10 @@ fn plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String> {
 }
 
 /// Runs the cluster until a signal arrives, then deletes its data.
-async fn up(store: &SelectedStore, plan: &Plan) -> Result<(), Box<dyn std::error::Error>> {
+async fn run_until_signal(
+    store: &SelectedStore,
+    plan: &Plan,
+) -> Result<(), Box<dyn std::error::Error>> {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     let parent =
         std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));

@@ -23,10 +23,10 @@ use rashomon_report::html::comparison::{render, verdict};
 use rashomon_report::terminal::Detail;
 
 use super::heal;
-use super::live::{RecoveryTimeout, run_and_save};
+use super::live_run::{RecoveryTimeout, run_and_save};
 use super::signals::Signals;
 use super::system::{self, SelectedStore};
-use super::test::{rate, seed};
+use super::test::{parse_rate, parse_seed};
 use super::{look, print_error, print_results, print_text, printable, write_stderr};
 use crate::compare::simulate_all;
 use crate::exit::Exit;
@@ -46,23 +46,25 @@ pub(super) struct CompareArguments {
     /// Number of runs per store, each with a different seed
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     runs: u64,
-    /// Check these guarantees in place of the store's own, as in eventual=linearizable
-    #[arg(long, value_name = "STORE=GUARANTEES", value_parser = expectation)]
+    /// Check a store against these guarantees instead of those that it claims, such as
+    /// eventual=linearizable
+    #[arg(long, value_name = "STORE=GUARANTEES", value_parser = parse_expectation)]
     expect: Vec<(SelectedStore, Guarantees)>,
     /// Number of nodes; ignored for single-node stores
     #[arg(long, default_value_t = 5, value_parser = system::parse_node_count, help_heading = "Stores")]
     nodes: u16,
     /// Operations that the clients perform; see `rashomon list workloads`
-    #[arg(long, value_parser = system::workload(), default_value = "register", help_heading = "Workload")]
+    #[arg(long, value_parser = system::workload_parser(), default_value = "register", help_heading = "Workload")]
     workload: WorkloadName,
-    /// Send each operation to a different node; partitions then do not affect clients
+    /// Let clients pick a node for each operation, instead of always using the same node.
+    /// Partitions then do not cut clients off from nodes
     #[arg(long, help_heading = "Workload")]
     roam: bool,
     /// Number of concurrent clients
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: u16,
     /// Operations per second, over all clients
-    #[arg(long, default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
+    #[arg(long, default_value_t = 200.0, value_parser = parse_rate, help_heading = "Workload")]
     rate: f64,
     /// Duration of the workload
     #[arg(long, default_value = "15s", value_parser = parse_duration, help_heading = "Workload")]
@@ -71,10 +73,10 @@ pub(super) struct CompareArguments {
     #[arg(long, default_value = "partition", help_heading = "Faults")]
     nemesis: FaultKinds,
     /// Fault schedule, as a file or as text such as 'at 2s cut leader | rest; at 4s heal'
-    #[arg(long, value_name = "STEPS", value_parser = system::schedule, help_heading = "Faults")]
+    #[arg(long, value_name = "STEPS", value_parser = system::parse_schedule, help_heading = "Faults")]
     schedule: Option<Schedule>,
     /// Seed of the first run [default: random]
-    #[arg(long, value_parser = seed)]
+    #[arg(long, value_parser = parse_seed)]
     seed: Option<u64>,
     #[command(flatten)]
     recovery: RecoveryTimeout,
@@ -87,16 +89,16 @@ pub(super) struct CompareArguments {
 }
 
 /// Parses `STORE=GUARANTEES`. Splits at the last `=`, because store settings contain that sign too.
-fn expectation(text: &str) -> Result<(SelectedStore, Guarantees), String> {
+fn parse_expectation(text: &str) -> Result<(SelectedStore, Guarantees), String> {
     let (store, guarantees) = text
         .rsplit_once('=')
-        .ok_or("write it as raft=linearizable, or eventual=convergence,no-lost-writes")?;
+        .ok_or("expected STORE=GUARANTEES, such as raft=linearizable or eventual=convergence,no-lost-writes")?;
     let store = store.parse().map_err(|error| format!("{error}"))?;
     Ok((store, guarantees.parse().map_err(|error| format!("{error}"))?))
 }
 
 pub(super) fn run(arguments: &CompareArguments) -> Exit {
-    let (shared, candidates) = match resolve(arguments) {
+    let (shared, candidates) = match resolve_arguments(arguments) {
         Ok(resolved) => resolved,
         Err(error) => {
             print_error(&*error, None);
@@ -108,7 +110,7 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     if let Some(exit) = needs.and_then(|store| store.enter_sandbox(needs_disks)) {
         return exit;
     }
-    match compare(arguments, shared, &candidates) {
+    match run_comparison(arguments, shared, &candidates) {
         Ok(exit) => exit,
         Err(error) => {
             print_error(
@@ -122,18 +124,21 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
 
 type Failure = Box<dyn std::error::Error>;
 
-fn resolve(arguments: &CompareArguments) -> Result<(SharedPlan, Vec<Candidate>), Failure> {
+fn resolve_arguments(
+    arguments: &CompareArguments,
+) -> Result<(SharedPlan, Vec<Candidate>), Failure> {
     let nodes = arguments.nodes;
     if arguments.sim && arguments.recovery.timeout.is_some() {
         return Err(
-            "--recovery-timeout is for live runs; a simulation waits in virtual time".into()
+            "--recovery-timeout applies only to runs on real processes; remove it, or remove --sim"
+                .into(),
         );
     }
     let mut candidates: Vec<Candidate> = Vec::new();
     for selected in &arguments.stores {
         let name = selected.to_string();
         if candidates.iter().any(|known| known.profile.name == name) {
-            return Err(format!("{name} is named twice").into());
+            return Err(format!("the store {name} is listed twice").into());
         }
         let is_single_node = *selected.0.nodes().0.end() == 1;
         let (nodes, profile) = selected.nodes_and_profile((!is_single_node).then_some(nodes))?;
@@ -145,7 +150,7 @@ fn resolve(arguments: &CompareArguments) -> Result<(SharedPlan, Vec<Candidate>),
     for (store, _) in &arguments.expect {
         if !candidates.iter().any(|known| known.profile.name == store.to_string()) {
             return Err(format!(
-                "--expect {store}=…: {store} is not compared; add it to the list of stores"
+                "--expect {store}=…: {store} is not one of the stores being compared; add it to the list"
             )
             .into());
         }
@@ -185,7 +190,7 @@ fn resolve(arguments: &CompareArguments) -> Result<(SharedPlan, Vec<Candidate>),
     Ok((shared, candidates))
 }
 
-fn compare(
+fn run_comparison(
     arguments: &CompareArguments,
     shared: SharedPlan,
     candidates: &[Candidate],
@@ -205,12 +210,12 @@ fn compare(
             unsaved.iter().for_each(|error| print_error(&**error, None));
             (summaries, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
         }
-        Mode::Live => live(arguments, &shared, candidates, place)?,
+        Mode::Live => run_on_real_processes(arguments, &shared, candidates, place)?,
     };
     if summaries.is_empty() {
         return Ok(exit);
     }
-    let reproduce = command(arguments, &shared);
+    let reproduce = reproduce_command(arguments, &shared);
     let comparison = Comparison::new(mode, shared, reproduce, summaries);
     let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
     let look = look();
@@ -234,9 +239,10 @@ fn compare(
     Ok(exit.worst(verdict(&comparison.standings).into()))
 }
 
-/// Runs every store with real processes, one after the other, and returns the worst exit code of any run. A store
-/// that fails does not stop the others. A signal ends the current run, and what was recorded is compared.
-fn live(
+/// Runs every store on real processes, one after the other. Returns their summaries and the worst
+/// exit code of any run. A store that fails does not stop the others. A signal ends the current
+/// run, and the runs recorded up to then are compared.
+fn run_on_real_processes(
     arguments: &CompareArguments,
     shared: &SharedPlan,
     candidates: &[Candidate],
@@ -270,7 +276,7 @@ fn live(
 }
 
 /// Returns the command that repeats the comparison.
-fn command(arguments: &CompareArguments, shared: &SharedPlan) -> String {
+fn reproduce_command(arguments: &CompareArguments, shared: &SharedPlan) -> String {
     let mut command = String::from("rashomon compare");
     for store in &arguments.stores {
         command += &format!(" {}", quote(store));

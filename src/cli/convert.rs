@@ -44,7 +44,7 @@ enum ConvertError {
     Read(#[from] ReadError),
     #[error("cannot infer the format from the name {0}; specify it with --format")]
     Format(PathBuf),
-    #[error("{0} would be overwritten with itself; choose another name")]
+    #[error("{0} is both the input and the output; choose another output name")]
     SameFile(PathBuf),
     #[error("{0}")]
     WouldOverwrite(String),
@@ -53,7 +53,7 @@ enum ConvertError {
 }
 
 pub(super) fn run(arguments: &ConvertArguments) -> Exit {
-    match convert(arguments) {
+    match convert_history(arguments) {
         Ok(text) => {
             print_text(&text);
             Exit::Valid
@@ -65,7 +65,7 @@ pub(super) fn run(arguments: &ConvertArguments) -> Exit {
     }
 }
 
-fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
+fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError> {
     let ConvertArguments { input, output, .. } = arguments;
     let format = arguments.format.or_else(|| Format::of_path(output));
     let format = format.ok_or_else(|| ConvertError::Format(output.clone()))?;
@@ -76,7 +76,9 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
         return Err(ConvertError::SameFile(output.clone()));
     }
     let kind = "a history that `convert` wrote";
-    if let Some(refusal) = crate::output::refusal(output, kind, || is_converted(output, format)) {
+    if let Some(refusal) =
+        crate::output::overwrite_error(output, kind, || is_earlier_convert_output(output, format))
+    {
         return Err(ConvertError::WouldOverwrite(refusal));
     }
     // Write to a temporary file and rename it, so that the output appears atomically.
@@ -84,7 +86,7 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
         TempOutput::next_to(output).map_err(|error| ConvertError::Write(output.clone(), error))?;
     let options =
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
-    let (hashes, nil_reads, visited) = write(input, options, &partial.path, format)?;
+    let (hashes, nil_reads, visited) = write_converted(input, options, &partial.path, format)?;
     for warning in &visited.warnings {
         print_stderr!("warning: {}: {warning}", one_line(input.display()));
     }
@@ -92,7 +94,7 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
     if nil_reads > 0 && was_ignored != ignores_nil_reads(format) {
         let meaning = if was_ignored { "unknown" } else { "absent" };
         print_stderr!(
-            "warning: {}: a register's read of nil means something else in {format}, and there are {nil_reads}; \
+            "warning: {}: {nil_reads} reads returned nil, which a register model interprets differently in {format} files; \
              for the same verdict, give the model the option nil={meaning}, as in --model 'register(nil={meaning})'",
             one_line(output.display())
         );
@@ -115,14 +117,14 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
     Ok(text)
 }
 
-/// Returns `true` if `file` looks like an earlier output of `convert`: converting it again changes
-/// no byte, and it is not the history of a run.
-fn is_converted(file: &Path, format: Format) -> bool {
+/// Returns `true` if `file` looks like an earlier output of `rashomon convert`: converting it again
+/// changes no byte, and it is not the history of a run.
+fn is_earlier_convert_output(file: &Path, format: Format) -> bool {
     let run = RunDir::open(file.parent().unwrap_or(Path::new("")));
     let is_recorded = run.plan().exists() && run.history().file_name() == file.file_name();
     !is_recorded
         && TempOutput::next_to(file).is_ok_and(|copy| {
-            write(file, ReadOptions::default(), &copy.path, format).is_ok()
+            write_converted(file, ReadOptions::default(), &copy.path, format).is_ok()
                 && fs::read(file).ok() == fs::read(&copy.path).ok()
         })
 }
@@ -150,7 +152,7 @@ impl Drop for TempOutput {
 
 /// Converts `input` to `output`. Returns a hash of each event, the number of reads that returned
 /// `nil`, and the reader's summary.
-fn write(
+fn write_converted(
     input: &Path,
     options: ReadOptions,
     output: &Path,

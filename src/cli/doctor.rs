@@ -17,23 +17,24 @@ use crate::exit::Exit;
 /// Test which faults work on this machine, and show what is missing
 #[derive(Debug, Args)]
 pub(super) struct DoctorArguments {
-    /// Report only what this store needs, starting with its binary
+    /// Report only what testing this store needs, including whether its binary is installed
     #[arg(long, value_name = "NAME")]
     store: Option<SelectedStore>,
     /// Print the results as JSON on standard output
     #[arg(long)]
     json: bool,
-    /// Print an AppArmor profile that allows this binary to create user namespaces, as Ubuntu 24.04 requires
+    /// Print an AppArmor profile that allows this binary to create user namespaces, as Ubuntu 24.04
+    /// requires
     #[arg(long, conflicts_with_all = ["store", "json"])]
     apparmor_profile: bool,
     /// Internal: run the network fault probes inside the sandbox
     #[arg(long, hide = true, value_enum)]
-    inside: Option<Inside>,
+    inside: Option<SandboxKind>,
 }
 
-/// The sandbox in which `rashomon doctor` re-executes itself.
+/// The kind of sandbox in which `rashomon doctor` re-executes itself to test network faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Inside {
+enum SandboxKind {
     /// An unprivileged sandbox.
     Hosts,
     /// A sandbox with root privileges.
@@ -70,21 +71,21 @@ pub(super) fn run(arguments: &DoctorArguments) -> Exit {
         Some(inside) => {
             use crate::doctor::Area;
             let area = match inside {
-                Inside::Hosts => Area::Hosts,
-                Inside::HostsAsRoot => Area::HostsAsRoot,
+                SandboxKind::Hosts => Area::Hosts,
+                SandboxKind::HostsAsRoot => Area::HostsAsRoot,
             };
             print_json(&runtime.block_on(crate::doctor::examine_inside(area)));
             Exit::Valid
         }
         #[cfg(not(target_os = "linux"))]
         Some(_) => Exit::Usage,
-        None => diagnose(&runtime, arguments),
+        None => run_probes(&runtime, arguments),
     }
 }
 
-fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
-    heal::after_killed_doctors(|actions| {
-        write_stderr(&format!("left by an earlier run: {actions}"));
+fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
+    heal::clean_up_doctor_leftovers(|actions| {
+        write_stderr(&format!("cleaning up after an earlier run: {actions}"));
     });
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
@@ -110,13 +111,13 @@ fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> E
     if arguments.json {
         print_json(&diagnosis);
     } else {
-        print_text(&text(&diagnosis, arguments.store.as_ref()));
+        print_text(&format_diagnosis(&diagnosis, arguments.store.as_ref()));
     }
     let result = if is_missing { Exit::Infrastructure } else { Exit::Valid };
     signals.exit().unwrap_or(result)
 }
 
-fn text(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> String {
+fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> String {
     let Diagnosis { system, architecture, kernel, root, complete, findings, .. } = diagnosis;
     let kernel = kernel.as_ref().map(|kernel| format!(" {kernel}")).unwrap_or_default();
     let user = if *root { "root" } else { "an ordinary user" };

@@ -24,8 +24,8 @@ pub(super) struct HealArguments {
 
 pub(super) fn run(arguments: &HealArguments) -> Exit {
     let Some(run) = &arguments.run else {
-        let runs = heal_all(&arguments.out, print_text);
-        let doctors = after_killed_doctors(print_text);
+        let runs = clean_up_all_runs(&arguments.out, print_text);
+        let doctors = clean_up_doctor_leftovers(print_text);
         let (exit, any_cleaned) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
         if !any_cleaned && exit == Exit::Valid {
             print_text(&format!("nothing to clean up in {}\n", arguments.out.display()));
@@ -41,10 +41,10 @@ pub(super) fn run(arguments: &HealArguments) -> Exit {
         Ok(done) if done.is_empty() => {
             print_text(&format!("{}: nothing to clean up\n", run.display()));
         }
-        Ok(done) => print_text(&describe(&directory, &done)),
+        Ok(done) => print_text(&describe_cleanup(&directory, &done)),
         Err(error) => {
             print_error(&error, None);
-            return exit(&error);
+            return exit_code_for(&error);
         }
     }
     Exit::Valid
@@ -56,19 +56,19 @@ struct NotARunDirectory(PathBuf);
 
 /// Cleans up after every run in `parent` that is not still running, and passes a description of
 /// each cleanup to `print`. Returns the exit code, and whether anything was cleaned up.
-fn heal_all(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
+fn clean_up_all_runs(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
     let (mut worst, mut any_cleaned) = (Exit::Valid, false);
     for directory in runs_needing_cleanup(parent) {
         match heal(&directory.leases()) {
             Ok(done) if done.is_empty() => {}
             Ok(done) => {
                 any_cleaned = true;
-                print(&describe(&directory, &done));
+                print(&describe_cleanup(&directory, &done));
             }
             Err(HealError::Alive { .. }) => {}
             Err(error) => {
                 print_error(&error, None);
-                worst = worst.worst(exit(&error));
+                worst = worst.worst(exit_code_for(&error));
             }
         }
     }
@@ -77,7 +77,7 @@ fn heal_all(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
 
 /// Cleans up after killed `rashomon doctor` processes, and passes a description of each cleanup to
 /// `print`. Returns the exit code, and whether anything was cleaned up.
-pub(super) fn after_killed_doctors(print: impl Fn(&str)) -> (Exit, bool) {
+pub(super) fn clean_up_doctor_leftovers(print: impl Fn(&str)) -> (Exit, bool) {
     let (mut worst, mut any_cleaned) = (Exit::Valid, false);
     for healed in heal_abandoned() {
         match healed {
@@ -87,7 +87,7 @@ pub(super) fn after_killed_doctors(print: impl Fn(&str)) -> (Exit, bool) {
             }
             Err(error) => {
                 print_error(&error, None);
-                worst = worst.worst(exit(&error));
+                worst = worst.worst(exit_code_for(&error));
             }
         }
     }
@@ -97,14 +97,16 @@ pub(super) fn after_killed_doctors(print: impl Fn(&str)) -> (Exit, bool) {
 /// Cleans up after earlier runs in `parent` before a new run starts. Failures are printed, but do
 /// not prevent the new run.
 pub(super) fn clean_up_earlier_runs(parent: &Path) {
-    heal_all(parent, |actions| write_stderr(&format!("left by an earlier run: {actions}")));
+    clean_up_all_runs(parent, |actions| {
+        write_stderr(&format!("cleaning up after an earlier run: {actions}"))
+    });
 }
 
-fn describe(directory: &RunDir, done: &[String]) -> String {
+fn describe_cleanup(directory: &RunDir, done: &[String]) -> String {
     done.iter().map(|action| format!("{}: {action}\n", directory.path().display())).collect()
 }
 
-fn exit(error: &HealError) -> Exit {
+fn exit_code_for(error: &HealError) -> Exit {
     match error {
         HealError::Left { .. } => Exit::Infrastructure,
         _ => Exit::Usage,

@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// The headings of the command list, each with the names of its commands.
-const GROUPS: [(&str, &[&str]); 5] = [
+const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ("Main commands", &["test", "hunt", "check", "compare"]),
     ("More ways to test", &["campaign", "maelstrom", "again", "shrink"]),
     ("Results", &["runs", "serve", "report", "merge", "convert", "prune"]),
@@ -11,7 +11,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Built-in stores", &["sim", "zoo", "cluster", "trace", "snapshot"]),
 ];
 
-/// The text that follows the options.
+/// The examples and exit codes that follow the options in `rashomon --help`.
 pub(super) const EPILOGUE: &str = "\
 Examples:
   # Test the built-in Raft store: five nodes, ten clients, network partitions
@@ -54,17 +54,17 @@ Exit codes:
 
 Run `rashomon <COMMAND> --help` for the options of a command.";
 
-/// Returns `command` with a help template that lists its subcommands under [`GROUPS`].
+/// Returns `command` with a help template that lists its subcommands under [`COMMAND_GROUPS`].
 ///
 /// clap has no headings for subcommands. Only the template changes, so man pages and completions
 /// still list every command.
 pub(super) fn with_grouped_commands(command: Command) -> Command {
     let styles = command.get_styles();
     let (header, literal) = (styles.get_header(), styles.get_literal());
-    let names = GROUPS.iter().flat_map(|(_, names)| *names);
+    let names = COMMAND_GROUPS.iter().flat_map(|(_, names)| *names);
     let width = names.map(|name| name.len()).max().unwrap_or(0);
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
-    for (heading, names) in GROUPS {
+    for (heading, names) in COMMAND_GROUPS {
         template += &format!("\n{header}{heading}:{header:#}\n");
         for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let name = subcommand.get_name();
@@ -92,7 +92,8 @@ mod tests {
     fn every_visible_command_is_in_exactly_one_group() {
         let commands = visible_commands();
         let mut visible: Vec<&str> = commands.iter().map(Command::get_name).collect();
-        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
+        let mut grouped: Vec<&str> =
+            COMMAND_GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
         visible.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, visible);

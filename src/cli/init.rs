@@ -52,8 +52,8 @@ const TEMPLATES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Name of the complete lock service example, which consists of [`LOCK_FILES`].
-const LOCK: &str = "lock";
+/// Template name that selects the complete lock service example, [`LOCK_FILES`].
+const LOCK_EXAMPLE: &str = "lock";
 const LOCK_FILES: [(&str, &str, &str); 4] = [
     (
         "store.toml",
@@ -80,7 +80,7 @@ pub(super) struct InitArguments {
 }
 
 pub(super) fn run(arguments: &InitArguments) -> Exit {
-    match write(&arguments.files) {
+    match write_templates(&arguments.files) {
         Ok(()) => Exit::Valid,
         Err((error, hint)) => {
             print_error(&*Box::<dyn std::error::Error>::from(error), hint);
@@ -91,15 +91,16 @@ pub(super) fn run(arguments: &InitArguments) -> Exit {
 
 /// Writes the requested templates. Writes nothing if a name is unknown or a file exists. An error
 /// consists of a message and an optional hint.
-fn write(paths: &[PathBuf]) -> Result<(), (String, Option<&'static str>)> {
+fn write_templates(paths: &[PathBuf]) -> Result<(), (String, Option<&'static str>)> {
     let mut files = Vec::new();
     for path in paths {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let selected = match TEMPLATES.iter().find(|(known, ..)| *known == name) {
             Some(template) => std::slice::from_ref(template),
-            None if name == LOCK => &LOCK_FILES,
+            None if name == LOCK_EXAMPLE => &LOCK_FILES,
             None => {
-                let lock = (LOCK, "a lock service with its store file, workload and model", "");
+                let lock =
+                    (LOCK_EXAMPLE, "a lock service with its store file, workload and model", "");
                 let known = TEMPLATES
                     .iter()
                     .chain([&lock])
@@ -121,7 +122,9 @@ fn write(paths: &[PathBuf]) -> Result<(), (String, Option<&'static str>)> {
     if let Some((path, ..)) = files.iter().find(|(path, ..)| path.symlink_metadata().is_ok()) {
         return Err((
             format!("cannot write {}: File exists", path.display()),
-            Some("nothing is overwritten"),
+            Some(
+                "no files were written, because `init` never overwrites; remove the file, or choose another directory",
+            ),
         ));
     }
     for (path, summary, text) in files {

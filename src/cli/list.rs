@@ -41,8 +41,8 @@ enum Category {
     Guarantees,
     /// Data models, for `rashomon check --model`
     Models,
-    /// Bugs that --bug can plant in the built-in stores, and controls (harmless changes that must
-    /// not be reported)
+    /// Bugs that --bug can plant in the built-in stores, and harmless changes (controls) that check
+    /// for false positives
     Bugs,
     /// Values of Raft's `reads` setting
     #[value(hide = true)]
@@ -58,7 +58,7 @@ pub(super) fn run(arguments: &ListArguments) -> Exit {
             return Exit::Usage;
         }
         Some(Category::Bugs) => print_bugs(arguments),
-        Some(category) => print_names(&entries(category), arguments.json),
+        Some(category) => print_names(&names_in_category(category), arguments.json),
     }
     let omitted: Vec<&str> = rashomon_systems::omitted().collect();
     if arguments.category == Some(Category::Stores) && !omitted.is_empty() {
@@ -80,7 +80,7 @@ fn print_bugs(arguments: &ListArguments) {
 }
 
 /// Returns the names in `category`, each with its description.
-fn entries(category: Category) -> Vec<(String, String)> {
+fn names_in_category(category: Category) -> Vec<(String, String)> {
     let pair = |name: &str, summary: &str| (name.to_owned(), summary.to_owned());
     match category {
         Category::Bugs => Vec::new(),

@@ -14,13 +14,13 @@ use crate::exit::Exit;
 
 /// Combine the results of --shard runs into one summary
 ///
-/// Reads the output of `campaign`, `hunt`, `sim` or `check` with --shard, prints one summary with
-/// one exit code, and lists any missing shards. If a campaign's shards shared one directory, also
-/// writes the campaign's index.html there.
+/// Reads the output directories of `campaign`, `hunt`, `sim` or `check` commands that were run with
+/// --shard. Prints one summary with one exit code, and lists any missing shards. If all shards of a
+/// campaign wrote to the same directory, also writes the campaign's index.html there.
 #[derive(Debug, Args)]
 pub(super) struct MergeArguments {
-    /// The output directory that the shards shared, a parent of their separate directories, or each
-    /// of those directories
+    /// Output directories of the shards. Give the one directory that they shared, each shard's own
+    /// directory, or the parent of those
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
     #[command(flatten)]
@@ -30,17 +30,17 @@ pub(super) struct MergeArguments {
 type Failure = Box<dyn std::error::Error>;
 
 pub(super) fn run(arguments: &MergeArguments) -> Exit {
-    merge(arguments).unwrap_or_else(|error| {
+    merge_shards(arguments).unwrap_or_else(|error| {
         print_error(&*error, None);
         Exit::Usage
     })
 }
 
-fn merge(arguments: &MergeArguments) -> Result<Exit, Failure> {
+fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
     let baseline = arguments.summary_options.baseline()?;
     let mut paths = Vec::new();
     let mut merged: Option<Loaded> = None;
-    for (path, loaded) in load(&arguments.directories)? {
+    for (path, loaded) in load_all_campaigns(&arguments.directories)? {
         paths.push(path);
         let Some(all) = &mut merged else {
             merged = Some(loaded);
@@ -56,11 +56,14 @@ fn merge(arguments: &MergeArguments) -> Result<Exit, Failure> {
     let mut summary = Summary::merged(&merged);
     paths.iter().for_each(|path| link(&mut summary, path));
     let runs = runs_of(&merged.plan, &merged.records);
-    if let Some(output) = arguments.summary_options.of_hunt().filter(|_| is_hunt(&merged.plan)) {
-        let state = hunt::read(&merged.plan, &paths)?;
-        return Ok(hunt::report(&state, &summary, &runs, &paths, output));
+    if let Some(output) =
+        arguments.summary_options.hunt_output_options().filter(|_| is_hunt(&merged.plan))
+    {
+        let state = hunt::load_hunt(&merged.plan, &paths)?;
+        return Ok(hunt::print_hunt_summary(&state, &summary, &runs, &paths, output));
     }
-    // The page links to runs relative to its directory, so they must all be in that one.
+    // The index page has relative links to the runs, so write it only if all runs are in one
+    // directory.
     if paths.len() == 1 {
         pages::write_index(path, &summary, baseline.as_ref());
     }
@@ -75,8 +78,8 @@ fn merge_sim_or_check(arguments: &MergeArguments) -> Result<Exit, Failure> {
     let json = arguments.summary_options.is_json();
     if !arguments.summary_options.is_plain() {
         let path = arguments.directories[0].display();
-        let problem = "--against, --markdown and --junit need a campaign";
-        return Err(format!("{problem}, and there is none in {path}").into());
+        let problem = "--against, --markdown and --junit apply only to the results of a campaign";
+        return Err(format!("{problem}, and {path} contains none").into());
     }
     let exit = match sim::shards::merge(&paths, json)? {
         None => check::shards::merge(&paths, json)?,
@@ -84,7 +87,10 @@ fn merge_sim_or_check(arguments: &MergeArguments) -> Result<Exit, Failure> {
     };
     exit.ok_or_else(|| {
         let path = arguments.directories[0].display();
-        format!("{path} has neither a campaign nor shards of simulated seeds or a history").into()
+        format!(
+            "{path} contains no results of `campaign`, `hunt`, `sim --shard` or `check --shard`"
+        )
+        .into()
     })
 }
 
@@ -98,14 +104,14 @@ fn subdirectories(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// Loads the campaigns in `directories`, or in their immediate subdirectories.
-fn load(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Loaded)>, Failure> {
+fn load_all_campaigns(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Loaded)>, Failure> {
     let mut found = Vec::new();
     for directory in directories {
-        match read(directory)? {
+        match load_campaign(directory)? {
             Some(loaded) => found.push((directory.clone(), loaded)),
             None => {
                 for path in subdirectories(directory) {
-                    found.extend(read(&path)?.map(|loaded| (path, loaded)));
+                    found.extend(load_campaign(&path)?.map(|loaded| (path, loaded)));
                 }
             }
         }
@@ -114,7 +120,7 @@ fn load(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Loaded)>, Failure> {
 }
 
 /// Loads the campaign in `directory`, if there is one.
-fn read(directory: &Path) -> Result<Option<Loaded>, LogError> {
+fn load_campaign(directory: &Path) -> Result<Option<Loaded>, LogError> {
     match Loaded::read(directory) {
         Ok(loaded) => Ok(Some(loaded)),
         Err(LogError::None(_)) => Ok(None),

@@ -33,7 +33,7 @@ mod help;
 mod hunt;
 mod init;
 mod list;
-mod live;
+mod live_run;
 mod maelstrom;
 mod merge;
 mod node;
@@ -67,7 +67,7 @@ use rashomon_report::terminal::{Detail, Look, one_line, printable};
 use serde::Serialize;
 
 use crate::exit::Exit;
-use crate::output::Output;
+use crate::output::OutputKind;
 
 pub use sim::seeds;
 
@@ -80,7 +80,7 @@ const VERSION: &str = env!("RASHOMON_VERSION");
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Print all details: latencies, every fault, every guarantee and the full proof
+    /// Print all details: latencies, every fault, every guarantee and the full counterexample
     #[arg(short, long, global = true, conflicts_with = "quiet")]
     verbose: bool,
     /// Print only the verdict
@@ -104,7 +104,7 @@ enum Command {
     Sim(Box<sim::SimArguments>),
     Shrink(sim::shrink::ShrinkArguments),
     Check(Box<check::CheckArguments>),
-    Report(check::page::ReportArguments),
+    Report(check::html_report::ReportArguments),
     Trace(trace::TraceArguments),
     Snapshot(snapshot::SnapshotArguments),
     Heal(heal::HealArguments),
@@ -140,7 +140,7 @@ pub fn run() -> Exit {
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
-    let _ = DETAIL.set(match (arguments.quiet, arguments.verbose) {
+    let _ = VERBOSITY.set(match (arguments.quiet, arguments.verbose) {
         (true, _) => Detail::Quiet,
         (_, true) => Detail::Verbose,
         _ => Detail::Normal,
@@ -160,7 +160,7 @@ pub fn run() -> Exit {
         Command::Sim(arguments) => sim::run(&arguments),
         Command::Shrink(arguments) => sim::shrink::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
-        Command::Report(arguments) => check::page::run(&arguments),
+        Command::Report(arguments) => check::html_report::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::Heal(arguments) => heal::run(&arguments),
@@ -170,35 +170,40 @@ pub fn run() -> Exit {
         Command::List(arguments) => list::run(&arguments),
         Command::Explain(arguments) => explain::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
-        Command::Completions { shell } => completions(shell),
+        Command::Completions { shell } => print_completions(shell),
         Command::Man { directory } => write_man_pages(&directory),
         Command::Node(arguments) => node::run(&arguments),
     };
-    // Lost output is an infrastructure failure, but it never masks a violation.
-    if LOST_OUTPUT.load(Ordering::Relaxed) { exit.worst(Exit::Infrastructure) } else { exit }
+    // A failed write to standard output is an infrastructure failure, but a violation's exit code
+    // takes precedence.
+    if STDOUT_WRITE_FAILED.load(Ordering::Relaxed) {
+        exit.worst(Exit::Infrastructure)
+    } else {
+        exit
+    }
 }
 
 /// The verbosity selected by `--quiet` or `--verbose`.
-static DETAIL: OnceLock<Detail> = OnceLock::new();
+static VERBOSITY: OnceLock<Detail> = OnceLock::new();
 
-fn detail() -> Detail {
-    DETAIL.get().copied().unwrap_or_default()
+fn verbosity() -> Detail {
+    VERBOSITY.get().copied().unwrap_or_default()
 }
 
 fn is_quiet() -> bool {
-    detail() == Detail::Quiet
+    verbosity() == Detail::Quiet
 }
 
 /// Returns the output style: coloured and wrapped on a terminal, plain otherwise. Honours
 /// <https://no-color.org>.
 fn look() -> Look {
     if !io::stdout().is_terminal() {
-        return Look { detail: detail(), ..Look::default() };
+        return Look { detail: verbosity(), ..Look::default() };
     }
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let is_dumb = std::env::var_os("TERM").is_none_or(|terminal| terminal == "dumb");
     let width = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
-    Look { colour: !is_set("NO_COLOR") && !is_dumb, width, detail: detail() }
+    Look { colour: !is_set("NO_COLOR") && !is_dumb, width, detail: verbosity() }
 }
 
 /// Parses `words` as a command line, without the program name.
@@ -223,12 +228,12 @@ fn first_line(error: &clap::Error) -> String {
 }
 
 /// Parses `--shard`. The value `auto` is resolved from environment variables.
-fn shard(text: &str) -> Result<Shard, ShardError> {
+fn parse_shard(text: &str) -> Result<Shard, ShardError> {
     Shard::read(text, |name| std::env::var(name).ok())
 }
 
 /// Prints the completion script for `shell`.
-fn completions(shell: Shell) -> Exit {
+fn print_completions(shell: Shell) -> Exit {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "rashomon", &mut text);
     print(&String::from_utf8_lossy(&text));
@@ -241,7 +246,7 @@ fn write_man_pages(directory: &Path) -> Exit {
         |name: &str| name == "rashomon.1" || name.starts_with("rashomon-") && name.ends_with(".1");
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut pages = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_page));
-    if let Some(refusal) = pages.find_map(|page| Output::Manual.refusal(&page.path())) {
+    if let Some(refusal) = pages.find_map(|page| OutputKind::Manual.overwrite_error(&page.path())) {
         print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
@@ -268,7 +273,8 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     let command = Arguments::command().mut_subcommands(|command| command.mut_args(lenient));
     let command = help::with_grouped_commands(command);
     let mut words: Vec<OsString> = words.collect();
-    // `test --version PATH` is an alias of `--binary`. Without a value it prints the version.
+    // `test --version PATH` is an old spelling of `--binary PATH`. If `--version` has no value,
+    // treat it as `-V`, which prints the version.
     if let [_, test, .., last] = &mut words[..]
         && test == "test"
         && last == "--version"
@@ -284,7 +290,7 @@ fn write_stderr(text: &str) {
 }
 
 /// Whether a write to standard output has failed.
-static LOST_OUTPUT: AtomicBool = AtomicBool::new(false);
+static STDOUT_WRITE_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// Writes `text` to standard output, with control characters escaped.
 fn print_text(text: &str) {
@@ -298,7 +304,7 @@ fn print(text: &str) {
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error)
             if error.kind() != io::ErrorKind::BrokenPipe
-                && !LOST_OUTPUT.swap(true, Ordering::Relaxed) =>
+                && !STDOUT_WRITE_FAILED.swap(true, Ordering::Relaxed) =>
         {
             print_stderr!("error: the results cannot be written to standard output: {error}");
         }
@@ -312,8 +318,8 @@ fn print_json(data: &impl Serialize) {
     print(&(text + "\n"));
 }
 
-/// Like [`print_json`], for the results of runs and checks. Adds the version, and the field names
-/// of the first release.
+/// Like [`print_json`], for the results of runs and checks. Adds Rashomon's version, and adds the
+/// first release's field names for compatibility.
 fn print_results(results: &impl Serialize) {
     print_json(&format1::with_old_names(&Versioned::new(results)));
 }
@@ -323,8 +329,9 @@ fn print_error(error: &dyn std::error::Error, hint: Option<&str>) {
     print_file_error("", error, hint);
 }
 
-/// Like [`print_error`], but also escapes the file name `file` in the messages. Continuation lines are
-/// indented, so that a crafted name cannot be mistaken for a verdict line.
+/// Like [`print_error`], but also escapes the file name `file` wherever it appears in the messages.
+/// Continuation lines are indented, so that a crafted file name cannot be mistaken for a verdict
+/// line.
 fn print_file_error(file: &str, error: &dyn std::error::Error, hint: Option<&str>) {
     let escaped = |text: &str| {
         let text = text.replace(file, &one_line(file));

@@ -13,7 +13,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::FaultPlan;
 
 /// Interval between progress lines when standard error is not a terminal.
-const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The status line of the most recent run.
 static STATUS_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
@@ -71,7 +71,7 @@ impl Progress {
             ProgressBar::hidden()
         };
         *STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
-        let ticker = tokio::spawn(tick(bar.clone(), tally));
+        let ticker = tokio::spawn(show_operation_counts(bar.clone(), tally));
         Progress { bar, ticker, time_limit: plan.time_limit() }
     }
 
@@ -93,17 +93,21 @@ impl Watcher for Progress {
     }
 }
 
-/// Formats an event that happened `at` this time into the run. Events after the workload's
-/// `time_limit` are marked, because the summary does not count leader changes from then on.
+/// Formats a progress line for an event at the time `at` since the start of the run. Events after
+/// the workload's `time_limit` are labelled as such, to explain why the summary does not count
+/// later leader changes.
 fn event_line(at: Duration, time_limit: Duration, event: &str) -> String {
     let phase = if at > time_limit { "after the workload: " } else { "" };
     format!("{:6.1}s  {phase}{event}", at.as_secs_f64())
 }
 
-async fn tick(bar: ProgressBar, tally: Arc<Tally>) {
+async fn show_operation_counts(bar: ProgressBar, tally: Arc<Tally>) {
     let plain = bar.is_hidden();
-    let mut interval =
-        tokio::time::interval(if plain { PLAIN_INTERVAL } else { Duration::from_millis(100) });
+    let mut interval = tokio::time::interval(if plain {
+        PROGRESS_LINE_INTERVAL
+    } else {
+        Duration::from_millis(100)
+    });
     interval.tick().await;
     loop {
         interval.tick().await;

@@ -34,7 +34,7 @@ pub(super) struct RunsArguments {
 
 pub(super) fn run(arguments: &RunsArguments) -> Exit {
     if !arguments.out.is_dir() {
-        return no_runs(&arguments.out);
+        return report_no_runs(&arguments.out);
     }
     let runs = readable_runs(&arguments.out);
     let matching: Vec<&Entry> =
@@ -44,7 +44,7 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
         return Exit::Valid;
     }
     let shown = &matching[..matching.len().min(arguments.limit)];
-    print_text(&table(shown, seconds(SystemTime::now())));
+    print_text(&table(shown, unix_seconds(SystemTime::now())));
     if matching.len() > shown.len() {
         print_stderr!(
             "{} in all; use --limit {} to list them all",
@@ -67,14 +67,14 @@ fn readable_runs(directory: &Path) -> Vec<Entry> {
     index.runs()
 }
 
-fn no_runs(directory: &Path) -> Exit {
+fn report_no_runs(directory: &Path) -> Exit {
     let error =
         format!("there are no runs in {}: name their directory with --out", directory.display());
     print_error(&*Box::<dyn std::error::Error>::from(error), None);
     Exit::Usage
 }
 
-fn seconds(time: SystemTime) -> u64 {
+fn unix_seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
@@ -100,9 +100,9 @@ pub(super) struct PruneArguments {
 
 pub(super) fn prune(arguments: &PruneArguments) -> Exit {
     if !arguments.out.is_dir() {
-        return no_runs(&arguments.out);
+        return report_no_runs(&arguments.out);
     }
-    let cutoff = seconds(SystemTime::now()).saturating_sub(arguments.older_than.as_secs());
+    let cutoff = unix_seconds(SystemTime::now()).saturating_sub(arguments.older_than.as_secs());
     let is_prunable = |entry: &Entry| {
         let has_prunable_state =
             entry.state == State::Valid || arguments.all && entry.state != State::Running;
@@ -114,7 +114,7 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
     let (mut bytes, mut removed) = (0, 0);
     for entry in runs.iter().filter(|entry| is_prunable(entry)) {
         let path = arguments.out.join(&entry.run);
-        let size = size(&path);
+        let size = directory_size(&path);
         if !arguments.dry_run
             && let Err(error) = fs::remove_dir_all(&path)
         {
@@ -130,12 +130,13 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
 }
 
 /// Returns the total size of the files under `directory`, in bytes.
-fn size(directory: &Path) -> io::Result<u64> {
+fn directory_size(directory: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let is_directory = entry.file_type()?.is_dir();
-        bytes += if is_directory { size(&entry.path())? } else { entry.metadata()?.len() };
+        bytes +=
+            if is_directory { directory_size(&entry.path())? } else { entry.metadata()?.len() };
     }
     Ok(bytes)
 }

@@ -17,29 +17,31 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::print_error;
-use crate::doctor::sandbox_obstacle;
+use crate::doctor::sandbox_requirement;
 use crate::exit::Exit;
 
-/// Environment variable that is set for the inner process.
-const INSIDE: &str = "RASHOMON_SANDBOX";
+/// Environment variable that tells the re-executed process that it is already inside the sandbox.
+const INSIDE_SANDBOX_VARIABLE: &str = "RASHOMON_SANDBOX";
 
-/// Single-byte messages on the socket.
+/// Single-byte messages between the processes inside and outside the sandbox.
 const STARTED: u8 = b'S';
 const INTERRUPT: u8 = b'I';
 const TERMINATE: u8 = b'T';
 
-/// Re-executes the command line inside a sandbox, and returns its exit code. Returns `None` in the
-/// inner process.
+/// Re-executes the command line inside a sandbox, and returns its exit code. Returns `None` if this
+/// process is already inside the sandbox.
 pub(super) fn enter(needs_disks: bool) -> Option<Exit> {
-    if std::env::var_os(INSIDE).is_some() {
-        // If this write fails, the outer process is gone, and the thread below exits this process.
+    if std::env::var_os(INSIDE_SANDBOX_VARIABLE).is_some() {
+        // Notify the process outside the sandbox that this one has started. If the write fails,
+        // that process is gone, and the thread below exits this one.
         let _ = rustix::io::write(std::io::stdin(), &[STARTED]);
         std::thread::spawn(watch_outer_process);
         return None;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let entered =
-        runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(run_inside(needs_disks)));
+    let entered = runtime
+        .map_err(Into::into)
+        .and_then(|runtime| runtime.block_on(run_in_sandbox(needs_disks)));
     Some(entered.unwrap_or_else(|error: Box<dyn Error>| {
         print_error(
             &*error,
@@ -49,8 +51,8 @@ pub(super) fn enter(needs_disks: bool) -> Option<Exit> {
     }))
 }
 
-/// Raises the signals that the outer process forwards, and exits when that process ends for any
-/// reason.
+/// Raises the signals that the process outside the sandbox forwards, and exits when that process
+/// ends for any reason.
 fn watch_outer_process() {
     for message in std::io::stdin().lock().bytes().map_while(Result::ok) {
         let signal = match message {
@@ -63,7 +65,7 @@ fn watch_outer_process() {
     std::process::exit(Exit::Terminated.code().into());
 }
 
-async fn run_inside(needs_disks: bool) -> Result<Exit, Box<dyn Error>> {
+async fn run_in_sandbox(needs_disks: bool) -> Result<Exit, Box<dyn Error>> {
     let program = std::env::current_exe()?;
     // Mounting disks requires real root, not root in a user namespace.
     let is_root = needs_disks && rustix::process::geteuid().is_root();
@@ -71,7 +73,10 @@ async fn run_inside(needs_disks: bool) -> Result<Exit, Box<dyn Error>> {
     let (mut socket, inner_end) = UnixStream::pair()?;
     socket.set_nonblocking(true)?;
     let mut command = Command::from(command);
-    command.args(std::env::args_os().skip(1)).env(INSIDE, "1").stdin(OwnedFd::from(inner_end));
+    command
+        .args(std::env::args_os().skip(1))
+        .env(INSIDE_SANDBOX_VARIABLE, "1")
+        .stdin(OwnedFd::from(inner_end));
     // With its own process group, the child receives a terminal Ctrl-C only once, through the
     // socket.
     command.process_group(0);
@@ -95,7 +100,7 @@ async fn run_inside(needs_disks: bool) -> Result<Exit, Box<dyn Error>> {
         Some(Exit::Usage) => Ok(Exit::Usage),
         _ => {
             let error = format!("no sandbox for the nodes could be created ({status})");
-            let hint = format!("this {}; see `rashomon doctor`", sandbox_obstacle());
+            let hint = format!("the sandbox {}; see `rashomon doctor`", sandbox_requirement());
             print_error(&*Box::<dyn Error>::from(error), Some(&hint));
             Ok(Exit::Infrastructure)
         }

@@ -1,7 +1,7 @@
-//! Writes and merges the result files of shards.
+//! Writes and merges the result files of `sim --shard` and `check --shard`.
 //!
-//! Used for work that restarts from the beginning after an interruption: simulated seeds, and
-//! histories checked by key. Campaigns can be resumed, so they have their own log format.
+//! Each shard writes one file when it finishes, and starts again from the beginning if it is
+//! interrupted. Campaigns can be resumed, so they use a log instead.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,12 +12,13 @@ use rashomon_harness::version::Versioned;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::output::Output;
+use crate::output::OutputKind;
 
 /// The result file of a finished shard.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ShardResult<W, S> {
-    /// Identifies the whole job. Only shards with equal values can be merged.
+    /// Identifies the command and input that were split into shards. Only results with equal values
+    /// can be merged.
     work: W,
     shard: Shard,
     summary: S,
@@ -25,7 +26,7 @@ pub(super) struct ShardResult<W, S> {
 
 /// The merged results of several shards.
 #[derive(Debug)]
-pub(super) struct Merged<W, S> {
+pub(super) struct MergedShards<W, S> {
     pub(super) work: W,
     pub(super) summary: S,
     /// Shards without a result file.
@@ -44,13 +45,13 @@ pub(super) fn write_result<W: Serialize, S: Serialize>(
     let path = directory.join(format!("{stem}-{index}-of-{count}.json"));
     let text = serde_json::to_vec(&Versioned::new(ShardResult { work, shard, summary }))?;
     fs::create_dir_all(directory)
-        .and_then(|()| Output::Shard.check(&path))
+        .and_then(|()| OutputKind::Shard.check(&path))
         .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
 /// Reads the shard result files in `directories` whose names start with `stem`.
-pub(super) fn read<W: DeserializeOwned, S: DeserializeOwned>(
+pub(super) fn read_results<W: DeserializeOwned, S: DeserializeOwned>(
     directories: &[PathBuf],
     stem: &str,
 ) -> Fallible<Vec<ShardResult<W, S>>> {
@@ -81,7 +82,7 @@ pub(super) fn read<W: DeserializeOwned, S: DeserializeOwned>(
 pub(super) fn merge<W: PartialEq + std::fmt::Display, S>(
     mut shards: Vec<ShardResult<W, S>>,
     add: impl Fn(&mut S, S),
-) -> Fallible<Option<Merged<W, S>>> {
+) -> Fallible<Option<MergedShards<W, S>>> {
     shards.sort_by_key(|it| it.shard);
     shards.dedup_by_key(|it| it.shard);
     let mut shards = shards.into_iter();
@@ -89,16 +90,21 @@ pub(super) fn merge<W: PartialEq + std::fmt::Display, S>(
     let mut present = vec![shard];
     for ShardResult { work: other, shard: later, summary: more } in shards {
         if other != work || later.count != shard.count {
-            let (one, other) =
-                (format!("{work} in {}", shard.count), format!("{other} in {}", later.count));
-            return Err(format!("these are shards of different work:\n  {one}\n  {other}").into());
+            let (one, other) = (
+                format!("{work}, in {} shards", shard.count),
+                format!("{other}, in {} shards", later.count),
+            );
+            return Err(format!(
+                "cannot merge shards that come from different commands:\n  {one}\n  {other}"
+            )
+            .into());
         }
         present.push(later);
         add(&mut summary, more);
     }
     let all = (1..=shard.count).map(|index| Shard { index, ..shard });
     let missing = all.filter(|shard| !present.contains(shard)).collect();
-    Ok(Some(Merged { work, summary, missing }))
+    Ok(Some(MergedShards { work, summary, missing }))
 }
 
 /// Formats the list of missing shards.

@@ -16,15 +16,16 @@ pub(super) struct Signals(Arc<AtomicU8>);
 const INTERRUPTED: u8 = 1;
 const TERMINATED: u8 = 2;
 
-/// A signal within this time of the first is a duplicate: `timeout` signals both the process and its group.
-const DUPLICATE_WINDOW: Duration = Duration::from_millis(250);
+/// A second signal within this time of the first is ignored as a duplicate, because `timeout(1)`
+/// signals both the process and its group.
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(250);
 
 impl Signals {
     /// Starts listening on the current runtime. The receiver becomes `true` at the first signal.
     pub(super) fn listen() -> (Self, watch::Receiver<bool>) {
         let signals = Signals(Arc::default());
         let (stop, stopped) = watch::channel(false);
-        tokio::spawn(signals.clone().handle(move || _ = stop.send_replace(true)));
+        tokio::spawn(signals.clone().handle_signals(move || _ = stop.send_replace(true)));
         (signals, stopped)
     }
 
@@ -35,17 +36,17 @@ impl Signals {
     pub(super) fn listen_on_thread(stop: Arc<AtomicBool>) -> std::io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let signals = Signals(Arc::default());
-        let handle = signals.clone().handle(move || stop.store(true, Ordering::Relaxed));
+        let handle = signals.clone().handle_signals(move || stop.store(true, Ordering::Relaxed));
         std::thread::Builder::new().spawn(move || runtime.block_on(handle))?;
         Ok(signals)
     }
 
     /// Calls `stop` at the first signal, and exits at the second.
-    async fn handle(self, stop: impl FnOnce()) {
+    async fn handle_signals(self, stop: impl FnOnce()) {
         self.0.store(next_signal().await, Ordering::Relaxed);
         print_stderr!("stopping and checking the history so far; a second signal exits at once");
         stop();
-        tokio::time::sleep(DUPLICATE_WINDOW).await;
+        tokio::time::sleep(DUPLICATE_SIGNAL_WINDOW).await;
         next_signal().await;
         // The nodes exit too, because their pipe to this process closes.
         std::process::exit(self.exit().unwrap_or(Exit::Interrupted).code().into());
@@ -73,19 +74,19 @@ impl Signals {
 #[cfg(unix)]
 pub(super) async fn next_signal() -> u8 {
     use tokio::signal::unix::{SignalKind, signal};
-    let Ok(mut terminate) = signal(SignalKind::terminate()) else { return interrupted().await };
+    let Ok(mut terminate) = signal(SignalKind::terminate()) else { return wait_for_ctrl_c().await };
     tokio::select! {
-        kind = interrupted() => kind,
+        kind = wait_for_ctrl_c() => kind,
         _ = terminate.recv() => TERMINATED,
     }
 }
 
 #[cfg(not(unix))]
 pub(super) async fn next_signal() -> u8 {
-    interrupted().await
+    wait_for_ctrl_c().await
 }
 
-async fn interrupted() -> u8 {
+async fn wait_for_ctrl_c() -> u8 {
     if tokio::signal::ctrl_c().await.is_err() {
         // The handler could not be installed, so wait forever.
         std::future::pending::<()>().await;

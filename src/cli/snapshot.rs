@@ -33,7 +33,7 @@ pub(super) struct SnapshotArguments {
 
 /// The `--json` output.
 #[derive(Serialize)]
-struct Report<'a> {
+struct SnapshotJsonOutput<'a> {
     schema: u32,
     snapshot: u64,
     /// Whether all nodes have the same state and no in-flight message would change it. `None` for
@@ -67,7 +67,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
         print_stderr!("{node} is omitted from the snapshot: no node responded with that ID");
     }
     if arguments.json {
-        print_json(&Report {
+        print_json(&SnapshotJsonOutput {
             schema: 1,
             snapshot: cut.snapshot,
             converged: converged(&cut),
@@ -77,12 +77,12 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
             nodes: cut.parts.values().collect(),
         });
     } else {
-        print_text(&text(&cut));
+        print_text(&format_snapshot(&cut));
     }
     Exit::Valid
 }
 
-fn text(cut: &Cut<Status, InFlightMessage>) -> String {
+fn format_snapshot(cut: &Cut<Status, InFlightMessage>) -> String {
     let mut text = format!("snapshot {} of {} nodes\n\n", cut.snapshot, cut.parts.len());
     text += "node   starts  role       term  committed  applied  digest\n";
     for (node, part) in &cut.parts {

@@ -16,15 +16,15 @@ use rashomon_systems::UnknownSystem;
 use crate::exit::Exit;
 
 /// Maximum number of nodes for any store.
-const NODES_MAX: u16 = 100;
+const MAX_NODES: u16 = 100;
 
 /// A store selected by name on the command line.
 #[derive(Clone)]
 pub(super) struct SelectedStore(pub(super) Arc<dyn System>);
 
 impl SelectedStore {
-    /// Returns the cluster size (`requested`, or the store's default) and the store's capabilities at
-    /// that size.
+    /// Returns the cluster size (`requested`, or the store's default) and the store's capabilities
+    /// at that size.
     pub(super) fn nodes_and_profile(
         &self,
         requested: Option<u16>,
@@ -33,8 +33,9 @@ impl SelectedStore {
     }
 
     /// Re-executes the command in a sandbox if the nodes need their own network namespaces, and
-    /// returns its exit code. Returns `None` if this process should run the command. Root keeps its
-    /// privileges if `needs_disks` is set.
+    /// returns its exit code. Returns `None` if this process should run the command. If
+    /// `needs_disks` is set and the user is root, the sandbox keeps root privileges, which mounting
+    /// disks requires.
     pub(super) fn enter_sandbox(&self, needs_disks: bool) -> Option<Exit> {
         #[cfg(target_os = "linux")]
         if self.0.needs_hosts() {
@@ -60,11 +61,11 @@ impl SelectedStore {
             let hint = "put the command into a script, or into the store file as `client`";
             return Err(format!("--client cannot have quotes or backslashes; {hint}").into());
         }
-        Ok(self.with(&format!("client='{command}'"))?)
+        Ok(self.with_setting(&format!("client='{command}'"))?)
     }
 
     /// Returns the store with `setting` added.
-    pub(super) fn with(&self, setting: &str) -> Result<Self, UnknownSystem> {
+    pub(super) fn with_setting(&self, setting: &str) -> Result<Self, UnknownSystem> {
         let name = self.0.name();
         let separator = if name.contains(':') { ',' } else { ':' };
         format!("{name}{separator}{setting}").parse()
@@ -84,10 +85,10 @@ impl SelectedStore {
         reads.into_iter().chain(election).try_fold(self.clone(), |store, (name, value)| {
             if self.0.name().contains(&format!("{name}=")) {
                 return Err(format!(
-                    "--{name}: {self} has that setting already; remove one of them"
+                    "--{name}: the store {self} already has the setting `{name}`; remove the option or the setting"
                 ));
             }
-            store.with(&format!("{name}={value}")).map_err(|error| format!("--{name}: {error}"))
+            store.with_setting(&format!("{name}={value}")).map_err(|error| format!("--{name}: {error}"))
         })
     }
 
@@ -118,7 +119,7 @@ impl FromStr for SelectedStore {
 }
 
 /// Returns a parser for workload names.
-pub(super) fn workload() -> impl TypedValueParser<Value = WorkloadName> {
+pub(super) fn workload_parser() -> impl TypedValueParser<Value = WorkloadName> {
     // Maelstrom-only workloads are accepted, but not listed in the help.
     let hidden = MAELSTROM_ONLY.iter().map(|it| PossibleValue::new(it.name).hide(true));
     let names = WorkloadName::names().into_iter().map(PossibleValue::new).chain(hidden);
@@ -128,24 +129,25 @@ pub(super) fn workload() -> impl TypedValueParser<Value = WorkloadName> {
 
 /// Parses a number of nodes.
 pub(super) fn parse_node_count(text: &str) -> Result<u16, String> {
-    let count = text.parse().ok().filter(|count| (1..=NODES_MAX).contains(count));
-    count.ok_or_else(|| format!("it must be a number from 1 to {NODES_MAX}"))
+    let count = text.parse().ok().filter(|count| (1..=MAX_NODES).contains(count));
+    count.ok_or_else(|| format!("expected a number from 1 to {MAX_NODES}"))
 }
 
 /// The value of `--schedule`.
 #[derive(Clone, Debug)]
-pub(super) enum Steps {
+pub(super) enum ScheduleArgument {
     Parsed(Schedule),
-    /// Unparsed text that refers to node roles, which can only be resolved for a specific store.
+    /// Schedule text that names store-specific node roles. It can be parsed only once the store is
+    /// known.
     WithRoles(String),
 }
 
-impl Steps {
+impl ScheduleArgument {
     /// Returns the schedule for `store`.
-    pub(super) fn of(&self, store: &SelectedStore) -> Result<Schedule, Unsuitable> {
+    pub(super) fn for_store(&self, store: &SelectedStore) -> Result<Schedule, Unsuitable> {
         match self {
-            Steps::Parsed(schedule) => Ok(schedule.clone()),
-            Steps::WithRoles(text) => plan::expand_roles(text, &*store.0)?
+            ScheduleArgument::Parsed(schedule) => Ok(schedule.clone()),
+            ScheduleArgument::WithRoles(text) => plan::expand_roles(text, &*store.0)?
                 .parse()
                 .map_err(|error: ParseError| Unsuitable(format!("--schedule: {error}"))),
         }
@@ -153,21 +155,21 @@ impl Steps {
 }
 
 /// Parses the schedule of a live run, given inline or as a file name.
-pub(super) fn steps(text: &str) -> Result<Steps, String> {
-    let steps = steps_text(text)?;
+pub(super) fn parse_live_schedule(text: &str) -> Result<ScheduleArgument, String> {
+    let steps = read_schedule_text(text)?;
     match plan::names_roles(&steps) {
-        true => Ok(Steps::WithRoles(steps)),
-        false => parse_steps(&steps, text).map(Steps::Parsed),
+        true => Ok(ScheduleArgument::WithRoles(steps)),
+        false => parse_steps(&steps, text).map(ScheduleArgument::Parsed),
     }
 }
 
-/// Like [`steps`], for stores without roles.
-pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
-    parse_steps(&steps_text(text)?, text)
+/// Like [`parse_live_schedule`], but store-specific node roles are not allowed.
+pub(super) fn parse_schedule(text: &str) -> Result<Schedule, String> {
+    parse_steps(&read_schedule_text(text)?, text)
 }
 
 /// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
-fn steps_text(text: &str) -> Result<String, String> {
+fn read_schedule_text(text: &str) -> Result<String, String> {
     let words = ["at ", "every ", "list ", "seed ", "space ", "when "];
     if words.iter().any(|word| text.trim_start().starts_with(word)) {
         return Ok(text.to_owned());
@@ -217,7 +219,7 @@ mod tests {
     fn schedule_with_unsupported_steps_is_rejected() {
         let check = |store: &str, steps: &str| {
             let (nodes, profile) = nodes_and_profile(store, None).expect("a valid store");
-            let schedule = schedule(steps).expect("a schedule");
+            let schedule = parse_schedule(steps).expect("a schedule");
             plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
                 .map_err(|error| error.0)
         };

@@ -10,9 +10,9 @@ use rashomon_harness::system::Unsuitable;
 use rashomon_nemesis::parse_duration;
 use rashomon_stores::raft::{Election, ReadMode};
 
-use super::live::{Output, execute_plan};
+use super::live_run::{LiveRunOptions, execute_plan};
 use super::print_error;
-use super::system::{self, SelectedStore, Steps};
+use super::system::{self, ScheduleArgument, SelectedStore};
 use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history
@@ -28,15 +28,15 @@ pub(super) struct TestArguments {
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
     /// Client workload with optional settings, such as list-append:keys=8. See `rashomon list
-    /// workloads`. Default: the first workload that the store file defines, or else the first that
-    /// the store supports
+    /// workloads`. Default: the first custom workload in the store's TOML file, or else the first
+    /// built-in workload that the store supports
     #[arg(long, help_heading = "Workload")]
     workload: Option<String>,
     /// Number of concurrent clients
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: u16,
     /// Total operations per second, across all clients
-    #[arg(long, value_name = "OPS", default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
+    #[arg(long, value_name = "OPS", default_value_t = 200.0, value_parser = parse_rate, help_heading = "Workload")]
     rate: f64,
     /// Duration of the workload, such as 30s or 2h
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration, help_heading = "Workload")]
@@ -44,7 +44,7 @@ pub(super) struct TestArguments {
     /// Client timeout for one operation. Default: 1s, unless the store sets its own
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")]
     operation_timeout: Option<Duration>,
-    /// Let clients pick a node for each operation, instead of staying with one home node
+    /// Let clients pick a node for each operation, instead of always using the same node
     #[arg(long, help_heading = "Workload")]
     roam: bool,
     /// Comma-separated fault kinds, or `all`, `none`, or `swarm` for a random mix. See `rashomon
@@ -52,12 +52,13 @@ pub(super) struct TestArguments {
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     nemesis: Option<Nemesis>,
     /// Fault schedule, such as 'at 2s cut leader | rest; at 4s heal', or a file that contains one
-    #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "Faults")]
-    schedule: Option<Steps>,
-    /// Partition clients too: each client is on the same side as its home node
+    #[arg(long, value_name = "STEPS", value_parser = system::parse_live_schedule, conflicts_with = "nemesis", help_heading = "Faults")]
+    schedule: Option<ScheduleArgument>,
+    /// Partition clients too: each client is on the same side of a partition as the node that it
+    /// normally uses
     #[arg(long, help_heading = "Faults")]
     client_links: bool,
-    /// Record a trace with vector clocks on every node. See `rashomon trace`
+    /// Record every node's events with vector clocks, for `rashomon trace`
     #[arg(long, help_heading = "Output")]
     trace_nodes: bool,
     /// Stop with an UNKNOWN verdict if the nodes and rashomon together use more memory than this,
@@ -65,14 +66,14 @@ pub(super) struct TestArguments {
     #[arg(long, value_name = "MIB")]
     memory_limit: Option<u32>,
     /// Seed for operations and faults. Default: random
-    #[arg(long, value_parser = seed)]
+    #[arg(long, value_parser = parse_seed)]
     seed: Option<u64>,
     /// Check these guarantees instead of those that the store claims. See `rashomon list
     /// guarantees`
     #[arg(long, value_name = "GUARANTEES", help_heading = "Store")]
     expect: Option<Guarantees>,
     #[command(flatten)]
-    output: Output,
+    output: LiveRunOptions,
     #[arg(short = 'V', action = ArgAction::Version, hide = true)]
     version: (),
 }
@@ -80,12 +81,12 @@ pub(super) struct TestArguments {
 /// The `--store` option, and the options that are shorthand for store settings.
 #[derive(Clone, Debug, Args)]
 pub(super) struct StoreOptions {
-    /// Store to test: a name with optional settings, such as eventual:r=2,w=2, or a store file,
-    /// such as store.toml. See `rashomon list stores`
+    /// Store to test: a name with optional settings, such as eventual:r=2,w=2, or a TOML file that
+    /// describes your own store, such as store.toml. See `rashomon list stores`
     #[arg(long, default_value = "raft", help_heading = "Store")]
     store: SelectedStore,
-    /// Command that starts each client of a store defined by a store file, such as './client.py
-    /// {address}'
+    /// Command that starts each client, such as './client.py {address}'. Only for a store described
+    /// by a TOML file
     #[arg(long, value_name = "COMMAND", help_heading = "Store")]
     client: Option<String>,
     /// Configuration file for the database. Shorthand for the store setting config=FILE
@@ -112,7 +113,7 @@ impl StoreOptions {
         ] {
             if let Some(path) = path {
                 store = store
-                    .with(&format!("{name}={path}"))
+                    .with_setting(&format!("{name}={path}"))
                     .map_err(|error| format!("{option}: {error}"))?;
             }
         }
@@ -135,30 +136,30 @@ impl TestArguments {
         request.rate = self.rate;
         request.time_limit = self.time_limit;
         request.roam = self.roam;
-        let schedule = self.schedule.as_ref().map(|steps| steps.of(store)).transpose()?;
+        let schedule = self.schedule.as_ref().map(|steps| steps.for_store(store)).transpose()?;
         request.nemesis = schedule.map(Nemesis::Schedule).or(self.nemesis.clone());
         request.client_links = self.client_links;
         request.trace_nodes = self.trace_nodes;
         request.memory_limit_mib = self.memory_limit;
         request.seed = self.seed;
-        // For compatibility, `--reads local` is checked for linearizability, unlike
-        // `raft:reads=local`.
+        // For compatibility with earlier releases, the deprecated `--reads local` is checked for
+        // linearizability, although the setting `raft:reads=local` is not.
         let has_local_reads = self.store.reads == Some(ReadMode::Local);
         request.expect = self.expect.clone().or(has_local_reads.then(Guarantees::linearizable));
         Ok(request)
     }
 }
 
-pub(super) fn rate(text: &str) -> Result<f64, String> {
+pub(super) fn parse_rate(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(rate) if (0.01..=100_000.0).contains(&rate) => Ok(rate),
-        _ => Err("it must be a number from 0.01 to 100000".into()),
+        _ => Err("expected a number from 0.01 to 100000".into()),
     }
 }
 
 /// Parses a seed.
-pub(super) fn seed(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("it must be a whole number from 0 to {}", u64::MAX))
+pub(super) fn parse_seed(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_| format!("expected a whole number from 0 to {}", u64::MAX))
 }
 
 pub(super) fn run(arguments: &TestArguments) -> Exit {
@@ -207,8 +208,9 @@ mod tests {
     ];
 
     /// Parses a printed `rashomon test` command back into its plan.
-    fn planned(command: &str) -> Plan {
-        // Quoted arguments contain no quotes themselves.
+    fn plan_from_command(command: &str) -> Plan {
+        // Split at single quotes, which is safe because quoted arguments contain no quotes
+        // themselves.
         let parts = command.split('\'').enumerate().flat_map(|(position, part)| {
             if position % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
         });
@@ -222,7 +224,7 @@ mod tests {
     }
 
     /// Generates fault plans: random faults, a swarm mix, or an explicit schedule.
-    fn faults(
+    fn any_fault_plan(
         profile: &Profile,
         nodes: u16,
         time: Duration,
@@ -258,7 +260,7 @@ mod tests {
                 let workloads: Vec<WorkloadName> = workloads.filter(fits).collect();
                 let bug = store.mutants().next().filter(|_| has_bug).map(|bug| bug.name.to_owned());
                 let time = Duration::from_millis(ms);
-                let random = (select(workloads), faults(&profile, nodes, time));
+                let random = (select(workloads), any_fault_plan(&profile, nodes, time));
                 let numbers = (1u16..=1_000, 0.01..10_000.0);
                 (random, numbers).prop_map(move |((workload, faults), (concurrency, rate))| {
                     let seed = match &faults {
@@ -290,20 +292,20 @@ mod tests {
         )
     }
 
-    /// A fault that etcd does not support is skipped at run time, so a plan that contains one must
-    /// be accepted when the run is repeated.
+    /// A fault that etcd does not support is skipped at run time but stays in the saved plan, so
+    /// `rashomon again` must accept such a plan.
     #[cfg(target_os = "linux")]
     #[test]
     fn plan_with_unsupported_faults_can_be_repeated() {
         let steps = "at 1s stall leader by 120ms; at 2s slow-cpu leader at 10%";
-        let plan = planned(&format!("rashomon test --store etcd --schedule '{steps}'"));
+        let plan = plan_from_command(&format!("rashomon test --store etcd --schedule '{steps}'"));
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))
             .expect("written");
         let (_, read, _) = crate::cli::again::read_plan(file.path(), None, &mut "runs".into())
             .expect("the plan is accepted");
         assert_eq!(read.plan, plan);
-        let throttled = planned("rashomon test --store etcd --nemesis cpu");
+        let throttled = plan_from_command("rashomon test --store etcd --nemesis cpu");
         assert_eq!(throttled.faults.kinds().to_string(), "cpu");
     }
 
@@ -311,7 +313,7 @@ mod tests {
         #[test]
         fn plan_round_trips_through_its_command_and_its_file(plan in any_plan()) {
             let command = plan.command();
-            prop_assert_eq!(&planned(&command), &plan, "{}", command);
+            prop_assert_eq!(&plan_from_command(&command), &plan, "{}", command);
             let file = toml::to_string_pretty(&plan).expect("the plan serialises");
             let read: Plan = toml::from_str(&file).expect("the plan parses");
             prop_assert_eq!(&read, &plan, "{}", file);

@@ -1,4 +1,5 @@
-//! `rashomon trace`: verifies, merges and queries node traces.
+//! `rashomon trace`: verifies, merges and queries node traces, which are the nodes' event logs with
+//! vector clocks.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,11 +9,11 @@ use rashomon_stores::observe::trace::{Event, Kind};
 
 use super::{print_error, print_text};
 use crate::exit::Exit;
-use crate::output::Output;
+use crate::output::OutputKind;
 use rashomon_systems::builtin::trace::verify::{Verified, VerifyError, verify};
 use rashomon_systems::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
-/// Merge node traces, verify their vector clocks, and compare events
+/// Merge the nodes' event traces, verify their vector clocks, and compare events
 #[derive(Debug, Args)]
 pub(super) struct TraceArguments {
     /// Node trace files, directories that contain them, or the directory of a run recorded with
@@ -52,7 +53,7 @@ pub(super) fn run(arguments: &TraceArguments) -> Exit {
             return Exit::Violation;
         }
     };
-    match show(&traces, verified, arguments) {
+    match write_requested_output(&traces, verified, arguments) {
         Ok(()) => Exit::Valid,
         Err(error) => {
             print_error(&*error, None);
@@ -61,18 +62,18 @@ pub(super) fn run(arguments: &TraceArguments) -> Exit {
     }
 }
 
-fn show(
+fn write_requested_output(
     traces: &Traces,
     verified: Verified,
     arguments: &TraceArguments,
 ) -> Result<(), Box<dyn std::error::Error>> {
     if let Some(out) = &arguments.shiviz {
         let written =
-            Output::Shiviz.check(out).and_then(|()| fs::write(out, shiviz::export(traces)));
+            OutputKind::Shiviz.check(out).and_then(|()| fs::write(out, shiviz::export(traces)));
         written.map_err(|error| format!("cannot write {}: {error}", out.display()))?;
     }
     if arguments.merge {
-        let lines = traces.merged().into_iter().map(|event| line(event) + "\n");
+        let lines = traces.merged().into_iter().map(|event| format_event(event) + "\n");
         print_text(&lines.collect::<String>());
     }
     if let [one, other] = arguments.order[..] {
@@ -84,18 +85,18 @@ fn show(
             Order::After => "the second happened before the first",
             Order::Concurrent => "they are concurrent: neither could have influenced the other",
         };
-        print_text(&format!("{}\n{}\n{relation}\n", line(one), line(other)));
+        print_text(&format!("{}\n{}\n{relation}\n", format_event(one), format_event(other)));
     } else if !arguments.merge {
-        print_text(&summary(traces, verified));
+        print_text(&format_summary(traces, verified));
     }
     Ok(())
 }
 
-fn line(event: &Event) -> String {
+fn format_event(event: &Event) -> String {
     format!("{:<9} {event}   [{}]", EventId::of(event).to_string(), event.clock)
 }
 
-fn summary(traces: &Traces, verified: Verified) -> String {
+fn format_summary(traces: &Traces, verified: Verified) -> String {
     let mut text =
         format!("{:<5} {:>8} {:>7} {:>9} {:>9}\n", "node", "events", "starts", "sent", "received");
     for (node, events) in traces.nodes() {

@@ -1,5 +1,5 @@
-//! `rashomon zoo`: searches for every planted bug in the simulator, and checks that no control is
-//! reported.
+//! `rashomon zoo`: searches for every planted bug in the simulator, and checks that harmless
+//! changes (controls) cause no false positives.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,11 +18,12 @@ use crate::zoo::{Outcome, Report, SearchLimits, hunt_until, table};
 
 /// Self-test: check that the simulator finds every planted bug
 ///
-/// Also runs the controls, which are harmless changes that must not be reported. Exits with 1 if a
-/// bug is missed or a control is reported.
+/// Also checks for false positives by running the controls: harmless changes to a store, for which
+/// no violation may be reported. Exits with 1 if a bug is missed or a control has a violation.
 #[derive(Debug, Args)]
 pub(super) struct ZooArguments {
-    /// Comma-separated bugs or controls to run. See `rashomon list bugs`. Default: all
+    /// Comma-separated names of the planted bugs or harmless changes (controls) to run. See
+    /// `rashomon list bugs`. Default: all
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     bug: Vec<String>,
     /// Number of threads. Default: one per CPU
@@ -31,7 +32,7 @@ pub(super) struct ZooArguments {
     /// Maximum wall-clock time to search for each bug
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     time_limit: Duration,
-    /// Number of seeds to run for each control
+    /// Number of seeds to run for each harmless change (control)
     #[arg(long, default_value_t = 200, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     control_seeds: u64,
     /// Duration of each run's workload, in virtual time
@@ -43,7 +44,7 @@ pub(super) struct ZooArguments {
 }
 
 pub(super) fn run(arguments: &ZooArguments) -> Exit {
-    let selected = match selected(&arguments.bug) {
+    let selected = match select_bugs(&arguments.bug) {
         Ok(selected) => selected,
         Err(unknown) => {
             print_error(&unknown, Some("see `rashomon list bugs`"));
@@ -66,7 +67,7 @@ pub(super) fn run(arguments: &ZooArguments) -> Exit {
             return Exit::Infrastructure;
         }
     };
-    match hunt_all(&selected, limits, &stop) {
+    match search_for_all_bugs(&selected, limits, &stop) {
         Ok(reports) => {
             let exit = print_reports(&reports, arguments);
             signals.exit().map_or(exit, |signal| signal.worst(exit))
@@ -78,8 +79,8 @@ pub(super) fn run(arguments: &ZooArguments) -> Exit {
     }
 }
 
-/// Looks up the catalogue entries for `names`. Returns all entries if `names` is empty.
-fn selected(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownName> {
+/// Looks up the planted bugs called `names`. Returns all of them if `names` is empty.
+fn select_bugs(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownName> {
     let all = || Store::ALL.iter().flat_map(|store| store.mutants().map(|entry| (*store, entry)));
     if names.is_empty() {
         return Ok(all().collect());
@@ -90,7 +91,7 @@ fn selected(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownNa
     names.iter().map(find).collect()
 }
 
-fn hunt_all(
+fn search_for_all_bugs(
     selected: &[(Store, &'static Mutant)],
     limits: SearchLimits,
     stop: &AtomicBool,
@@ -119,7 +120,7 @@ fn print_reports(reports: &[Report], arguments: &ZooArguments) -> Exit {
     let good = reports.iter().all(|report| report.fate.is_good());
     if arguments.json {
         let control_seeds = arguments.control_seeds;
-        print_json(&Summary { schema: 1, good, control_seeds, reports });
+        print_json(&ZooJsonOutput { schema: 1, good, control_seeds, reports });
     } else {
         print_text(&table::render(reports, arguments.control_seeds));
     }
@@ -128,9 +129,9 @@ fn print_reports(reports: &[Report], arguments: &ZooArguments) -> Exit {
 
 /// The `--json` output.
 #[derive(Serialize)]
-struct Summary<'a> {
+struct ZooJsonOutput<'a> {
     schema: u32,
-    /// Whether every planted bug was found and no control was reported.
+    /// Whether every planted bug was found, and no harmless change caused a false positive.
     good: bool,
     control_seeds: u64,
     reports: &'a [Report],

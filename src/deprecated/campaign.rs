@@ -1,4 +1,5 @@
-//! `rashomon::campaign`: one live run.
+//! Deprecated `rashomon::campaign` module of release 0.1.0, which executes one run on real
+//! processes.
 #![deprecated(note = "use `rashomon_harness::{run, plan, judge}`")]
 
 use std::sync::Arc;
@@ -44,8 +45,8 @@ pub mod plan {
     pub use rashomon_stores::raft::Election;
 }
 
-/// Runs `plan` on a built-in store, whose nodes are processes of the current executable. Returns `None` if `stop`
-/// turned true before they were up.
+/// Runs `plan` on a built-in store, whose nodes are processes of the current executable. Returns
+/// `None` if `stop` became true before the nodes had started.
 pub async fn run_live(
     plan: &plan::Plan,
     directory: &run_dir::RunDir,

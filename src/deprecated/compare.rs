@@ -30,7 +30,8 @@ pub mod contest {
         pub expect: Option<Contract>,
     }
 
-    /// Simulates every run of every entry. The first seed's runs are saved in `directory`, if given.
+    /// Simulates every run of every entry. The first seed's runs are saved in `directory`, if
+    /// given.
     pub fn simulate(
         common: &Common,
         entries: &[Entry],
@@ -65,7 +66,8 @@ pub mod contestant {
     }
 
     impl Contestant {
-        /// Returns the guarantees to check, if the read mode weakens those of the store.
+        /// Returns the weaker guarantees to check if the store uses local reads, or `None`
+        /// otherwise.
         pub fn contract(self) -> Option<Contract> {
             (self.reads == ReadMode::Local).then(Contract::of_local_reads)
         }

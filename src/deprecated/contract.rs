@@ -1,4 +1,5 @@
-//! `rashomon::contract`: the guarantees that a store is checked against.
+//! Deprecated `rashomon::contract` module of release 0.1.0: the guarantees that a store is checked
+//! against.
 #![deprecated(note = "use `rashomon_checker::verdict::guarantees`")]
 
 use std::fmt;
@@ -14,7 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::sim::profile;
 
-/// [`Guarantees`] without an isolation level. Its text form omits the clocks.
+/// The guarantees that a store claims: like [`Guarantees`], but without an isolation level. Its
+/// text form omits the clock assumptions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Contract {
@@ -28,12 +30,13 @@ impl Contract {
         Guarantees::linearizable().into()
     }
 
-    /// Returns the guarantees of a built-in store. Any other store must be linearizable.
+    /// Returns the guarantees that the built-in store called `store` claims. For any other name,
+    /// returns linearizability.
     pub fn of(store: &str, nodes: u16) -> Self {
         profile(store, nodes).guarantees.into()
     }
 
-    /// Returns these guarantees with the clocks of `store`.
+    /// Returns these guarantees with the clock assumptions of `store`.
     pub fn asked_of(&self, store: &str, nodes: u16) -> Self {
         Contract { clocks: Contract::of(store, nodes).clocks, ..self.clone() }
     }
@@ -59,7 +62,8 @@ impl FromStr for Contract {
     type Err = UnknownPromise;
 
     fn from_str(text: &str) -> Result<Self, UnknownPromise> {
-        // `Guarantees` also accepts isolation levels, which a contract would silently drop.
+        // Reject isolation levels first. `Guarantees` accepts them, but `Contract` has no field for
+        // them and would drop them silently.
         if !matches!(text, "all" | "none") {
             for name in text.split(',').map(str::trim).filter(|name| *name != LINEARIZABLE) {
                 name.parse::<Guarantee>()?;
@@ -92,7 +96,7 @@ impl TryFrom<String> for Contract {
 #[derive(Clone, Copy, Debug)]
 pub struct Judgement<'a> {
     pub contract: &'a Contract,
-    /// Whether to check the guarantees outside the contract too.
+    /// Whether to also check guarantees that the store does not claim.
     pub curious: bool,
     pub options: &'a Options,
 }

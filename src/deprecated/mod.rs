@@ -1,4 +1,5 @@
-//! The modules of release 0.1.0 (commit 92e839f), as re-exports of the other crates and adapters over them.
+//! The modules of release 0.1.0 (commit 92e839f), as re-exports of the other crates and adapters
+//! over them.
 //!
 //! Nothing else in the project may use them. `docs/upgrading.md` lists what could not be restored.
 #![doc(hidden)]

@@ -6,25 +6,25 @@
 //! journal in the scratch directory.
 
 #[cfg(target_os = "linux")]
-mod clocks;
+mod clock_probes;
 #[cfg(target_os = "linux")]
-mod disks;
+mod disk_probes;
 #[cfg(target_os = "linux")]
-mod hosts;
-mod namespaces;
-mod nodes;
-mod scratch;
+mod network_probes;
+mod process_probes;
+mod scratch_dir;
+mod user_namespaces;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_harness::system::System;
-use scratch::ScratchDir;
+use scratch_dir::ScratchDir;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use namespaces::{apparmor_profile, sandbox_obstacle};
-pub(crate) use scratch::heal_abandoned;
+pub(crate) use scratch_dir::heal_abandoned;
+pub(crate) use user_namespaces::{apparmor_profile, sandbox_requirement};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::doctor::*;
@@ -59,7 +59,7 @@ pub enum Area {
 }
 
 impl Area {
-    /// Returns the heading shown for this area.
+    /// Returns the heading under which `rashomon doctor` lists this group of faults.
     pub fn title(self) -> &'static str {
         match self {
             Area::Program => "node binary",
@@ -77,9 +77,9 @@ impl Area {
 /// The result of probing one fault, or a group of related faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The area that the faults belong to.
+    /// The group that the faults belong to.
     pub area: Area,
-    /// Names of the faults, using their schedule verbs where they have one.
+    /// Names of the faults, as written in schedules where they have such a name.
     pub faults: String,
     /// Whether the faults work.
     pub can: bool,
@@ -128,8 +128,8 @@ pub async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
     let root = rustix::process::geteuid().is_root();
     #[cfg(not(unix))]
     let root = false;
-    let mut findings = nodes::findings(scratch.journal()).await;
-    findings.extend(linux_findings(root, &scratch, stop).await);
+    let mut findings = process_probes::run_probes(scratch.journal()).await;
+    findings.extend(run_linux_probes(root, &scratch, stop).await);
     let kernel = kernel.map(|release| release.trim().to_owned());
     let (system, architecture) = (std::env::consts::OS, std::env::consts::ARCH);
     let complete = !stop.load(Ordering::Relaxed);
@@ -137,17 +137,17 @@ pub async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
 }
 
 #[cfg(target_os = "linux")]
-async fn linux_findings(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -> Vec<Finding> {
-    let mut findings = hosts::findings(root, scratch.journal(), stop).await;
+async fn run_linux_probes(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -> Vec<Finding> {
+    let mut findings = network_probes::run_probes(root, scratch.journal(), stop).await;
     if !stop.load(Ordering::Relaxed) {
-        findings.extend(clocks::findings(scratch.journal()).await);
-        findings.extend(disks::findings(scratch).await);
+        findings.extend(clock_probes::run_probes(scratch.journal()).await);
+        findings.extend(disk_probes::run_probes(scratch).await);
     }
     findings
 }
 
 #[cfg(not(target_os = "linux"))]
-async fn linux_findings(_root: bool, _scratch: &ScratchDir, _stop: &AtomicBool) -> Vec<Finding> {
+async fn run_linux_probes(_root: bool, _scratch: &ScratchDir, _stop: &AtomicBool) -> Vec<Finding> {
     let areas = [Area::Hosts, Area::HostsAsRoot, Area::Clocks, Area::Disks];
     let linux = |area| Finding::of(area, "all", Err("needs Linux".into()));
     areas.map(linux).into()
@@ -157,16 +157,16 @@ async fn linux_findings(_root: bool, _scratch: &ScratchDir, _stop: &AtomicBool) 
 /// one.
 #[cfg(target_os = "linux")]
 pub async fn examine_inside(area: Area) -> Vec<Finding> {
-    hosts::probe_all(area).await
+    network_probes::probe_all(area).await
 }
 
-/// Returns `true` if `area` is relevant to testing `system`.
+/// Returns `true` if testing `system` uses the group of faults `area`.
 pub fn is_relevant(system: &dyn System, area: Area) -> bool {
     match area {
         Area::Program => true,
         Area::Processes | Area::Clocks | Area::Hosts => system.needs_hosts(),
         Area::Links | Area::Nodes => !system.needs_hosts(),
-        // These are only for users' own tests of external binaries.
+        // No store needs these groups. They matter only to users' own tests of external binaries.
         Area::HostsAsRoot | Area::Disks => false,
     }
 }
@@ -183,14 +183,14 @@ pub(crate) fn prevents_runs(finding: &Finding) -> bool {
 pub fn find_program(system: &dyn System) -> Option<Finding> {
     let probe = match system.program() {
         Ok(None) => return None,
-        Ok(Some(program)) => Ok(format!("{}{}", program.display(), version(&program))),
+        Ok(Some(program)) => Ok(format!("{}{}", program.display(), version_suffix(&program))),
         Err(error) => Err(error.into()),
     };
     Some(Finding::of(Area::Program, &system.name(), probe))
 }
 
 /// Returns `", "` followed by the first line of `program --version`, or an empty string.
-fn version(program: &Path) -> String {
+fn version_suffix(program: &Path) -> String {
     let output = Command::new(program).arg("--version").stdin(Stdio::null()).output();
     let output = output.map(|it| it.stdout).unwrap_or_default();
     let output = String::from_utf8_lossy(&output);

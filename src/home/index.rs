@@ -30,17 +30,17 @@ use rashomon_report::home::{Campaign, Entry, Home, State};
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
-use crate::output::Output;
+use crate::output::OutputKind;
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::index::*;
 
 /// File name of the index.
-const FILE: &str = "index.json";
+const INDEX_FILE: &str = "index.json";
 
 /// Schema version of the index. An index with another version is rebuilt, because it may lack
 /// fields of [`Entry`].
-const SCHEMA: u32 = 1;
+const SCHEMA_VERSION: u32 = 1;
 
 /// The index is rewritten when more than one in this many runs has changed.
 const REWRITE_RATIO: usize = 100;
@@ -57,15 +57,15 @@ const ABORTED_AFTER: Duration = Duration::from_secs(20);
 
 /// Modification time and size of a file, used to detect changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Stamp {
+struct FileStamp {
     ns: u64,
     length: u64,
 }
 
-impl Stamp {
+impl FileStamp {
     fn of(file: &Metadata) -> Self {
         let since = file.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        Stamp { ns: since.map_or(0, |since| since.as_nanos() as u64), length: file.len() }
+        FileStamp { ns: since.map_or(0, |since| since.as_nanos() as u64), length: file.len() }
     }
 
     fn seconds(self) -> u64 {
@@ -76,7 +76,7 @@ impl Stamp {
 /// The cached summary of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct CachedRun {
-    stamp: Stamp,
+    stamp: FileStamp,
     /// `None` if the run's results or plan cannot be read.
     entry: Option<Entry>,
 }
@@ -92,9 +92,10 @@ impl CachedRun {
 pub struct Index {
     directory: PathBuf,
     runs: BTreeMap<String, CachedRun>,
-    campaigns: BTreeMap<String, (Stamp, Campaign)>,
-    /// The directories that directly contain runs, with their stamps at the last refresh.
-    parents: Vec<(PathBuf, Stamp)>,
+    campaigns: BTreeMap<String, (FileStamp, Campaign)>,
+    /// The directories that directly contain runs, with their modification times and sizes at the
+    /// last refresh.
+    parents: Vec<(PathBuf, FileStamp)>,
     /// Number of runs that have changed since the index file was written.
     unsaved: usize,
 }
@@ -121,13 +122,14 @@ impl Changes {
 impl Index {
     /// Loads the index of `directory` and brings it up to date.
     pub fn open(directory: &Path) -> Self {
-        let text = fs::read(directory.join(FILE)).unwrap_or_default();
+        let text = fs::read(directory.join(INDEX_FILE)).unwrap_or_default();
         let saved = serde_json::from_slice::<IndexFile<_>>(&text).ok();
         let mut runs: BTreeMap<String, CachedRun> =
-            saved.filter(|it| it.schema == SCHEMA).map(|it| it.runs).unwrap_or_default();
-        // The index file may come from someone else. `refresh` keeps only keys that exist in the
-        // directory, so an entry whose name equals its key cannot point outside it. Unreadable runs
-        // are dropped too, so that they are retried: another release may have written the index.
+            saved.filter(|it| it.schema == SCHEMA_VERSION).map(|it| it.runs).unwrap_or_default();
+        // The index file is untrusted, so keep only entries whose run name equals their key.
+        // `refresh` then drops keys that are not in the directory, so no entry can point outside
+        // it. Entries for unreadable runs are dropped too, so that this release tries to read them
+        // again.
         runs.retain(|name, cached| cached.entry.as_ref().is_some_and(|entry| entry.run == *name));
         let (directory, campaigns) = (directory.to_owned(), BTreeMap::new());
         let mut index = Index { directory, runs, campaigns, parents: Vec::new(), unsaved: 0 };
@@ -145,14 +147,14 @@ impl Index {
 
     /// Reads the runs and campaigns that have changed, and returns the changes.
     pub fn refresh(&mut self) -> Changes {
-        let found = Listing::scan(&self.directory);
+        let found = RunDirectories::scan(&self.directory);
         self.parents =
             found.parents.iter().map(|path| (path.clone(), directory_stamp(path))).collect();
         let changed = |(run, path): &(String, PathBuf)| {
-            let stamp = last_written(&RunDir::open(path));
+            let stamp = run_stamp(&RunDir::open(path));
             let is_same = |cached: &CachedRun| cached.stamp == stamp && !cached.is_running();
             let is_known = self.runs.get(run).is_some_and(is_same);
-            (!is_known).then(|| (run.clone(), read(run, path)))
+            (!is_known).then(|| (run.clone(), read_run_summary(run, path)))
         };
         let changed: Vec<(String, CachedRun)> = found.runs.par_iter().filter_map(changed).collect();
         let present: BTreeSet<&String> = found.runs.iter().map(|(run, _)| run).collect();
@@ -191,7 +193,7 @@ impl Index {
                 let mut summary = Summary::merged(&loaded);
                 link(&mut summary, path);
                 let Loaded { plan, records, .. } = &loaded;
-                let line = Campaign::of(name.clone(), last_record(path), plan, records, &summary);
+                let line = Campaign::of(name.clone(), last_run_time(path), plan, records, &summary);
                 self.campaigns.insert(name.clone(), (stamp, line));
                 has_changed = true;
             }
@@ -203,16 +205,16 @@ impl Index {
 
     /// Writes the index file. Errors are ignored, because the file is only a cache.
     fn save(&self) {
-        if !Output::Index.may_replace(&self.directory.join(FILE)) {
+        if !OutputKind::Index.may_replace(&self.directory.join(INDEX_FILE)) {
             return;
         }
         let runs = self.runs.iter().filter(|(_, cached)| !cached.is_running());
         let runs = runs.collect::<BTreeMap<_, _>>();
-        let text = serde_json::to_vec(&Versioned::new(IndexFile { schema: SCHEMA, runs }));
-        let temporary = self.directory.join(format!("{FILE}.{}.tmp", std::process::id()));
+        let text = serde_json::to_vec(&Versioned::new(IndexFile { schema: SCHEMA_VERSION, runs }));
+        let temporary = self.directory.join(format!("{INDEX_FILE}.{}.tmp", std::process::id()));
         let write = |text: Vec<u8>| fs::File::create_new(&temporary)?.write_all(&text);
         let written = text.is_ok_and(|text| write(text).is_ok());
-        if !written || fs::rename(&temporary, self.directory.join(FILE)).is_err() {
+        if !written || fs::rename(&temporary, self.directory.join(INDEX_FILE)).is_err() {
             let _ = fs::remove_file(&temporary);
         }
     }
@@ -225,7 +227,8 @@ impl Index {
         runs
     }
 
-    /// Returns the names of the runs that are not listed, because their results or plan cannot be read.
+    /// Returns the names of the runs that are not listed, because their results or plan cannot be
+    /// read.
     pub fn unreadable(&self) -> impl Iterator<Item = &str> {
         self.runs.iter().filter(|(_, cached)| cached.entry.is_none()).map(|(name, _)| name.as_str())
     }
@@ -247,27 +250,28 @@ impl Index {
 
 /// The run and campaign directories under a root, with their relative names.
 #[derive(Default)]
-struct Listing {
+struct RunDirectories {
     parents: Vec<PathBuf>,
     runs: Vec<(String, PathBuf)>,
     campaigns: Vec<(String, PathBuf)>,
 }
 
-impl Listing {
+impl RunDirectories {
     /// Scans `directory` for runs, including those inside campaigns and comparisons.
     fn scan(directory: &Path) -> Self {
-        let mut found = Listing { parents: vec![directory.to_owned()], ..Listing::default() };
+        let mut found =
+            RunDirectories { parents: vec![directory.to_owned()], ..RunDirectories::default() };
         if directory.join("campaign.json").is_file() {
             found.campaigns.push((String::new(), directory.to_owned()));
         }
-        for (name, path) in directories(directory) {
+        for (name, path) in subdirectories(directory) {
             if is_run(&path) {
                 found.runs.push((name, path));
                 continue;
             }
             let is_campaign = path.join("campaign.json").is_file();
             if is_campaign || path.join("comparison.json").is_file() {
-                let below = directories(&path).into_iter().filter(|(_, path)| is_run(path));
+                let below = subdirectories(&path).into_iter().filter(|(_, path)| is_run(path));
                 found.runs.extend(below.map(|(run, path)| (format!("{name}/{run}"), path)));
                 found.parents.push(path.clone());
             }
@@ -280,7 +284,7 @@ impl Listing {
 }
 
 /// Returns the subdirectories of `directory`, without symlinks such as `latest`.
-fn directories(directory: &Path) -> Vec<(String, PathBuf)> {
+fn subdirectories(directory: &Path) -> Vec<(String, PathBuf)> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let entries = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect()
@@ -291,17 +295,17 @@ fn is_run(path: &Path) -> bool {
     run.results().is_file() || run.plan().is_file()
 }
 
-fn stamp(file: &Path) -> Option<Stamp> {
-    fs::metadata(file).ok().map(|file| Stamp::of(&file))
+fn file_stamp(file: &Path) -> Option<FileStamp> {
+    fs::metadata(file).ok().map(|file| FileStamp::of(&file))
 }
 
 /// Returns the latest modification time and the total size of a directory and the files directly in
 /// it.
-fn directory_stamp(path: &Path) -> Stamp {
+fn directory_stamp(path: &Path) -> FileStamp {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
-    let stamps = files.filter_map(|entry| stamp(&entry.path()));
-    stamps.fold(stamp(path).unwrap_or_default(), |sum, it| Stamp {
+    let stamps = files.filter_map(|entry| file_stamp(&entry.path()));
+    stamps.fold(file_stamp(path).unwrap_or_default(), |sum, it| FileStamp {
         ns: sum.ns.max(it.ns),
         length: sum.length + it.length,
     })
@@ -309,23 +313,27 @@ fn directory_stamp(path: &Path) -> Stamp {
 
 /// Returns the time at which a campaign's last run ended, in seconds since the Unix epoch. Only its
 /// logs count, because other files, such as the index, may be newer.
-fn last_record(campaign: &Path) -> u64 {
+fn last_run_time(campaign: &Path) -> u64 {
     let entries = fs::read_dir(campaign).into_iter().flatten().flatten().map(|it| it.path());
     let records = entries.filter(|path| path.extension().is_some_and(|it| it == "jsonl"));
-    records.filter_map(|path| stamp(&path)).map(Stamp::seconds).max().unwrap_or(0)
+    records.filter_map(|path| file_stamp(&path)).map(FileStamp::seconds).max().unwrap_or(0)
 }
 
-/// Returns the stamp of a run's results, or else of its history, or else of its plan.
-fn last_written(run: &RunDir) -> Stamp {
-    let history = || stamp(Rotated::parts(&run.history()).ok()?.last()?);
-    stamp(&run.results()).or_else(history).or_else(|| stamp(&run.plan())).unwrap_or_default()
+/// Returns the modification time and size of a run's results file, or else of its history, or else
+/// of its plan.
+fn run_stamp(run: &RunDir) -> FileStamp {
+    let history = || file_stamp(Rotated::parts(&run.history()).ok()?.last()?);
+    file_stamp(&run.results())
+        .or_else(history)
+        .or_else(|| file_stamp(&run.plan()))
+        .unwrap_or_default()
 }
 
-fn read(run: &str, path: &Path) -> CachedRun {
+fn read_run_summary(run: &str, path: &Path) -> CachedRun {
     let directory = RunDir::open(path);
-    let stamp = last_written(&directory);
+    let stamp = run_stamp(&directory);
     let Ok(text) = fs::read(directory.results()) else {
-        return CachedRun { stamp, entry: unfinished(run, &directory, stamp) };
+        return CachedRun { stamp, entry: unfinished_run_entry(run, &directory, stamp) };
     };
     let results = Results::from_json(&text).ok();
     let entry = results.map(|results| Entry::of(run.to_owned(), stamp.seconds(), &results));
@@ -333,7 +341,7 @@ fn read(run: &str, path: &Path) -> CachedRun {
 }
 
 /// Builds the entry of a run without results, which is either in progress or was killed.
-fn unfinished(run: &str, directory: &RunDir, at: Stamp) -> Option<Entry> {
+fn unfinished_run_entry(run: &str, directory: &RunDir, at: FileStamp) -> Option<Entry> {
     let written = UNIX_EPOCH + Duration::from_nanos(at.ns);
     let is_aborted =
         SystemTime::now().duration_since(written).is_ok_and(|since| since > ABORTED_AFTER);
@@ -345,7 +353,7 @@ fn unfinished(run: &str, directory: &RunDir, at: Stamp) -> Option<Entry> {
         workload: plan.workload.to_string(),
         faults: plan.faults.kinds().to_string().replace(',', " "),
         seed: plan.seed,
-        operations: operations(&directory.history()).unwrap_or(0),
+        operations: estimate_operations(&directory.history()).unwrap_or(0),
         cause: String::new(),
         why: if is_aborted { "ended without results" } else { "" }.into(),
     })
@@ -353,7 +361,7 @@ fn unfinished(run: &str, directory: &RunDir, at: Stamp) -> Option<Entry> {
 
 /// Estimates the number of operations in a history that may still be growing, by extrapolating from
 /// its first MiB.
-fn operations(history: &Path) -> io::Result<usize> {
+fn estimate_operations(history: &Path) -> io::Result<usize> {
     const SAMPLE_BYTES: u64 = 1 << 20;
     let mut head = Vec::new();
     fs::File::open(history)?.take(SAMPLE_BYTES).read_to_end(&mut head)?;
@@ -377,7 +385,7 @@ mod tests {
     use rashomon_simulator::verdict::run_seed;
     use rashomon_simulator::{RecordOptions, Settings, Simulated, Stores};
 
-    fn run(parent: &Path, seed: u64) -> PathBuf {
+    fn simulate_and_save(parent: &Path, seed: u64) -> PathBuf {
         let profile = Stores.profile("single", 1).expect("a known store");
         let settings = Settings {
             profile,
@@ -394,43 +402,43 @@ mod tests {
         };
         let mut run =
             run_seed(&settings, seed, RecordOptions::NOTHING).expect("the seed can be simulated");
-        let directory = run.write(parent).expect("it is writable");
-        rashomon_report::save(&run.judged, &directory).expect("it is writable");
+        let directory = run.write(parent).expect("the directory is writable");
+        rashomon_report::save(&run.judged, &directory).expect("the directory is writable");
         directory.path().to_owned()
     }
 
     #[test]
     fn refresh_finds_changes_and_a_corrupt_index_is_rebuilt() {
         let parent = tempfile::tempdir().expect("a directory");
-        let first = run(parent.path(), 1);
+        let first = simulate_and_save(parent.path(), 1);
         let mut index = Index::open(parent.path());
         assert_eq!(index.runs().len(), 1);
         assert!(index.refresh().is_empty(), "nothing has changed");
         assert!(!index.may_have_changed());
-        run(parent.path(), 2);
+        simulate_and_save(parent.path(), 2);
         assert!(index.may_have_changed());
         let changes = index.refresh();
         assert_eq!(changes.runs.iter().map(|entry| entry.seed).collect::<Vec<_>>(), [2]);
-        fs::remove_dir_all(&first).expect("it can be removed");
+        fs::remove_dir_all(&first).expect("the run can be removed");
         assert_eq!(index.refresh().gone.len(), 1);
 
         let expected = Index::open(parent.path()).home();
-        fs::write(parent.path().join(FILE), "torn").expect("it is writable");
+        fs::write(parent.path().join(INDEX_FILE), "torn").expect("the directory is writable");
         assert_eq!(Index::open(parent.path()).home(), expected);
     }
 
     #[test]
     fn index_writes_are_batched_and_other_schemas_are_ignored() {
         let parent = tempfile::tempdir().expect("a directory");
-        let first = run(parent.path(), 1);
+        let first = simulate_and_save(parent.path(), 1);
         let copy = |number: usize| {
             let path = parent.path().join(format!("copy-{number}"));
-            fs::create_dir(&path).expect("it is writable");
+            fs::create_dir(&path).expect("the directory is writable");
             fs::copy(first.join("results.json"), path.join("results.json"))
                 .expect("the file exists");
         };
         (1..2 * REWRITE_RATIO).for_each(copy);
-        let saved = || fs::read_to_string(parent.path().join(FILE)).expect("the file exists");
+        let saved = || fs::read_to_string(parent.path().join(INDEX_FILE)).expect("the file exists");
         let mut index = Index::open(parent.path());
         let before = saved();
         for (number, is_same) in [(1000, true), (1001, true), (1002, false)] {
@@ -441,7 +449,7 @@ mod tests {
         }
 
         let other = saved().replace("\"schema\":1", "\"schema\":0").replace("single", "another");
-        fs::write(parent.path().join(FILE), other).expect("it is writable");
+        fs::write(parent.path().join(INDEX_FILE), other).expect("the directory is writable");
         assert_eq!(Index::open(parent.path()).home(), index.home());
     }
 
@@ -464,12 +472,14 @@ mod tests {
         let lines = "{\"an event of\":\"forty bytes or so\"}\n".repeat(200_000);
         let [plain, compressed] =
             ["history.jsonl", "history.jsonl.gz"].map(|it| directory.path().join(it));
-        fs::write(&plain, &lines).expect("it can be written");
+        fs::write(&plain, &lines).expect("the file can be written");
         let mut gzip =
             GzEncoder::new(fs::File::create(&compressed).expect("a file"), Compression::none());
-        gzip.write_all(lines.as_bytes()).and_then(|()| gzip.finish()).expect("it can be written");
+        gzip.write_all(lines.as_bytes())
+            .and_then(|()| gzip.finish())
+            .expect("the file can be written");
         for file in [plain, compressed] {
-            let estimated = operations(&file).expect("it can be read");
+            let estimated = estimate_operations(&file).expect("the file can be read");
             assert!((99_000..101_000).contains(&estimated), "{estimated} of 100,000");
         }
     }
@@ -477,7 +487,7 @@ mod tests {
     #[test]
     fn run_without_results_is_running_or_aborted() {
         let parent = tempfile::tempdir().expect("a directory");
-        let path = run(parent.path(), 1);
+        let path = simulate_and_save(parent.path(), 1);
         fs::remove_file(path.join("results.json")).expect("the file exists");
         assert_eq!(Index::open(parent.path()).runs()[0].state, State::Running);
         let long_ago = SystemTime::now() - 2 * ABORTED_AFTER;

@@ -1,4 +1,5 @@
-//! The home page of a directory of runs: its index, its web server and its static export.
+//! The web page that lists saved runs (`rashomon serve`): its index of runs, its web server and its
+//! static export.
 
 pub mod index;
 pub mod server;

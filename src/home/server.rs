@@ -29,12 +29,13 @@ use super::index::{Changes, Index};
 /// Interval between checks for changes while a page is open.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of polls between full refreshes, which happen even if nothing appears to have changed.
+/// Number of polls between full rescans of the runs, which happen even if nothing appears to have
+/// changed.
 const FULL_REFRESH_POLLS: u32 = 10;
 
 /// File names served as HTML. Everything else is served as plain text, because the store under test
 /// may have written it.
-const PAGES: [&str; 2] = ["report.html", "comparison.html"];
+const HTML_FILE_NAMES: [&str; 2] = ["report.html", "comparison.html"];
 
 /// Content security policy for reports, which may come from someone else's run. Their scripts run
 /// in a separate origin, so they cannot read other runs, and they cannot load anything. Rashomon's
@@ -43,13 +44,13 @@ const PAGE_POLICY: &str = "sandbox allow-scripts; default-src 'none'; script-src
     style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 #[derive(Clone)]
-struct Shared {
+struct ServerState {
     root: Arc<PathBuf>,
     index: Arc<Mutex<Index>>,
     updates: broadcast::Sender<String>,
 }
 
-impl Shared {
+impl ServerState {
     fn index(&self) -> MutexGuard<'_, Index> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -82,14 +83,20 @@ pub async fn serve_on(
     let bound = BoundHost { name: host.into(), address: address.ip() };
     let (updates, _) = broadcast::channel(64);
     let index = Arc::new(Mutex::new(Index::open(&root)));
-    let shared = Shared { root: Arc::new(root), index, updates };
+    let shared = ServerState { root: Arc::new(root), index, updates };
     tokio::spawn(poll_for_changes(shared.clone()));
-    let pages =
-        Router::new().route("/", get(home)).route("/-/news", get(listen)).fallback(get(file));
-    axum::serve(listener, pages.layer(from_fn_with_state(bound, guard)).with_state(shared)).await
+    let pages = Router::new()
+        .route("/", get(serve_home_page))
+        .route("/-/news", get(stream_updates))
+        .fallback(get(serve_file));
+    axum::serve(
+        listener,
+        pages.layer(from_fn_with_state(bound, check_host_and_add_headers)).with_state(shared),
+    )
+    .await
 }
 
-async fn poll_for_changes(shared: Shared) {
+async fn poll_for_changes(shared: ServerState) {
     for poll in (0..FULL_REFRESH_POLLS).cycle() {
         tokio::time::sleep(POLL_INTERVAL).await;
         if shared.updates.receiver_count() == 0 {
@@ -132,7 +139,11 @@ impl BoundHost {
 
 /// Rejects requests for unknown host names, which may be DNS rebinding attacks, and adds security
 /// headers to responses.
-async fn guard(State(bound): State<BoundHost>, request: Request, next: Next) -> Response {
+async fn check_host_and_add_headers(
+    State(bound): State<BoundHost>,
+    request: Request,
+    next: Next,
+) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     if !host.is_some_and(|host| bound.accepts(host)) {
         return (
@@ -155,7 +166,7 @@ async fn guard(State(bound): State<BoundHost>, request: Request, next: Next) -> 
     response
 }
 
-async fn home(State(shared): State<Shared>) -> Html<String> {
+async fn serve_home_page(State(shared): State<ServerState>) -> Html<String> {
     let page = tokio::task::spawn_blocking(move || {
         let mut index = shared.index();
         let updates = index.refresh();
@@ -168,8 +179,8 @@ async fn home(State(shared): State<Shared>) -> Html<String> {
     Html(page.await.unwrap_or_default())
 }
 
-async fn listen(
-    State(shared): State<Shared>,
+async fn stream_updates(
+    State(shared): State<ServerState>,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let updates = unfold(shared.updates.subscribe(), async |mut updates| {
         loop {
@@ -183,15 +194,17 @@ async fn listen(
     Sse::new(updates).keep_alive(KeepAlive::default())
 }
 
-async fn file(State(shared): State<Shared>, uri: Uri) -> Response {
+async fn serve_file(State(shared): State<ServerState>, uri: Uri) -> Response {
     let read = move || {
-        let path = resolve(&shared.root, uri.path())?;
+        let path = resolve_url_path(&shared.root, uri.path())?;
         if path.is_dir() {
             // A listing has relative links, so its URL must end in a slash.
             let address = uri.path().strip_suffix('/');
             return match address {
-                Some(_) => Some(Html(listing(&shared.root, &path)?).into_response()),
-                None => Some(Redirect::temporary(&as_directory(uri.path())).into_response()),
+                Some(_) => {
+                    Some(Html(render_directory_listing(&shared.root, &path)?).into_response())
+                }
+                None => Some(Redirect::temporary(&with_trailing_slash(uri.path())).into_response()),
             };
         }
         let name = path.strip_prefix(&*shared.root).ok()?;
@@ -205,12 +218,12 @@ async fn file(State(shared): State<Shared>, uri: Uri) -> Response {
 
 /// Appends a slash to `path`. Also removes a leading `//` or `/\`, which a browser would treat as
 /// the start of another host name.
-fn as_directory(path: &str) -> String {
+fn with_trailing_slash(path: &str) -> String {
     format!("/{}/", path.trim_start_matches('/').replace('\\', "%5C"))
 }
 
 /// Renders the file listing of `directory`.
-fn listing(root: &Path, directory: &Path) -> Option<String> {
+fn render_directory_listing(root: &Path, directory: &Path) -> Option<String> {
     let entry = |entry: fs::DirEntry| {
         let file = entry.metadata().ok()?;
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -224,7 +237,7 @@ fn listing(root: &Path, directory: &Path) -> Option<String> {
 
 /// Resolves the URL `path` to a file or directory inside `root`. Returns `None` if it lies outside,
 /// even through symlinks.
-fn resolve(root: &Path, path: &str) -> Option<PathBuf> {
+fn resolve_url_path(root: &Path, path: &str) -> Option<PathBuf> {
     let path = PathBuf::from(percent_decode(path.trim_start_matches('/'))?);
     if path.components().any(|part| !matches!(part, Component::Normal(_))) {
         return None;
@@ -253,7 +266,7 @@ fn percent_decode(path: &str) -> Option<String> {
 fn content_headers(path: &Path) -> HeaderMap {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_node_file = path.components().any(|part| part.as_os_str() == "nodes");
-    let (kind, policy) = match PAGES.contains(&&*name) && !is_node_file {
+    let (kind, policy) = match HTML_FILE_NAMES.contains(&&*name) && !is_node_file {
         true => ("text/html; charset=utf-8", PAGE_POLICY),
         false => ("text/plain; charset=utf-8", "default-src 'none'"),
     };
@@ -284,15 +297,18 @@ mod tests {
     fn no_path_escapes_the_root() {
         let parent = tempfile::tempdir().expect("a directory");
         let root = parent.path().join("runs");
-        fs::create_dir_all(root.join("a b")).expect("it is writable");
-        fs::write(root.join("a b/history.jsonl"), "inside").expect("it is writable");
-        fs::write(parent.path().join("secret"), "outside").expect("it is writable");
+        fs::create_dir_all(root.join("a b")).expect("the directory is writable");
+        fs::write(root.join("a b/history.jsonl"), "inside").expect("the directory is writable");
+        fs::write(parent.path().join("secret"), "outside").expect("the directory is writable");
         let root = fs::canonicalize(root).expect("the directory exists");
-        assert!(resolve(&root, "/a%20b/history.jsonl").is_some());
+        assert!(resolve_url_path(&root, "/a%20b/history.jsonl").is_some());
         #[cfg(unix)]
         std::os::unix::fs::symlink(parent.path().join("secret"), root.join("link"))
             .expect("a link");
-        assert!(listing(&root, &root.join("a b")).is_some_and(|it| it.contains("history.jsonl")));
+        assert!(
+            render_directory_listing(&root, &root.join("a b"))
+                .is_some_and(|it| it.contains("history.jsonl"))
+        );
         for path in [
             "/../secret",
             "/%2e%2e/secret",
@@ -306,14 +322,14 @@ mod tests {
             "/%2",
             "/",
         ] {
-            assert_eq!(resolve(&root, path), None, "{path}");
+            assert_eq!(resolve_url_path(&root, path), None, "{path}");
         }
     }
 
     #[test]
     fn no_redirect_leads_to_another_host() {
         assert_eq!(
-            ["/a", "//a", "///a/b", "/\\a"].map(as_directory),
+            ["/a", "//a", "///a/b", "/\\a"].map(with_trailing_slash),
             ["/a/", "/a/", "/a/b/", "/%5Ca/"]
         );
     }

@@ -9,7 +9,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::html::home::render;
 
 use super::index::Index;
-use crate::output::{self, Output, is_below};
+use crate::output::{self, OutputKind, stays_inside};
 
 /// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
 /// Returns the number of runs.
@@ -18,7 +18,7 @@ use crate::output::{self, Output, is_below};
 /// Fails if a file cannot be read or written.
 pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     let page = site.join("index.html");
-    Output::Page.check(&page)?;
+    OutputKind::Page.check(&page)?;
     let is_site = page.is_file();
     // Copying a file onto itself would empty it.
     let is_in_place = site.exists() && site.canonicalize()? == root.canonicalize()?;
@@ -26,19 +26,21 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     let examples = home.campaigns.iter().flat_map(|campaign| &campaign.kinds);
     let examples = examples.filter_map(|found| found.run.as_ref());
     let runs = home.runs.iter().map(|entry| &entry.run).chain(examples);
-    for run in runs.filter(|run| !is_in_place && is_below(root, run)) {
+    for run in runs.filter(|run| !is_in_place && stays_inside(root, run)) {
         let (from, to) = (RunDir::open(root.join(run)), RunDir::open(site.join(run)));
-        output::create_below(site, run)?;
+        output::create_directory_inside(site, run)?;
         let history = Rotated::parts(&from.history())?;
         for file in [from.report(), from.results(), from.plan()].iter().chain(&history) {
             if file.is_file() && !file.is_symlink() {
                 let copy = to.path().join(file.file_name().unwrap_or_default());
-                // An interrupted export has no `index.html`, which is written last, so also accept
-                // identical copies.
+                // An existing `index.html` shows that this directory is an earlier export, whose
+                // files may be overwritten. An interrupted export has none, so also accept a file
+                // that is identical to its source.
                 let is_ours = || is_site || fs::read(&copy).ok() == fs::read(file).ok();
-                if let Some(refusal) = output::refusal(&copy, "a part of an earlier site", is_ours)
+                if let Some(refusal) =
+                    output::overwrite_error(&copy, "a file from an earlier --site export", is_ours)
                 {
-                    return Err(output::refused(refusal));
+                    return Err(output::already_exists_error(refusal));
                 }
                 fs::copy(file, copy)?;
             }

@@ -1,13 +1,13 @@
-//! Mutation testing of Rashomon itself: searches the simulator for every planted bug (mutant), and
-//! runs the controls, which are harmless changes that must not be reported.
+//! Mutation testing of Rashomon itself. Searches the simulator for every planted bug (mutant). Also
+//! runs the controls, harmless changes for which any reported violation is a false positive.
 //!
-//! A mutant whose catalogue entry names an anomaly or a guarantee must be found from the client
-//! history, so its runs have invariant checking turned off. A second search, with invariants on and
-//! no history check, measures how soon the invariants would have found it. A control runs with both
-//! checks, and neither may report anything.
+//! A planted bug whose catalogue entry names an anomaly or a guarantee must be found from the
+//! client history, so its runs have invariant checking turned off. A second search, with invariants
+//! on and no history check, measures how soon the invariants would have found it. A control runs
+//! with both checks, and neither may report anything.
 
-mod mechanisms;
-mod search;
+mod bug_mechanisms;
+mod seed_search;
 pub mod table;
 #[cfg(test)]
 mod tests;
@@ -28,28 +28,30 @@ use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
 use rashomon_systems::builtin;
 use serde::Serialize;
 
-use search::{Bounds, Found, lowest_seed};
+use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::zoo::*;
 
-/// Limits for the search.
+/// Limits on the search for one planted bug.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {
     /// Number of threads.
     pub jobs: usize,
-    /// Maximum wall-clock time to search for one mutant.
+    /// Maximum wall-clock time to search for one planted bug.
     pub time_limit: Duration,
-    /// Number of seeds to run for a control.
+    /// Number of seeds to run for each harmless change that checks for false positives.
     pub control_seeds: u64,
-    /// Maximum number of seeds in the second search, which looks for an invariant violation.
+    /// Maximum number of seeds to search for an invariant violation, after the search of the client
+    /// history for the same bug.
     pub breach_seeds: u64,
     /// Duration of each run's workload, in virtual time.
     pub run: Duration,
 }
 
 impl Default for SearchLimits {
-    /// Returns one thread, one minute per mutant, 200 seeds per control, and ten-second runs.
+    /// Returns one thread, one minute per planted bug, 200 seeds per harmless change, and
+    /// ten-second runs.
     fn default() -> Self {
         SearchLimits {
             jobs: 1,
@@ -61,17 +63,17 @@ impl Default for SearchLimits {
     }
 }
 
-/// The outcome for a mutant or control.
+/// The outcome of testing a planted bug, or a harmless change that checks for false positives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// The mutant was found, as expected.
+    /// The planted bug was found, as expected.
     Caught,
-    /// The mutant was not found within the limits.
+    /// The planted bug was not found within the limits.
     Escaped,
-    /// The control was not reported, as expected.
+    /// The harmless change caused no violation, as expected.
     Clean,
-    /// The control was reported: a false positive.
+    /// A violation was reported for the harmless change: a false positive.
     Flagged,
 }
 
@@ -92,17 +94,17 @@ impl Outcome {
     }
 }
 
-/// The result of the search for one mutant or control.
+/// The result of testing one planted bug or harmless change.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// The catalogue entry.
+    /// The planted bug or harmless change that was tested.
     #[serde(flatten)]
     pub mutant: Mutant,
-    /// The outcome.
+    /// Whether a violation was found, and whether that was expected.
     pub fate: Outcome,
     /// Number of seeds tried.
     pub seeds: u64,
-    /// Total virtual time of those seeds, in seconds.
+    /// Total virtual time of the seeds that were tried, in seconds.
     pub virtual_s: f64,
     /// Total wall-clock time of the search, in seconds.
     pub wall_s: f64,
@@ -115,14 +117,15 @@ pub struct Report {
     /// The likely cause, as given in the report of the violating run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// Whether `cause` names the mechanism that the bug breaks.
+    /// Whether the diagnosis in `cause` suspects the protocol mechanism that the bug actually
+    /// breaks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub named: Option<bool>,
     /// Number of operations in the minimal counterexample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations: Option<usize>,
-    /// The first seed with an invariant violation, and the invariant's name. At most `seeds` seeds
-    /// are searched.
+    /// The first seed with an invariant violation, and the invariant's name. Only the seeds tried
+    /// in the main search are considered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<(u64, &'static str)>,
     /// The command that replays the violating seed.
@@ -167,7 +170,7 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     }
 }
 
-/// Searches for one mutant, or runs one control.
+/// Searches the simulator for one planted bug, or checks one harmless change for false positives.
 ///
 /// # Errors
 /// Fails if a seed cannot be simulated or checked.
@@ -175,8 +178,8 @@ pub fn hunt(store: Store, mutant: &Mutant, limits: SearchLimits) -> Result<Repor
     hunt_until(store, mutant, limits, &AtomicBool::new(false))
 }
 
-/// Like [`hunt`], but returns early when `stop` is set. In that case [`Outcome::Escaped`] is
-/// meaningless.
+/// Like [`hunt`], but returns early when `stop` is set. [`Outcome::Escaped`] then does not mean
+/// that the bug was missed.
 ///
 /// # Errors
 /// Fails if a seed cannot be simulated or checked.
@@ -189,23 +192,29 @@ pub fn hunt_until(
     let settings = settings(store, mutant, limits.run);
     let started = Instant::now();
     let last = if mutant.is_control() { limits.control_seeds } else { u64::MAX / 2 };
-    // A control must run all its seeds, so its timeout is effectively unlimited.
+    // A harmless change must run all its seeds to rule out false positives, so its timeout is
+    // effectively unlimited.
     let timeout = if mutant.is_control() { Duration::from_secs(86_400) } else { limits.time_limit };
-    let bounds = Bounds { jobs: limits.jobs, last, deadline: started + timeout, stop };
+    let bounds = SeedSearchLimits { jobs: limits.jobs, last, deadline: started + timeout, stop };
     let found = match mutant.shows {
-        BugSymptom::Anomaly(_) => lowest_seed(bounds, |seed| find_anomaly(&settings, seed, None)),
+        BugSymptom::Anomaly(_) => {
+            find_lowest_failing_seed(bounds, |seed| find_anomaly(&settings, seed, None))
+        }
         BugSymptom::Broken(guarantee) => {
-            lowest_seed(bounds, |seed| find_anomaly(&settings, seed, Some(guarantee)))
+            find_lowest_failing_seed(bounds, |seed| find_anomaly(&settings, seed, Some(guarantee)))
         }
         BugSymptom::Invariant(_) => {
-            lowest_seed(bounds, |seed| find_invariant_violation(&settings, seed))
+            find_lowest_failing_seed(bounds, |seed| find_invariant_violation(&settings, seed))
         }
-        BugSymptom::Nothing(_) => lowest_seed(bounds, |seed| find_any_violation(&settings, seed)),
+        BugSymptom::Nothing(_) => {
+            find_lowest_failing_seed(bounds, |seed| find_any_violation(&settings, seed))
+        }
     }?;
     let wall_s = started.elapsed().as_secs_f64();
-    // The second search needs a new deadline, because the first may have used up all its time.
+    // The search for an invariant violation needs a new deadline, because the main search may have
+    // used up all its time.
     let deadline = Instant::now() + timeout;
-    let second_search = Bounds { deadline, last: limits.breach_seeds, ..bounds };
+    let second_search = SeedSearchLimits { deadline, last: limits.breach_seeds, ..bounds };
     let invariant = first_invariant_violation(&settings, mutant, &found, second_search)?;
     let fate = match (mutant.is_control(), &found.caught) {
         (false, Some(_)) => Outcome::Caught,
@@ -215,7 +224,7 @@ pub fn hunt_until(
     };
     let (tried, virtual_ns) = (found.tried, found.virtual_ns);
     let (seed, detection) = found.caught.unzip();
-    let cause = seed.filter(|_| !mutant.is_control()).map(|seed| cause(&settings, seed));
+    let cause = seed.filter(|_| !mutant.is_control()).map(|seed| diagnose_seed(&settings, seed));
     let cause = cause.transpose()?.flatten();
     Ok(Report {
         mutant: *mutant,
@@ -226,7 +235,9 @@ pub fn hunt_until(
         shown: detection.as_ref().map(|detection| detection.shown.clone()),
         operations: detection.as_ref().and_then(|detection| detection.operations),
         sentence: detection.map(|detection| detection.sentence),
-        named: cause.as_ref().map(|cause| mechanisms::is_named_by(cause, mutant.name)),
+        named: cause
+            .as_ref()
+            .map(|cause| bug_mechanisms::is_diagnosed_correctly(cause, mutant.name)),
         cause,
         invariant,
         replay: seed.map(|seed| settings.command(seed)),
@@ -235,13 +246,13 @@ pub fn hunt_until(
 
 /// A violation found in one seed.
 #[derive(Debug)]
-struct Detection {
+struct DetectedViolation {
     shown: String,
     sentence: String,
     operations: Option<usize>,
 }
 
-type SeedResult = Result<(u64, Option<Detection>), SeedError>;
+type SeedResult = Result<(u64, Option<DetectedViolation>), SeedError>;
 
 /// Runs `seed` without invariants, and checks the client history for a violation of `guarantee`, or
 /// of any claimed guarantee if `None`.
@@ -251,12 +262,12 @@ fn find_anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> Seed
         Scenario::generate(seed, settings),
         RecordOptions::NOTHING,
     )?;
-    Ok((run.recorded.virtual_ns, seen_by_clients(&run, guarantee)))
+    Ok((run.recorded.virtual_ns, client_visible_violation(&run, guarantee)))
 }
 
 /// Returns the likely cause of the violation in `seed`, as `rashomon sim` reports it, with
 /// invariants on.
-fn cause(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
+fn diagnose_seed(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
     let run = run_scenario(&Stores, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     Ok(run.judged.results.cause)
 }
@@ -264,10 +275,13 @@ fn cause(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
 /// Returns `true` if the client history of `run` violates `guarantee`, or any claimed guarantee if
 /// `None`.
 pub fn is_visible_to_clients(run: &CheckedRun, guarantee: Option<&str>) -> bool {
-    seen_by_clients(run, guarantee).is_some()
+    client_visible_violation(run, guarantee).is_some()
 }
 
-fn seen_by_clients(run: &CheckedRun, guarantee: Option<&str>) -> Option<Detection> {
+fn client_visible_violation(
+    run: &CheckedRun,
+    guarantee: Option<&str>,
+) -> Option<DetectedViolation> {
     let results = &run.judged.results;
     let is_match = |row: &&Row| {
         row.given
@@ -277,7 +291,7 @@ fn seen_by_clients(run: &CheckedRun, guarantee: Option<&str>) -> Option<Detectio
     let row = results.guarantees.iter().find(is_match)?;
     let shown = results.cause_of(row);
     let sentence = row.why.clone().unwrap_or_default();
-    Some(Detection { shown, sentence, operations: Some(row.operations.len()) })
+    Some(DetectedViolation { shown, sentence, operations: Some(row.operations.len()) })
 }
 
 /// Runs `seed` with invariants on, without checking the client history.
@@ -285,7 +299,7 @@ fn find_invariant_violation(settings: &Settings, seed: u64) -> SeedResult {
     let scenario = Scenario::generate(seed, settings);
     let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING);
     let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
-    let detection = recorded.breach.map(|violated| Detection {
+    let detection = recorded.breach.map(|violated| DetectedViolation {
         shown: violated.invariant.to_owned(),
         sentence: violated.to_string(),
         operations: None,
@@ -299,22 +313,22 @@ fn find_any_violation(settings: &Settings, seed: u64) -> SeedResult {
     let run = run_scenario(&Stores, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     let results = &run.judged.results;
     let flagged = results.verdict == VerdictKind::Violation;
-    let detection = || Detection {
+    let detection = || DetectedViolation {
         shown: "violation".to_owned(),
         sentence: results.why.clone(),
         operations: None,
     };
-    let detection = flagged.then(|| seen_by_clients(&run, None).unwrap_or_else(detection));
+    let detection = flagged.then(|| client_visible_violation(&run, None).unwrap_or_else(detection));
     Ok((run.recorded.virtual_ns, detection))
 }
 
-/// Returns the lowest seed with an invariant violation, for a mutant that is expected to be visible
-/// to clients.
+/// Returns the lowest seed with an invariant violation, and the invariant's name. Returns `None`
+/// without searching unless the planted bug is expected to show in the client history.
 fn first_invariant_violation(
     settings: &Settings,
     mutant: &Mutant,
-    found: &Found<Detection>,
-    bounds: Bounds<'_>,
+    found: &SeedSearchResult<DetectedViolation>,
+    bounds: SeedSearchLimits<'_>,
 ) -> Result<Option<(u64, &'static str)>, SeedError> {
     if !matches!(mutant.shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_)) {
         return Ok(None);
@@ -325,5 +339,5 @@ fn first_invariant_violation(
         let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
         Ok((recorded.virtual_ns, recorded.breach.map(|violated| violated.invariant)))
     };
-    Ok(lowest_seed(Bounds { last, ..bounds }, try_seed)?.caught)
+    Ok(find_lowest_failing_seed(SeedSearchLimits { last, ..bounds }, try_seed)?.caught)
 }

@@ -7,10 +7,10 @@ use rashomon_stores::catalogue::{BugSymptom, Mutant};
 
 use super::Report;
 
-/// Formats `reports` as a table with a summary line. Only the last column and the summary depend on
-/// the machine.
+/// Formats `reports` as a table with a summary line. Only the wall-clock times, in the last column
+/// and the summary, depend on the machine.
 pub fn render(reports: &[Report], control_seeds: u64) -> String {
-    let rows: Vec<[String; 8]> = reports.iter().map(row).collect();
+    let rows: Vec<[String; 8]> = reports.iter().map(format_row).collect();
     let head = ["bug", "seeds", "virtual", "seen as", "ops", "invariant", "outcome", "wall"];
     let head = head.map(str::to_owned);
     let width = |column: usize| {
@@ -38,11 +38,11 @@ pub fn render(reports: &[Report], control_seeds: u64) -> String {
             let _ = writeln!(text, "replay  {replay}");
         }
     }
-    let _ = writeln!(text, "\n{}", summary(reports, control_seeds));
+    let _ = writeln!(text, "\n{}", format_summary(reports, control_seeds));
     text
 }
 
-fn row(report: &Report) -> [String; 8] {
+fn format_row(report: &Report) -> [String; 8] {
     let operations = report.operations.map_or("-".to_owned(), |count| count.to_string());
     let invariant =
         report.invariant.map(|(seed, name)| format!("{}, seed {seed}", labels::invariant(name)));
@@ -58,7 +58,7 @@ fn row(report: &Report) -> [String; 8] {
     ]
 }
 
-fn summary(reports: &[Report], control_seeds: u64) -> String {
+fn format_summary(reports: &[Report], control_seeds: u64) -> String {
     let (controls, mutants): (Vec<&Report>, Vec<&Report>) =
         reports.iter().partition(|report| report.mutant.is_control());
     let good = |reports: &[&Report]| reports.iter().filter(|r| r.fate.is_good()).count();
@@ -78,12 +78,12 @@ fn summary(reports: &[Report], control_seeds: u64) -> String {
 }
 
 /// Describes the expected symptom of `mutant`.
-fn shows(mutant: &Mutant) -> String {
+fn describe_symptom(mutant: &Mutant) -> String {
     match mutant.shows {
         BugSymptom::Anomaly(what) => what.to_owned(),
         BugSymptom::Broken(guarantee) => format!("not {guarantee}"),
         BugSymptom::Invariant(what) => format!("nothing that clients see: {what}"),
-        BugSymptom::Nothing(why) => format!("nothing, it is right: {why}"),
+        BugSymptom::Nothing(why) => format!("no violation, as the change is harmless: {why}"),
     }
 }
 
@@ -95,7 +95,7 @@ pub fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
         let _ = writeln!(text, "{} ({kind}, {})", mutant.name, mutant.area.name());
         let _ = writeln!(text, "  does    {}", mutant.broken);
         let _ = writeln!(text, "  source  {}", mutant.wild);
-        let _ = writeln!(text, "  shows   {}", shows(mutant));
+        let _ = writeln!(text, "  shows   {}", describe_symptom(mutant));
         let _ = writeln!(text, "  fault   {}", mutant.fault);
     }
     text
@@ -108,7 +108,7 @@ pub fn markdown<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
     text += "|---|---|---|---|---|---|\n";
     for mutant in entries {
         let Mutant { name, broken, wild, fault, .. } = mutant;
-        let (area, shows) = (mutant.area.name(), shows(mutant));
+        let (area, shows) = (mutant.area.name(), describe_symptom(mutant));
         let _ = writeln!(text, "| `{name}` | {area} | {broken} | {wild} | {shows} | {fault} |");
     }
     text

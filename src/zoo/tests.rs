@@ -1,5 +1,5 @@
-//! A quick version of `rashomon zoo`: the mutants that a few seeds find, and a few seeds of every
-//! control.
+//! A quick version of `rashomon zoo`. It covers the planted bugs that a few seeds find, and a few
+//! seeds of every harmless change.
 
 use std::fs;
 use std::iter;
@@ -14,7 +14,7 @@ use rashomon_simulator::verdict::run_seed;
 
 use super::*;
 
-const SHORT: SearchLimits = SearchLimits {
+const QUICK_LIMITS: SearchLimits = SearchLimits {
     jobs: 2,
     time_limit: Duration::from_secs(600),
     control_seeds: 2,
@@ -22,13 +22,14 @@ const SHORT: SearchLimits = SearchLimits {
     run: Duration::from_secs(6),
 };
 
-fn entries() -> impl Iterator<Item = (Store, &'static Mutant)> {
+fn all_planted_bugs() -> impl Iterator<Item = (Store, &'static Mutant)> {
     Store::ALL.iter().flat_map(|store| store.mutants().map(|mutant| (*store, mutant)))
 }
 
-fn entry(name: &str) -> &'static Mutant {
-    let (_, entry) =
-        entries().find(|(_, entry)| entry.name == name).expect("the entry is in the catalogue");
+fn planted_bug(name: &str) -> &'static Mutant {
+    let (_, entry) = all_planted_bugs()
+        .find(|(_, entry)| entry.name == name)
+        .expect("the entry is in the catalogue");
     entry
 }
 
@@ -36,16 +37,16 @@ fn entry(name: &str) -> &'static Mutant {
 fn every_entry_has_valid_search_settings() {
     for store in Store::ALL {
         for mutant in store.mutants() {
-            let settings = settings(*store, mutant, SHORT.run);
+            let settings = settings(*store, mutant, QUICK_LIMITS.run);
             assert!(settings.nodes >= 3 && !settings.nemesis.0.is_empty(), "{}", mutant.name);
         }
     }
 }
 
-/// Mutants that take too many seeds to become visible to clients in a quick test. `rashomon zoo`
-/// covers them. The seeds for the other mutants are not hard-coded, because any change to the
-/// simulator would invalidate them.
-const RARE: &[&str] = &[
+/// Planted bugs that need too many seeds to show in the client history for a quick test. `rashomon
+/// zoo` covers them. For the other bugs, the tests search for a failing seed rather than
+/// hard-coding one, because any change to the simulator would invalidate it.
+const HARD_TO_FIND_BUGS: &[&str] = &[
     "length-first",
     "old-vote-counted",
     "old-leader-heard",
@@ -89,13 +90,15 @@ const RARE: &[&str] = &[
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn mutants_are_caught_from_the_client_history() {
-    assert!(RARE.iter().all(|name| !entry(name).is_control()));
+    assert!(HARD_TO_FIND_BUGS.iter().all(|name| !planted_bug(name).is_control()));
     let is_shown = |shows| matches!(shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_));
-    let shown = entries().filter(|(_, mutant)| is_shown(mutant.shows));
-    let quick: Vec<_> = shown.filter(|(_, mutant)| !RARE.contains(&mutant.name)).collect();
-    // Finds one mutant. Returns its name and reported cause if that cause misses the mechanism.
+    let shown = all_planted_bugs().filter(|(_, mutant)| is_shown(mutant.shows));
+    let quick: Vec<_> =
+        shown.filter(|(_, mutant)| !HARD_TO_FIND_BUGS.contains(&mutant.name)).collect();
+    // Searches for one planted bug. Returns its name and diagnosis if the diagnosis does not
+    // suspect the mechanism that the bug breaks.
     let caught = |(store, mutant): &(Store, &'static Mutant)| {
-        let single_thread = SearchLimits { jobs: 1, ..SHORT };
+        let single_thread = SearchLimits { jobs: 1, ..QUICK_LIMITS };
         let report = hunt(*store, mutant, single_thread).expect("the simulation succeeds");
         assert_eq!(report.fate, Outcome::Caught, "{report:?}");
         assert!(report.operations.is_some_and(|count| count > 0), "{report:?}");
@@ -109,14 +112,14 @@ fn mutants_are_caught_from_the_client_history() {
         let mine: Vec<_> = pending().filter_map(caught).collect();
         mine.into_iter().chain(other.join().expect("every mutant is caught")).collect()
     });
-    // Most causes name the broken mechanism.
+    // At least three quarters of the diagnoses must suspect the mechanism that the bug breaks.
     assert!(unnamed.len() * 4 <= quick.len(), "{} of {}: {unnamed:#?}", unnamed.len(), quick.len());
 }
 
 #[test]
-fn every_mutant_maps_to_a_known_suspect() {
-    for (_, mutant) in entries().filter(|(_, mutant)| !mutant.is_control()) {
-        let mut known = mechanisms::suspects_of(mutant.name)
+fn every_planted_bug_has_a_mechanism_that_reports_can_name() {
+    for (_, mutant) in all_planted_bugs().filter(|(_, mutant)| !mutant.is_control()) {
+        let mut known = bug_mechanisms::mechanisms_broken_by(mutant.name)
             .map(|mechanism| suspects::ALL.iter().any(|suspect| suspect.name == mechanism));
         assert!(known.next() == Some(true) && known.all(|is_known| is_known), "{}", mutant.name);
     }
@@ -124,24 +127,28 @@ fn every_mutant_maps_to_a_known_suspect() {
 
 #[test]
 fn bug_invisible_to_clients_is_caught_by_its_invariant() {
-    let report =
-        hunt(Store::default(), entry("commit-goes-back"), SHORT).expect("the simulation succeeds");
+    let report = hunt(Store::default(), planted_bug("commit-goes-back"), QUICK_LIMITS)
+        .expect("the simulation succeeds");
     assert_eq!((report.fate, report.shown.as_deref()), (Outcome::Caught, Some("commit monotonic")));
 }
 
 #[test]
 fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
-    let brief =
-        SearchLimits { jobs: 1, breach_seeds: 3, time_limit: Duration::from_secs(2), ..SHORT };
-    let report =
-        hunt(Store::default(), entry("vote-before-fsync"), brief).expect("the simulation succeeds");
+    let brief = SearchLimits {
+        jobs: 1,
+        breach_seeds: 3,
+        time_limit: Duration::from_secs(2),
+        ..QUICK_LIMITS
+    };
+    let report = hunt(Store::default(), planted_bug("vote-before-fsync"), brief)
+        .expect("the simulation succeeds");
     assert_eq!(report.invariant, Some((1, "durable promises")), "{report:?}");
 }
 
 #[test]
-fn controls_are_not_reported() {
-    for (store, control) in entries().filter(|(_, entry)| entry.is_control()) {
-        let report = hunt(store, control, SHORT).expect("the simulation succeeds");
+fn harmless_changes_cause_no_false_positives() {
+    for (store, control) in all_planted_bugs().filter(|(_, entry)| entry.is_control()) {
+        let report = hunt(store, control, QUICK_LIMITS).expect("the simulation succeeds");
         assert_eq!((report.fate, report.seeds), (Outcome::Clean, 2), "{report:?}");
     }
 }
@@ -154,14 +161,14 @@ fn catalogue_in_the_docs_matches_the_code() {
     assert!(text.contains(&table), "update docs/zoo.md from `rashomon list bugs --markdown`");
 }
 
-/// `--until-violation` and `check --follow` rely on this: a violation that later events could still
-/// resolve must not end a run.
+/// `--until-violation` and `check --follow` stop at the first definite violation, so later events
+/// must never make such a history valid again.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn definite_violation_in_a_prefix_is_a_violation_of_the_whole_run() {
     let (mut early, mut late) = (0, 0);
-    for (store, mutant) in entries() {
-        let settings = Settings { schedule: None, ..settings(store, mutant, SHORT.run) };
+    for (store, mutant) in all_planted_bugs() {
+        let settings = Settings { schedule: None, ..settings(store, mutant, QUICK_LIMITS.run) };
         for seed in 1..3 {
             let run =
                 run_seed(&settings, seed, RecordOptions::NOTHING).expect("the simulation succeeds");

@@ -28,7 +28,7 @@ use rashomon_simulator::{RecordOptions, Settings, pool};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use super::cells::{Job, Work, live_plan};
+use super::jobs::{Job, JobKind, live_plan};
 use super::progress::Progress;
 use super::{CampaignArguments, Failure};
 use crate::cli::signals::Signals;
@@ -36,7 +36,7 @@ use crate::exit::Exit;
 
 /// Concurrency, stop conditions and retry policy of a campaign.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::cli) struct Limits {
+pub(in crate::cli) struct CampaignLimits {
     /// Number of concurrent runs.
     pub(in crate::cli) jobs: usize,
     /// Time after which no new run starts.
@@ -47,12 +47,12 @@ pub(in crate::cli) struct Limits {
     pub(in crate::cli) tries: u32,
     /// Whether to keep the directories of valid runs.
     pub(in crate::cli) keep_valid: bool,
-    /// Whether a live run ends at its first violation.
+    /// Whether a run on real processes is stopped as soon as it has a violation.
     pub(in crate::cli) ends_runs_early: bool,
     pub(in crate::cli) recovery_timeout: Option<Duration>,
 }
 
-impl Limits {
+impl CampaignLimits {
     pub(super) fn of(arguments: &CampaignArguments) -> Self {
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         // The nodes and clients of a live run use more than one CPU.
@@ -60,7 +60,7 @@ impl Limits {
             Mode::Sim => cpus,
             Mode::Live => (cpus / 2).max(1),
         };
-        Limits {
+        CampaignLimits {
             jobs: arguments.jobs.map_or(default_jobs, |jobs| jobs.get().into()),
             deadline: arguments.time_budget.map(|budget| Instant::now() + budget),
             until_violation: arguments.until_violation,
@@ -71,14 +71,14 @@ impl Limits {
         }
     }
 
-    /// Returns the limits for a hunt. Each run ends at its first violation, so that the last fault
-    /// is close to the cause.
+    /// Returns the limits for `rashomon hunt`. Each run stops at its first violation, so that the
+    /// fault that caused the violation is among the last ones injected.
     pub(in crate::cli) fn of_hunt(
         jobs: usize,
         budget: Duration,
         recovery_timeout: Option<Duration>,
     ) -> Self {
-        Limits {
+        CampaignLimits {
             jobs,
             deadline: Instant::now().checked_add(budget),
             until_violation: false,
@@ -91,10 +91,10 @@ impl Limits {
 }
 
 /// Worker pool that executes the runs of a campaign.
-pub(in crate::cli) struct Executor<'a> {
+pub(in crate::cli) struct CampaignExecutor<'a> {
     directory: &'a Path,
     jobs: &'a [Job],
-    limits: Limits,
+    limits: CampaignLimits,
     runtime: Runtime,
     signals: Signals,
     stop: watch::Receiver<bool>,
@@ -102,15 +102,15 @@ pub(in crate::cli) struct Executor<'a> {
     has_violation: AtomicBool,
 }
 
-impl<'a> Executor<'a> {
+impl<'a> CampaignExecutor<'a> {
     pub(in crate::cli) fn new(
         directory: &'a Path,
         jobs: &'a [Job],
-        limits: Limits,
+        limits: CampaignLimits,
     ) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let (signals, stop) = runtime.block_on(async { Signals::listen() });
-        Ok(Executor {
+        Ok(CampaignExecutor {
             directory,
             jobs,
             limits,
@@ -121,17 +121,17 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Executes the runs of `shard` that have no verdict in `known`. Returns all records, and the
-    /// result of writing the log. After a write error no new run starts, but the records of
-    /// finished runs are still returned.
-    pub(in crate::cli) fn work(
+    /// Executes the runs of `shard`, skipping those that already have a verdict in `known`, the
+    /// records of an earlier session. Returns all records, and the result of writing the log. After
+    /// a write error no new run starts, but the records of finished runs are still returned.
+    pub(in crate::cli) fn run_shard(
         &self,
         plan: &Plan,
         shard: Shard,
         log: Log,
         known: Vec<Record>,
     ) -> (Vec<Record>, Result<(), LogError>) {
-        // A hunt reports its own progress.
+        // `rashomon hunt` prints its own progress, so it needs no progress display here.
         let progress = (!is_hunt(plan)).then(|| Progress::begin(plan, shard, self.directory));
         let key = |slot: &Slot| (&plan.parts[slot.part].cell, slot.seed, slot.round);
         // The directory may also hold the records of other shards.
@@ -161,7 +161,7 @@ impl<'a> Executor<'a> {
             }
             records.push(record.clone());
         };
-        let run = |slot| self.run(slot, &|entry| save(&entry.record, Some(entry)));
+        let run = |slot| self.execute_run(slot, &|entry| save(&entry.record, Some(entry)));
         let keep = |record: Option<Record>| {
             record.iter().for_each(|record| save(record, None));
             if lock_output().2.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -173,7 +173,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Returns the exit code of the signal that stopped the campaign, if any.
-    pub(in crate::cli) fn signal(&self) -> Option<Exit> {
+    pub(in crate::cli) fn signal_exit_code(&self) -> Option<Exit> {
         self.signals.exit()
     }
 
@@ -195,11 +195,13 @@ impl<'a> Executor<'a> {
     pub(in crate::cli) fn should_stop(&self) -> bool {
         let is_past_deadline =
             self.limits.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        let must_minimise = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.must_minimise());
+        let must_minimise =
+            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.must_minimise());
         let stops_at_violation = self.limits.until_violation
             && self.has_violation.load(Ordering::Relaxed)
             && !self.jobs.iter().any(must_minimise);
-        let is_untestable = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.is_untestable());
+        let is_untestable =
+            |job: &Job| matches!(&job.work, JobKind::Hunt(it) if it.is_untestable());
         is_past_deadline
             || stops_at_violation
             || self.is_stopped()
@@ -207,21 +209,26 @@ impl<'a> Executor<'a> {
     }
 
     /// Executes one run and returns its record. Returns `None` if the run was interrupted without a
-    /// result, or if it belongs to a hunt, which reports through `log`.
-    fn run(&self, slot: Slot, log: &dyn Fn(&Entry)) -> Option<Record> {
+    /// result. Also returns `None` for a run of `rashomon hunt`, whose record is passed to `log`
+    /// instead.
+    fn execute_run(&self, slot: Slot, log: &dyn Fn(&Entry)) -> Option<Record> {
         let Job { part, work } = &self.jobs[slot.part];
         let started = Instant::now();
         // A panic in one run must not abort the others.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
-            Work::Sim(settings) => Some(simulate(&part.cell, settings, slot.seed)),
-            Work::Live(store, request) => match live_plan(store, request, slot.seed) {
+            JobKind::Sim(settings) => Some(simulate_seed(&part.cell, settings, slot.seed)),
+            JobKind::Live(store, request) => match live_plan(store, request, slot.seed) {
                 Ok(plan) => self.run_live(&part.cell, &*store.0, &plan, &mut |_, _, _| {}),
-                Err(error) => {
-                    Some(failed_record(&part.cell, slot.seed, Ending::Bug, &*error, &part.command))
-                }
+                Err(error) => Some(record_with_error(
+                    &part.cell,
+                    slot.seed,
+                    Ending::Bug,
+                    &*error,
+                    &part.command,
+                )),
             },
-            Work::Hunt(hunter) => {
-                hunter.work(self, &part.cell, slot.seed, log);
+            JobKind::Hunt(hunter) => {
+                hunter.run_and_minimise(self, &part.cell, slot.seed, log);
                 None
             }
         }));
@@ -262,7 +269,7 @@ impl<'a> Executor<'a> {
                     return None;
                 }
                 Ok(Some(results)) => {
-                    let mut record = Record { tries, ..checked_record(cell, &results) };
+                    let mut record = Record { tries, ..record_with_verdict(cell, &results) };
                     directory.iter().for_each(|it| review(it, &results, &mut record));
                     if record.ending == Ending::Valid && !self.limits.keep_valid {
                         let _ = remove();
@@ -278,14 +285,16 @@ impl<'a> Executor<'a> {
                     tries += 1;
                 }
                 Err((ending, error)) => {
-                    let record = failed_record(cell, plan.seed, ending, &*error, &plan.command());
+                    let record =
+                        record_with_error(cell, plan.seed, ending, &*error, &plan.command());
                     return Some(Record { tries, run: Some(name()), ..record });
                 }
             }
         }
     }
 
-    /// Returns the results of one attempt. A violation counts even if the run or its report failed afterwards.
+    /// Makes one attempt at a run on real processes, and returns its results. A violation is
+    /// returned even if the run, or saving its report, failed afterwards.
     fn run_live_once(
         &self,
         system: &dyn System,
@@ -311,23 +320,23 @@ impl<'a> Executor<'a> {
     }
 }
 
-fn simulate(cell: &Cell, settings: &Settings, seed: u64) -> Record {
+fn simulate_seed(cell: &Cell, settings: &Settings, seed: u64) -> Record {
     match run_seed(settings, seed, RecordOptions::NOTHING) {
         Ok(run) => {
-            let mut record = checked_record(cell, &run.judged.results);
-            // One bug can cause many client-visible anomalies, so group by the first invariant
-            // violation, which is closer to the cause.
+            let mut record = record_with_verdict(cell, &run.judged.results);
+            // One bug can cause many client-visible anomalies, so group runs by their first
+            // invariant violation, which is closer to the cause.
             if let Some(invariant_violation) = &run.recorded.breach {
                 record.kind = Some(Signature::invariant(invariant_violation.invariant));
             }
             record
         }
-        Err(error) => failed_record(cell, seed, Ending::Bug, &error, &settings.command(seed)),
+        Err(error) => record_with_error(cell, seed, Ending::Bug, &error, &settings.command(seed)),
     }
 }
 
 /// Builds the record of a run that has a verdict.
-fn checked_record(cell: &Cell, results: &Results) -> Record {
+fn record_with_verdict(cell: &Cell, results: &Results) -> Record {
     let record = Record::of(cell, results);
     let is_violation = record.ending == Ending::Violation;
     let proof = if is_violation { terminal::counterexample(results) } else { String::new() };
@@ -335,7 +344,7 @@ fn checked_record(cell: &Cell, results: &Results) -> Record {
 }
 
 /// Builds the record of a run that failed with `error`, including the error's causes.
-fn failed_record(
+fn record_with_error(
     cell: &Cell,
     seed: u64,
     ending: Ending,

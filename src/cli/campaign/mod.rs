@@ -1,8 +1,8 @@
 //! `rashomon campaign`: executes many runs and summarises them in one verdict.
 
-pub(super) mod cells;
+mod config_file;
 pub(super) mod executor;
-mod file;
+pub(super) mod jobs;
 pub(super) mod pages;
 mod progress;
 
@@ -20,21 +20,22 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
 
-use super::live::RecoveryTimeout;
+use super::live_run::RecoveryTimeout;
 use super::sim::seeds;
 use super::system;
-use super::test::rate;
+use super::test::parse_rate;
 use super::{heal, print, print_error, print_json, print_text, printable, write_stderr};
 use crate::exit::Exit;
-use crate::output::Output;
-use cells::{Job, jobs};
-use executor::{Executor, Limits};
+use crate::output::OutputKind;
+use executor::{CampaignExecutor, CampaignLimits};
+use jobs::{Job, expand_jobs};
 use rashomon_harness::shell::quote;
 
 /// Test many combinations of stores, workloads, faults and seeds
 ///
-/// Prints one summary, with the violations grouped by kind. An interrupted campaign can be resumed
-/// with --out.
+/// Runs every combination once per seed, then prints one summary in which the violations are
+/// grouped by kind. To resume an interrupted campaign, repeat the command with its directory as
+/// --out.
 #[derive(Clone, Debug, Args)]
 pub(super) struct CampaignArguments {
     /// TOML file whose keys are the names of these options, such as rashomon.toml. Options on the
@@ -47,11 +48,12 @@ pub(super) struct CampaignArguments {
     /// Comma-separated stores to test, such as raft,paxos or eventual:r=2,w=2. Default: raft
     #[arg(long, value_name = "STORES", help_heading = "Runs")]
     store: Vec<String>,
-    /// Comma-separated bugs to plant. Each is planted separately in every store that supports it
+    /// Comma-separated bugs to plant in the built-in stores. Each bug is tested separately, in
+    /// every selected store that supports it. See `rashomon list bugs`
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     bug: Vec<String>,
-    /// Comma-separated workloads, or `all`. Default: the first workload that the store file
-    /// defines, or register
+    /// Comma-separated workloads, or `all`. Default: register, or the first custom workload in the
+    /// store's TOML file
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     workload: Vec<String>,
     /// Comma-separated fault kinds, as for `rashomon test` or `rashomon sim`. Repeat the option to
@@ -61,11 +63,12 @@ pub(super) struct CampaignArguments {
     /// Inclusive range of seeds, such as 1..50. Default: 1..10
     #[arg(long, value_name = "RANGE", value_parser = seeds, help_heading = "Runs")]
     seeds: Option<RangeInclusive<u64>>,
-    /// Number of runs per seed, because runs on real processes are not deterministic. Default: 1
+    /// Number of runs per seed. Repeating a seed is useful because runs on real processes are not
+    /// deterministic. Default: 1
     #[arg(long, value_name = "N", help_heading = "Runs")]
     repeat: Option<NonZeroU16>,
     #[command(flatten)]
-    size: Size,
+    size: RunSizeOptions,
     /// Check these guarantees instead of those that each store claims (not with --sim). See
     /// `rashomon list guarantees`
     #[arg(long, value_name = "GUARANTEES", help_heading = "Runs")]
@@ -84,9 +87,9 @@ pub(super) struct CampaignArguments {
     /// Number of retries for a run whose cluster or faults could not be set up. Default: 2
     #[arg(long, value_name = "N", help_heading = "Limits")]
     retries: Option<u16>,
-    /// Execute only shard I of N, such as 3/64. Use `auto` in a Slurm array, or `auto/64` in a
-    /// Kubernetes Indexed Job. See docs/campaigns.md
-    #[arg(long, value_name = "I/N", value_parser = super::shard, help_heading = "Limits")]
+    /// Split the runs into N shards and execute only shard I, such as 3/64. Use `auto` in a Slurm
+    /// array, or `auto/64` in a Kubernetes Indexed Job. See docs/campaigns.md
+    #[arg(long, value_name = "I/N", value_parser = super::parse_shard, help_heading = "Limits")]
     shard: Option<Shard>,
     /// Output directory. Repeat the command with the same directory to resume. Default: a new
     /// directory in runs/
@@ -101,7 +104,7 @@ pub(super) struct CampaignArguments {
 
 /// Options that set the size and the fault schedule of each run.
 #[derive(Clone, Debug, Args)]
-pub(super) struct Size {
+pub(super) struct RunSizeOptions {
     /// Number of nodes. Default: depends on the store
     #[arg(long, value_name = "N", value_parser = system::parse_node_count, help_heading = "Runs")]
     pub(super) nodes: Option<u16>,
@@ -109,15 +112,15 @@ pub(super) struct Size {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Runs")]
     pub(super) concurrency: Option<u16>,
     /// Total operations per second, across all clients. Default: 200, or 100 with --sim
-    #[arg(long, value_name = "OPS", value_parser = rate, help_heading = "Runs")]
+    #[arg(long, value_name = "OPS", value_parser = parse_rate, help_heading = "Runs")]
     pub(super) rate: Option<f64>,
     /// Duration of each run's workload, such as 30s. Default: 20s
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Runs")]
     pub(super) time_limit: Option<Duration>,
     /// Fault schedule for every run, such as 'at 2s kill leader for 1s', or a file that contains
     /// one
-    #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "Runs")]
-    pub(super) schedule: Option<system::Steps>,
+    #[arg(long, value_name = "STEPS", value_parser = system::parse_live_schedule, conflicts_with = "nemesis", help_heading = "Runs")]
+    pub(super) schedule: Option<system::ScheduleArgument>,
 }
 
 /// Options that select the output formats of a campaign summary.
@@ -140,11 +143,12 @@ pub(super) struct SummaryOptions {
 
 impl CampaignArguments {
     /// Fills in unset options from those of `file`.
-    fn or(self, file: Self) -> Self {
+    fn with_defaults_from(self, file: Self) -> Self {
         let prefer_first = |command_line: Vec<String>, other| {
             if command_line.is_empty() { other } else { command_line }
         };
-        // Faults on the command line replace those of the file, in either form.
+        // Faults given on the command line, with --nemesis or --schedule, replace both of those
+        // options in the file.
         let has_faults = !self.nemesis.is_empty() || self.size.schedule.is_some();
         let (nemesis, schedule) = match has_faults {
             true => (self.nemesis, self.size.schedule),
@@ -159,7 +163,7 @@ impl CampaignArguments {
             nemesis,
             seeds: self.seeds.or(file.seeds),
             repeat: self.repeat.or(file.repeat),
-            size: Size {
+            size: RunSizeOptions {
                 nodes: self.size.nodes.or(file.size.nodes),
                 concurrency: self.size.concurrency.or(file.size.concurrency),
                 rate: self.size.rate.or(file.size.rate),
@@ -198,8 +202,8 @@ impl CampaignArguments {
 pub(super) type Failure = Box<dyn std::error::Error>;
 
 pub(super) fn run(arguments: CampaignArguments) -> Exit {
-    let resolved = resolve(arguments).and_then(|(arguments, warning)| {
-        let mut jobs = jobs(&arguments)?;
+    let resolved = resolve_arguments(arguments).and_then(|(arguments, warning)| {
+        let mut jobs = expand_jobs(&arguments)?;
         jobs.1.extend(warning);
         let baseline = arguments.summary_options.baseline()?;
         Ok((arguments, jobs, baseline))
@@ -211,12 +215,14 @@ pub(super) fn run(arguments: CampaignArguments) -> Exit {
             return Exit::Usage;
         }
     };
-    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
+    // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
+    // printed earlier would appear twice.
     if let Some(exit) = jobs.iter().find_map(Job::enter_sandbox) {
         return exit;
     }
     skipped.iter().for_each(|why| print_stderr!("{why}"));
-    execute(&arguments, &jobs, baseline.as_ref()).unwrap_or_else(|error| report_failure(&error))
+    run_campaign(&arguments, &jobs, baseline.as_ref())
+        .unwrap_or_else(|error| report_failure(&error))
 }
 
 /// Prints the error that aborted a campaign, and returns the exit code for it.
@@ -228,9 +234,13 @@ pub(super) fn report_failure(error: &Failure) -> Exit {
     }
 }
 
-/// Cleans up after killed runs, and returns `out`. Without `out`, creates a directory in `runs`
-/// whose name ends in `name`.
-pub(super) fn directory(out: Option<&Path>, runs: &Path, name: &str) -> Result<PathBuf, Failure> {
+/// Returns the output directory, after cleaning up any killed runs. This is `out` if given, or else
+/// a new directory in `runs` whose name ends in `name`.
+pub(super) fn prepare_output_directory(
+    out: Option<&Path>,
+    runs: &Path,
+    name: &str,
+) -> Result<PathBuf, Failure> {
     heal::clean_up_earlier_runs(out.unwrap_or(runs));
     if let Some(out) = out {
         return Ok(out.to_owned());
@@ -243,7 +253,7 @@ pub(super) fn directory(out: Option<&Path>, runs: &Path, name: &str) -> Result<P
 /// Writes `runs` as JUnit XML to `path`, if given. Returns [`Exit::Valid`] unless that fails.
 pub(super) fn write_junit(path: Option<&Path>, runs: &[&Record]) -> Exit {
     let Some(path) = path else { return Exit::Valid };
-    if let Some(refusal) = Output::Junit.refusal(path) {
+    if let Some(refusal) = OutputKind::Junit.overwrite_error(path) {
         print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
@@ -256,13 +266,13 @@ pub(super) fn write_junit(path: Option<&Path>, runs: &[&Record]) -> Exit {
 
 /// Merges in the options of the campaign file, if any, and validates the result. Also returns a
 /// warning if the file is empty.
-fn resolve(
+fn resolve_arguments(
     mut arguments: CampaignArguments,
 ) -> Result<(CampaignArguments, Option<String>), Failure> {
     let mut warning = None;
     if let Some(path) = arguments.file.take() {
-        match file::read(&path)? {
-            Some(file) => arguments = arguments.or(file),
+        match config_file::read_options(&path)? {
+            Some(file) => arguments = arguments.with_defaults_from(file),
             None if arguments.selects_runs() => {
                 warning = Some(format!("warning: {} has no options", path.display()));
             }
@@ -276,35 +286,37 @@ fn resolve(
     }
     if arguments.sim && arguments.repeat.is_some() {
         return Err(
-            "--repeat: a simulated run is the same every time; use more --seeds instead".into()
+            "--repeat cannot be used with --sim, because a simulated seed always gives the same run; use more --seeds instead".into()
         );
     }
     if arguments.sim && (arguments.expect.is_some() || arguments.recovery.timeout.is_some()) {
-        return Err("--expect and --recovery-timeout are for live runs; leave out --sim".into());
+        return Err("--expect and --recovery-timeout apply only to runs on real processes; remove them, or remove --sim".into());
     }
     Ok((arguments, warning))
 }
 
-fn execute(
+fn run_campaign(
     arguments: &CampaignArguments,
     jobs: &[Job],
     baseline: Option<&Summary>,
 ) -> Result<Exit, Failure> {
-    let directory = directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
+    let directory =
+        prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
-    let plan = plan(arguments, jobs, shard);
+    let plan = campaign_plan(arguments, jobs, shard);
     let (log, known) = Log::open(&directory, &plan, shard)?;
-    let limits = Limits::of(arguments);
-    let executor = Executor::new(&directory, jobs, limits)?;
-    let (records, written) = executor.work(&plan, shard, log, known);
-    let signal = executor.signal();
+    let limits = CampaignLimits::of(arguments);
+    let executor = CampaignExecutor::new(&directory, jobs, limits)?;
+    let (records, written) = executor.run_shard(&plan, shard, log, known);
+    let signal = executor.signal_exit_code();
     let mut summary = Summary::of(&plan, shard, &records);
     let saved = written.map_err(Failure::from).and_then(|()| {
         if arguments.sim {
-            pages::write(&directory, jobs, &summary)?;
+            pages::write_violation_reports(&directory, jobs, &summary)?;
         }
         report::link(&mut summary, &directory);
-        // A shard has only a part of the results, so `merge` writes the page for shards.
+        // A shard has only some of the results, so the index page of a sharded campaign is written
+        // by `rashomon merge`.
         if shard == Shard::WHOLE {
             pages::write_index(&directory, &summary, baseline);
         }
@@ -323,7 +335,7 @@ fn execute(
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
 }
 
-fn plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
+fn campaign_plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
     let seeds = arguments.seeds.clone().unwrap_or(1..=10);
     Plan {
         schema: Plan::SCHEMA,
@@ -346,9 +358,9 @@ impl SummaryOptions {
         self.json
     }
 
-    /// Returns the `--json` flag and the `--junit` path. Returns `None` if `--against` or
-    /// `--markdown` is given, which only a campaign summary supports.
-    pub(super) fn of_hunt(&self) -> Option<(bool, Option<&Path>)> {
+    /// Returns the `--json` flag and the `--junit` path, the output options that a hunt's summary
+    /// supports. Returns `None` if `--against` or `--markdown` is given.
+    pub(super) fn hunt_output_options(&self) -> Option<(bool, Option<&Path>)> {
         (self.against.is_none() && !self.markdown).then_some((self.json, self.junit.as_deref()))
     }
 

@@ -1,7 +1,8 @@
-//! Writes a campaign's pages: its `index.html`, and a report for each kind of simulated violation.
+//! Writes a campaign's HTML pages: its `index.html`, and a report for each kind of simulated
+//! violation.
 //!
-//! Simulated runs are deterministic, so none is saved during the campaign. The first run of each
-//! kind is repeated at the end.
+//! No simulated run is saved during the campaign, because it can be repeated exactly. At the end,
+//! the first run with each kind of violation is simulated again to produce its report.
 
 use std::fs;
 use std::path::Path;
@@ -15,22 +16,27 @@ use rashomon_simulator::verdict::run_seed;
 use rashomon_simulator::{RecordOptions, Stores};
 
 use super::Failure;
-use super::cells::{Job, Work};
-use crate::output::{self, Output};
+use super::jobs::{Job, JobKind};
+use crate::output::{self, OutputKind};
 
 /// Writes the campaign's `index.html`, and prints its path. A failure is only a warning, because
 /// the results are already saved and `merge` must work on a read-only directory.
 pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary, baseline: Option<&Summary>) {
     let summary = baseline.map_or(summary.clone(), |baseline| summary.clone().against(baseline));
     let path = directory.join("index.html");
-    match Output::Page.check(&path).and_then(|()| fs::write(&path, render(&summary))) {
-        Ok(()) => status!("the campaign's page is {}", path.display()),
+    match OutputKind::Page.check(&path).and_then(|()| fs::write(&path, render(&summary))) {
+        Ok(()) => status!("the campaign's HTML report is {}", path.display()),
         Err(error) => print_stderr!("warning: cannot write {}: {error}", path.display()),
     }
 }
 
-/// Writes a run directory for the first run of each kind of violation, unless it exists.
-pub(super) fn write(directory: &Path, jobs: &[Job], summary: &Summary) -> Result<(), Failure> {
+/// For each kind of violation, simulates the first run that had it again and saves its report,
+/// unless that report exists.
+pub(super) fn write_violation_reports(
+    directory: &Path,
+    jobs: &[Job],
+    summary: &Summary,
+) -> Result<(), Failure> {
     for kind in &summary.kinds {
         let place = directory.join(page_of(kind));
         let matches = |job: &&Job| {
@@ -38,7 +44,7 @@ pub(super) fn write(directory: &Path, jobs: &[Job], summary: &Summary) -> Result
             let key = (&cell.system(), &cell.workload, &cell.faults);
             key == (&kind.system, &first.workload, &first.faults)
         };
-        let Some(Job { work: Work::Sim(settings), .. }) = jobs.iter().find(matches) else {
+        let Some(Job { work: JobKind::Sim(settings), .. }) = jobs.iter().find(matches) else {
             continue;
         };
         if RunDir::open(&place).report().is_file() {
@@ -46,7 +52,7 @@ pub(super) fn write(directory: &Path, jobs: &[Job], summary: &Summary) -> Result
         }
         let mut run = run_seed(settings, kind.first.seed, RecordOptions::NOTHING)?;
         run.add_messages(&Stores)?;
-        output::create_below(directory, &page_of(kind))?;
+        output::create_directory_inside(directory, &page_of(kind))?;
         let place = RunDir::open(place);
         run.write_into(&place)?;
         save(&run.judged, &place)?;

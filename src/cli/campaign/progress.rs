@@ -14,15 +14,15 @@ use rashomon_report::campaign::{short, table};
 use crate::cli::printable;
 
 /// Interval between progress lines when standard error is not a terminal.
-const PLAIN_INTERVAL: Duration = Duration::from_secs(15);
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Progress display of a campaign.
 pub(super) struct Progress {
     bar: ProgressBar,
-    state: Mutex<State>,
+    state: Mutex<ProgressState>,
 }
 
-struct State {
+struct ProgressState {
     cells: Vec<Row>,
     planned: u64,
     /// Kinds of failure already reported. Each is printed only once.
@@ -56,22 +56,26 @@ impl Progress {
             counts: Counts::default(),
         };
         let cells = plan.parts.iter().map(row).collect();
-        let state =
-            State { cells, planned, reported: BTreeSet::new(), last_printed: Instant::now() };
+        let state = ProgressState {
+            cells,
+            planned,
+            reported: BTreeSet::new(),
+            last_printed: Instant::now(),
+        };
         Progress { bar, state: Mutex::new(state) }
     }
 
     /// Counts a run that finished before the campaign was resumed.
     pub(super) fn count_earlier(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.count(record);
+        state.count_run(record);
         self.bar.inc(1);
     }
 
     /// Counts a finished run, and prints it if it is the first failure of its kind.
     pub(super) fn count_finished(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.count(record);
+        state.count_run(record);
         if record.ending != Ending::Valid {
             let kind_label = record.kind.as_ref().map_or(String::new(), |kind| format!(" {kind}:"));
             let system = record.cell.system();
@@ -85,7 +89,7 @@ impl Progress {
         if !self.bar.is_hidden() {
             self.bar.set_message(printable(&table(&state.cells)).into_owned());
             self.bar.inc(1);
-        } else if state.last_printed.elapsed() >= PLAIN_INTERVAL {
+        } else if state.last_printed.elapsed() >= PROGRESS_LINE_INTERVAL {
             state.last_printed = Instant::now();
             let sum =
                 |of: &dyn Fn(&Counts) -> u64| state.cells.iter().map(|it| of(&it.counts)).sum();
@@ -108,8 +112,8 @@ impl Progress {
     }
 }
 
-impl State {
-    fn count(&mut self, record: &Record) {
+impl ProgressState {
+    fn count_run(&mut self, record: &Record) {
         if let Some(row) = self.cells.iter_mut().find(|row| row.cell == record.cell) {
             row.counts.count(record.ending);
         }

@@ -14,7 +14,7 @@ use rashomon_checker::verdict::{ModelChoice, Spec};
 use rashomon_nemesis::parse_duration;
 
 /// Maximum time spent minimising a counterexample.
-const EXPLANATION_MAX: Duration = Duration::from_secs(10);
+const MAX_EXPLANATION_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Args)]
 pub(in crate::cli) struct SpecArguments {
@@ -33,17 +33,17 @@ pub(in crate::cli) struct SpecArguments {
     /// from the history
     #[arg(long, value_name = "BOOL")]
     keyed: Option<bool>,
-    /// Map event fields to the fields of your records, such as process=client,value=Input.value.
-    /// See docs/history.md
+    /// Read a history whose records use other field names, by mapping each event field to one of
+    /// yours, such as process=client,value=Input.value. See docs/history.md
     #[arg(long, value_name = "FIELDS")]
     map: Option<Mapping>,
     /// Comma-separated guarantees to check instead of linearizability, or `all`. See `rashomon list
     /// guarantees`
     #[arg(long, alias = "promises", value_name = "LIST", help_heading = "Guarantees")]
     guarantees: Option<Guarantees>,
-    /// Clocks that the store uses to order writes: perfect, hybrid, unknown, or their maximum skew,
-    /// such as 50ms
-    #[arg(long, value_parser = clocks, requires = "guarantees", help_heading = "Guarantees")]
+    /// Accuracy of the clocks with which the store orders writes: perfect, hybrid (hybrid logical
+    /// clocks), unknown, or a maximum skew such as 50ms
+    #[arg(long, value_parser = parse_clocks, requires = "guarantees", help_heading = "Guarantees")]
     clocks: Option<Clocks>,
     /// Comma-separated isolation levels that transactions must satisfy. See docs/transactions.md.
     /// Default: strict-serializable
@@ -53,10 +53,10 @@ pub(in crate::cli) struct SpecArguments {
         visible_alias = "consistency",
         value_name = "LEVELS",
         value_delimiter = ',',
-        value_parser = level,
+        value_parser = parse_level,
         help_heading = "Transactions"
     )]
-    consistency_models: Vec<Required>,
+    consistency_models: Vec<RequiredLevel>,
     /// Comma-separated anomalies to forbid in addition to --consistency-models, such as G1c. Each
     /// is checked using the weakest isolation level that forbids it
     #[arg(
@@ -64,19 +64,19 @@ pub(in crate::cli) struct SpecArguments {
         long,
         value_name = "NAMES",
         value_delimiter = ',',
-        value_parser = anomaly,
+        value_parser = parse_anomaly,
         help_heading = "Transactions"
     )]
-    anomalies: Vec<Required>,
-    /// Linearizability engine to use: zones, elements, lazy or general. Default: the fastest that
-    /// can decide the history
+    anomalies: Vec<RequiredLevel>,
+    /// Algorithm that checks linearizability: zones, elements, lazy or general. Default: the
+    /// fastest that can decide the history
     #[arg(long)]
     engine: Option<Engine>,
     /// Check all keys of a history together instead of one key at a time
     #[arg(long)]
     no_partition: bool,
-    /// Verify the witness (the valid order of operations) of each valid history with an independent
-    /// verifier
+    /// For each valid history, check the order of operations that was found (the witness) again
+    /// with an independent verifier
     #[arg(long)]
     certify: bool,
     /// Time limit for checking each history, not counting the time to read it. See docs/limits.md
@@ -87,44 +87,44 @@ pub(in crate::cli) struct SpecArguments {
     memory_limit: usize,
 }
 
-/// An item of `--consistency-models` or `--anomalies`.
+/// An isolation level that `--consistency-models` or `--anomalies` requires.
 #[derive(Clone, Copy, Debug)]
-enum Required {
+enum RequiredLevel {
     /// The empty string, which elle-cli takes as an empty list.
     Nothing,
     Level(Level),
     Elle(ElleLevel),
 }
 
-fn level(text: &str) -> Result<Required, String> {
+fn parse_level(text: &str) -> Result<RequiredLevel, String> {
     match ElleLevel::named(text) {
-        Some(level) => Ok(Required::Elle(level)),
-        None if text.is_empty() => Ok(Required::Nothing),
-        None => text.parse().map(Required::Level).map_err(|error| {
+        Some(level) => Ok(RequiredLevel::Elle(level)),
+        None if text.is_empty() => Ok(RequiredLevel::Nothing),
+        None => text.parse().map(RequiredLevel::Level).map_err(|error| {
             format!(
-                "{error}; also accepted are Elle's {}",
+                "{error}; Elle's level names are also accepted: {}",
                 ElleLevel::names().collect::<Vec<_>>().join(", ")
             )
         }),
     }
 }
 
-fn anomaly(text: &str) -> Result<Required, String> {
+fn parse_anomaly(text: &str) -> Result<RequiredLevel, String> {
     match ElleLevel::forbidding(text) {
-        Some(level) => Ok(Required::Elle(level)),
-        None if text.is_empty() => Ok(Required::Nothing),
-        None => weakest_level_forbidding(text).map(Required::Level),
+        Some(level) => Ok(RequiredLevel::Elle(level)),
+        None if text.is_empty() => Ok(RequiredLevel::Nothing),
+        None => weakest_level_forbidding(text).map(RequiredLevel::Level),
     }
 }
 
-fn clocks(text: &str) -> Result<Clocks, String> {
+fn parse_clocks(text: &str) -> Result<Clocks, String> {
     match text {
         "perfect" => Ok(Clocks::PERFECT),
         "hybrid" => Ok(Clocks::Hybrid),
         "unknown" => Ok(Clocks::Unknown),
-        skew => parse_duration(skew)
-            .map(Clocks::Within)
-            .map_err(|error| format!("expected perfect, hybrid, unknown, or a time: {error}")),
+        skew => parse_duration(skew).map(Clocks::Within).map_err(|error| {
+            format!("expected perfect, hybrid, unknown, or a maximum skew such as 50ms: {error}")
+        }),
     }
 }
 
@@ -134,7 +134,7 @@ impl SpecArguments {
             memory: self.memory_limit.saturating_mul(1 << 20),
             engine: self.engine,
             partition: !self.no_partition,
-            explanation_limit: Limit::Time((self.time_limit / 4).min(EXPLANATION_MAX)),
+            explanation_limit: Limit::Time((self.time_limit / 4).min(MAX_EXPLANATION_TIME)),
             ..Options::within(self.time_limit)
         };
         let (mut levels, mut elle_levels) = (Vec::new(), Vec::new());
@@ -145,9 +145,9 @@ impl SpecArguments {
         }
         for required in self.consistency_models.iter().chain(&self.anomalies) {
             match *required {
-                Required::Nothing => {}
-                Required::Level(level) => levels.push(level),
-                Required::Elle(level) => elle_levels.push(level),
+                RequiredLevel::Nothing => {}
+                RequiredLevel::Level(level) => levels.push(level),
+                RequiredLevel::Elle(level) => elle_levels.push(level),
             }
         }
         // With `-c ""`, only elle-cli's default anomaly, G0, is checked.

@@ -16,7 +16,8 @@ pub(super) struct ElleArguments {
     /// With --model bank, the expected sum of all balances. Default: the sum in the first read
     #[arg(short = 'o', long, value_name = "AMOUNT", allow_negative_numbers = true)]
     total_amount: Option<i64>,
-    // The remaining flags have no effect. They are hidden, and `apply` prints a note for each.
+    // The remaining flags have no effect. They are hidden from the help, and using one prints a
+    // note.
     #[arg(long, hide = true)]
     max_transfer: Option<u64>,
     #[arg(short = 'g', long, hide = true)]
@@ -35,7 +36,7 @@ pub(super) struct ElleArguments {
 
 impl ElleArguments {
     /// Applies the bank options to `model`, and prints a note for each flag that has no effect.
-    pub(super) fn apply(&self, model: Option<ModelChoice>) -> Option<ModelChoice> {
+    pub(super) fn apply_to_model(&self, model: Option<ModelChoice>) -> Option<ModelChoice> {
         let bank = match model.as_ref().and_then(ModelChoice::subject) {
             Some(Subject::Collection(Collection::Bank { total, negative })) => {
                 Some(Collection::Bank {
@@ -53,7 +54,11 @@ impl ElleArguments {
             (bank.is_none() && self.allow_negative_balances, "allow-negative-balances", not_bank),
             (bank.is_none() && self.total_amount.is_some(), "total-amount", not_bank),
             (self.max_transfer.is_some(), "max-transfer", "elle-cli does not check it either"),
-            (self.group_size.is_some(), "group-size", "reads of any keys are compared"),
+            (
+                self.group_size.is_some(),
+                "group-size",
+                "all reads are compared, whichever keys they cover",
+            ),
             (
                 self.cycle_search_timeout.is_some(),
                 "cycle-search-timeout",

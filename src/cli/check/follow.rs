@@ -12,9 +12,9 @@ use rashomon_checker::verdict::stream::INTERVAL;
 use rashomon_harness::figures::count;
 
 use super::arguments::SpecArguments;
-use super::show;
-use super::sources::Source;
-use super::task::{CheckError, Checked, Task};
+use super::format_results;
+use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
+use super::sources::HistorySource;
 use crate::cli::signals::Signals;
 use crate::cli::{look, print, print_error, print_file_error, print_results};
 use crate::exit::Exit;
@@ -24,8 +24,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> Exit {
     let source = match paths {
-        [path] if path.as_os_str() == "-" => Source::Stdin,
-        [path] if path.is_file() => Source::File(path.clone()),
+        [path] if path.as_os_str() == "-" => HistorySource::Stdin,
+        [path] if path.is_file() => HistorySource::File(path.clone()),
         [path] if !path.exists() => {
             print_stderr!(
                 "error: {} does not exist; start the process that writes it first",
@@ -43,7 +43,7 @@ pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> E
         print_error(&error, None);
         return Exit::Infrastructure;
     }
-    let checked = match follow(&source, arguments.spec(), &stop) {
+    let checked = match check_growing_history(&source, arguments.spec(), &stop) {
         Ok(checked) => checked.without_witness(),
         Err(error) => {
             print_file_error(&source.name(), &error, error.hint().as_deref());
@@ -53,14 +53,18 @@ pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> E
     if json {
         print_results(&checked);
     } else {
-        print(&show::details(&checked, &look()));
+        print(&format_results::format_details(&checked, &look()));
     }
     checked.exit()
 }
 
 /// Checks new events until a violation is found, `stop` is set, or standard input ends.
-fn follow(source: &Source, spec: Spec, stop: &AtomicBool) -> Result<Checked, CheckError> {
-    let task = Task::new(source, spec)?;
+fn check_growing_history(
+    source: &HistorySource,
+    spec: Spec,
+    stop: &AtomicBool,
+) -> Result<CheckedHistory, CheckError> {
+    let task = HistoryCheck::new(source, spec)?;
     let mut stream = match source.path() {
         Some(path) => task.spec.follow_file(path)?,
         None => task.spec.follow_reader(io::stdin(), &source.name())?,
@@ -77,5 +81,5 @@ fn follow(source: &Source, spec: Spec, stop: &AtomicBool) -> Result<Checked, Che
             None => thread::sleep(INTERVAL),
         }
     }
-    Ok(task.explain(stream.finish()?))
+    Ok(task.with_cause(stream.finish()?))
 }

@@ -1,7 +1,8 @@
-//! Determines which guarantees a stored Maelstrom run required.
+//! Determines which guarantees to check for a history that Maelstrom recorded.
 //!
 //! The history does not record that a counter only had to converge, or which isolation level
-//! transactions had to satisfy. The other files in the run's directory do.
+//! transactions had to satisfy. That information is read from the other files in Maelstrom's run
+//! directory.
 
 use std::fs::File;
 use std::io::Read;
@@ -20,27 +21,30 @@ const HEAD_BYTES: u64 = 1 << 20;
 
 /// The options of a Maelstrom run that decide how its history is checked.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct MaelstromRun {
     workload: String,
     /// The value of `--consistency-models`, if it is known to have been given.
     level: Option<String>,
-    /// Whether the run is known to have had a single client, so that there are no final reads to
-    /// compare with each other.
+    /// Whether the run is known to have had a single client. Convergence is then not checked,
+    /// because it compares the final reads of several clients.
     has_one_client: bool,
 }
 
-impl Run {
+impl MaelstromRun {
     /// Returns the run that produced `history`, or `None` if the file is not in a Maelstrom run
     /// directory.
-    pub(super) fn of_history(history: &Path) -> Option<Run> {
+    pub(super) fn of_history(history: &Path) -> Option<MaelstromRun> {
         history.file_name().filter(|name| JEPSEN_HISTORIES.iter().any(|it| name == it))?;
         let logged = read_head(&history.with_file_name("jepsen.log"));
-        logged.as_deref().and_then(Run::from_log).or_else(|| Run::from_directory(history))
+        logged
+            .as_deref()
+            .and_then(MaelstromRun::from_log)
+            .or_else(|| MaelstromRun::from_directory(history))
     }
 
     /// Parses the command line at the start of Jepsen's log. Only a Maelstrom command line has
     /// `--bin`.
-    fn from_log(log: &str) -> Option<Run> {
+    fn from_log(log: &str) -> Option<MaelstromRun> {
         let line = log.lines().skip_while(|line| !line.ends_with("Command line:")).nth(1)?;
         let words: Vec<&str> =
             line.split([' ', '=']).map(|word| word.trim_matches(['"', '\''])).collect();
@@ -49,7 +53,7 @@ impl Run {
             words.windows(2).rfind(|pair| names.contains(&pair[0])).map(|pair| pair[1].to_owned())
         };
         option(&["--bin"])?;
-        Some(Run {
+        Some(MaelstromRun {
             workload: option(&["-w", "--workload"])?,
             level: option(&["--consistency-models"]),
             has_one_client: match option(&["--concurrency"]).as_deref() {
@@ -61,17 +65,17 @@ impl Run {
 
     /// Takes the workload from the path `store/WORKLOAD/RUN`. A Maelstrom run is recognised by
     /// `:msgs-per-op` in its results.
-    fn from_directory(history: &Path) -> Option<Run> {
+    fn from_directory(history: &Path) -> Option<MaelstromRun> {
         read_head(&history.with_file_name("results.edn"))
             .filter(|it| it.contains(":msgs-per-op"))?;
         let history = history.canonicalize().ok()?;
         let workload = history.parent()?.parent()?.file_name()?.to_str()?;
-        Some(Run { workload: workload.to_owned(), level: None, has_one_client: false })
+        Some(MaelstromRun { workload: workload.to_owned(), level: None, has_one_client: false })
     }
 
-    /// Makes the run's requirements the defaults of `spec`, and prints a note about them, prefixed
-    /// with `file`.
-    pub(super) fn apply(&self, spec: Spec, file: &str) -> Spec {
+    /// Makes the model and guarantees of this Maelstrom run the defaults of `spec`, and prints a
+    /// note about them, prefixed with `file`.
+    pub(super) fn apply_defaults(&self, spec: Spec, file: &str) -> Spec {
         let file = crate::cli::one_line(file);
         let workload = self.workload.as_str();
         let (model, guarantees) = match (workload, workload.strip_prefix("txn-"), &self.level) {
@@ -87,7 +91,7 @@ impl Run {
                 Err(_) => {
                     let level = printable(level);
                     print_stderr!(
-                        "warning: {file}: the run's --consistency-models {level} is not applied; name the levels with -c"
+                        "warning: {file}: ignoring the Maelstrom run's --consistency-models {level}; pass the isolation levels to check with -c"
                     );
                     return spec;
                 }

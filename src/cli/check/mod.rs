@@ -3,12 +3,12 @@
 mod arguments;
 mod elle;
 mod follow;
+mod format_results;
+mod history_check;
+pub(super) mod html_report;
 mod maelstrom;
-pub(super) mod page;
 pub(super) mod shards;
-mod show;
 mod sources;
-mod task;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,11 +25,11 @@ use rashomon_report::cases::{self, Case, Suite};
 
 use super::{look, print, print_error, print_file_error, print_results, print_text};
 use crate::exit::Exit;
-use crate::output::Output;
+use crate::output::OutputKind;
 use arguments::SpecArguments;
-use show::{Document, Entry};
-use sources::{Reason, Skipped, Source, Sources};
-use task::{CheckError, Task};
+use format_results::{HistoryResult, JsonOutput};
+use history_check::{CheckError, HistoryCheck};
+use sources::{HistorySource, HistorySources, SkipReason, SkippedFile};
 
 /// Returns the `--model` names of the transactional models.
 pub(super) fn transaction_models() -> [&'static str; 3] {
@@ -53,10 +53,10 @@ pub(super) struct CheckArguments {
     /// of standard input
     #[arg(long, conflicts_with_all = ["markdown", "junit", "witness", "dot"])]
     follow: bool,
-    /// Check only shard I of N of one history's keys, such as 3/64. Use `auto` in a Slurm array, or
-    /// `auto/64` in a Kubernetes Indexed Job. Combine the results in --out with `rashomon merge`.
-    /// See docs/checker.md
-    #[arg(long, value_name = "I/N", value_parser = super::shard, requires = "out", conflicts_with_all = ["follow", "markdown", "junit", "witness", "dot", "no_partition"])]
+    /// Split one history's keys into N shards and check only shard I, such as 3/64. Use `auto` in a
+    /// Slurm array, or `auto/64` in a Kubernetes Indexed Job. Each shard writes its result to
+    /// --out; combine them with `rashomon merge`. See docs/checker.md
+    #[arg(long, value_name = "I/N", value_parser = super::parse_shard, requires = "out", conflicts_with_all = ["follow", "markdown", "junit", "witness", "dot", "no_partition"])]
     shard: Option<Shard>,
     /// Directory for the result file of each --shard
     #[arg(long, value_name = "DIR", requires = "shard")]
@@ -82,14 +82,14 @@ pub(super) struct CheckArguments {
 }
 
 pub(super) fn run(arguments: &CheckArguments) -> Exit {
-    for (kind, path) in [(Output::Junit, &arguments.junit), (Output::Dot, &arguments.dot)] {
-        if let Some(refusal) = path.as_deref().and_then(|path| kind.refusal(path)) {
+    for (kind, path) in [(OutputKind::Junit, &arguments.junit), (OutputKind::Dot, &arguments.dot)] {
+        if let Some(refusal) = path.as_deref().and_then(|path| kind.overwrite_error(path)) {
             print_stderr!("error: {refusal}");
             return Exit::Usage;
         }
     }
     let mut spec_arguments = arguments.spec_arguments.clone();
-    spec_arguments.model = arguments.elle.apply(spec_arguments.model);
+    spec_arguments.model = arguments.elle.apply_to_model(spec_arguments.model);
     if arguments.follow {
         return follow::run(&arguments.paths, &spec_arguments, arguments.json);
     }
@@ -97,15 +97,16 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         return shards::run(&arguments.paths, &spec_arguments, (shard, out), arguments.json);
     }
     let started = Instant::now();
-    let Sources { mut histories, mut skipped } = match Sources::gather(&arguments.paths) {
-        Ok(sources) => sources,
-        Err(error) => {
-            print_error(&error, None);
-            return Exit::Usage;
-        }
-    };
+    let HistorySources { mut histories, mut skipped } =
+        match HistorySources::gather(&arguments.paths) {
+            Ok(sources) => sources,
+            Err(error) => {
+                print_error(&error, None);
+                return Exit::Usage;
+            }
+        };
     let merged: Vec<PathBuf> = match arguments.merge {
-        true => histories.iter().filter_map(Source::path).map(Path::to_owned).collect(),
+        true => histories.iter().filter_map(HistorySource::path).map(Path::to_owned).collect(),
         false => Vec::new(),
     };
     if arguments.merge && merged.len() < histories.len() {
@@ -113,11 +114,11 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         return Exit::Usage;
     }
     if let Some(first) = merged.first() {
-        histories = vec![Source::File(first.clone())];
+        histories = vec![HistorySource::File(first.clone())];
     }
     let is_one = histories.len() == 1;
     if arguments.dot.is_some() && !is_one {
-        print_stderr!("error: --dot draws one history, and {} were given", histories.len());
+        print_stderr!("error: --dot needs exactly one history, but {} were given", histories.len());
         return Exit::Usage;
     }
     let is_text = !arguments.json && !arguments.markdown;
@@ -126,11 +127,12 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let (mut worst, mut entries, mut dot_message) = (Exit::Valid, Vec::new(), None);
     let mut single_clients = 0;
     for source in &histories {
-        let checked =
-            Task::new(source, spec_arguments.spec()).and_then(|task| match arguments.merge {
-                true => Ok(task.explain(task.spec.check_merged(&merged)?)),
+        let checked = HistoryCheck::new(source, spec_arguments.spec()).and_then(|task| {
+            match arguments.merge {
+                true => Ok(task.with_cause(task.spec.check_merged(&merged)?)),
                 false => task.check(),
-            });
+            }
+        });
         let entry = match checked {
             Ok(mut checked) => {
                 single_clients += usize::from(has_one_client(&checked.report.history));
@@ -140,9 +142,9 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
                 // Keep only one history in memory at a time.
                 checked.report.history = History::default();
                 let checked = if arguments.witness { checked } else { checked.without_witness() };
-                Entry::Checked(Box::new(checked))
+                HistoryResult::Checked(Box::new(checked))
             }
-            Err(error) => match not_a_history(source, &error) {
+            Err(error) => match skip_if_not_a_history(source, &error) {
                 Some(file) => {
                     skipped.push(file);
                     continue;
@@ -150,15 +152,17 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
                 None => {
                     worst = worst.worst(error.exit());
                     print_file_error(&source.name(), &error, error.hint().as_deref());
-                    Entry::failed(source, &error)
+                    HistoryResult::failed(source, &error)
                 }
             },
         };
         match &entry {
             _ if !is_text => {}
-            Entry::Checked(checked) if is_one => print(&show::details(checked, &look())),
-            Entry::Failed(_) if is_one => {}
-            entry => print_text(&show::line(entry, width)),
+            HistoryResult::Checked(checked) if is_one => {
+                print(&format_results::format_details(checked, &look()))
+            }
+            HistoryResult::Failed(_) if is_one => {}
+            entry => print_text(&format_results::format_table_row(entry, width)),
         }
         entries.push(entry);
     }
@@ -167,18 +171,22 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     }
     if single_clients > 1 && single_clients == entries.len() {
         print_stderr!(
-            "note: each file has one client; if together they are one history, use --merge"
+            "note: each file contains only one client's operations; if the files come from the same test, check them together with --merge"
         );
     }
-    show::note_skipped(&skipped);
+    format_results::print_skipped_files(&skipped);
     if entries.is_empty() {
         print_stderr!("error: no history found in the given paths");
         worst = Exit::Usage;
     }
     let ci_cases: Vec<Case> = match arguments.markdown || arguments.junit.is_some() {
         true => {
-            let without_history = skipped.iter().filter(|it| it.reason == Reason::Content);
-            entries.iter().map(Entry::case).chain(without_history.map(skipped_case)).collect()
+            let without_history = skipped.iter().filter(|it| it.reason == SkipReason::Content);
+            entries
+                .iter()
+                .map(HistoryResult::to_test_case)
+                .chain(without_history.map(skipped_case))
+                .collect()
         }
         false => Vec::new(),
     };
@@ -189,7 +197,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         print_stderr!("error: cannot write {}: {error}", path.display());
         worst = worst.worst(Exit::Infrastructure);
     }
-    let document = Document::new(entries, skipped, started.elapsed().as_secs_f64() * 1e3);
+    let document = JsonOutput::new(entries, skipped, started.elapsed().as_secs_f64() * 1e3);
     if arguments.json {
         print_results(&document);
     } else if arguments.markdown {
@@ -201,7 +209,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
 }
 
 /// Builds the CI test case for a file that is named like a history but does not contain one.
-fn skipped_case(skipped: &Skipped) -> Case {
+fn skipped_case(skipped: &SkippedFile) -> Case {
     Case {
         name: skipped.file.clone(),
         ending: cases::CaseOutcome::Skipped,
@@ -232,7 +240,7 @@ fn write_dot(report: &Report, path: &Path) -> Option<String> {
     else {
         let why = match (&report.subject, report.verdict()) {
             (Some(Subject::Transactions(_) | Subject::Collection(_)), VerdictKind::Violation) => {
-                "it only draws violations on single objects; this one is described in full above"
+                "graphs are available only for linearizability violations, not for violations in transactions or collections"
             }
             _ => "no linearizability violation was found",
         };
@@ -246,16 +254,17 @@ fn write_dot(report: &Report, path: &Path) -> Option<String> {
     written.err().map(|error| format!("warning: cannot write {}: {error}", path.display()))
 }
 
-/// Returns a [`Skipped`] entry if `error` shows that a file found in a directory is not a history.
-fn not_a_history(source: &Source, error: &CheckError) -> Option<Skipped> {
+/// Returns a [`SkippedFile`] entry if `error` shows that a file found in a directory is not a
+/// history.
+fn skip_if_not_a_history(source: &HistorySource, error: &CheckError) -> Option<SkippedFile> {
     match (source, error) {
-        (Source::Candidate(path), error)
-            if error.unreadable().is_some_and(sources::is_not_a_history) =>
+        (HistorySource::Candidate(path), error)
+            if error.load_error().is_some_and(sources::is_not_a_history) =>
         {
-            Some(Skipped::new(path, Reason::Content))
+            Some(SkippedFile::new(path, SkipReason::Content))
         }
-        (Source::Candidate(path), CheckError::Results { .. }) => {
-            Some(Skipped::new(path, Reason::Content))
+        (HistorySource::Candidate(path), CheckError::Results { .. }) => {
+            Some(SkippedFile::new(path, SkipReason::Content))
         }
         _ => None,
     }

@@ -14,15 +14,15 @@ use rashomon_harness::campaign::Shard;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::SpecArguments;
-use super::show::{self, Document, Entry};
-use super::sources::{Source, Sources};
-use super::task::{CheckError, Checked, Task};
-use crate::cli::shards::{self, Merged};
+use super::format_results::{self, HistoryResult, JsonOutput};
+use super::history_check::{CheckError, CheckedHistory, HistoryCheck};
+use super::sources::{HistorySource, HistorySources};
+use crate::cli::shards::{self, MergedShards};
 use crate::cli::{look, print, print_error, print_results};
 use crate::exit::Exit;
 
 /// File name prefix of the shard results.
-const STEM: &str = "keys";
+const RESULT_FILE_PREFIX: &str = "keys";
 
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -49,12 +49,12 @@ pub(super) fn run(
     (shard, out): (Shard, &Path),
     json: bool,
 ) -> Exit {
-    let source = match Sources::gather(paths).map(|sources| sources.histories) {
-        Ok(histories) => match <[Source; 1]>::try_from(histories) {
+    let source = match HistorySources::gather(paths).map(|sources| sources.histories) {
+        Ok(histories) => match <[HistorySource; 1]>::try_from(histories) {
             Ok([source]) => source,
             Err(several) => {
                 print_stderr!(
-                    "error: --shard divides one history, and {} were given",
+                    "error: --shard needs exactly one history, but {} were given",
                     several.len()
                 );
                 return Exit::Usage;
@@ -65,7 +65,7 @@ pub(super) fn run(
             return Exit::Usage;
         }
     };
-    let (identity, checked) = match check(&source, arguments.spec(), shard) {
+    let (identity, checked) = match check_shard(&source, arguments.spec(), shard) {
         Ok(checked) => checked,
         Err(error) => {
             print_error(&error, error.hint().as_deref());
@@ -78,7 +78,7 @@ pub(super) fn run(
     } else {
         checked.exit()
     };
-    if let Err(error) = shards::write_result(out, STEM, (identity, shard, &checked)) {
+    if let Err(error) = shards::write_result(out, RESULT_FILE_PREFIX, (identity, shard, &checked)) {
         print_error(&*error, None);
         return exit.worst(Exit::Infrastructure);
     }
@@ -87,12 +87,12 @@ pub(super) fn run(
 }
 
 /// Checks the keys that belong to one shard.
-fn check(
-    source: &Source,
+fn check_shard(
+    source: &HistorySource,
     spec: Spec,
     Shard { index, count }: Shard,
-) -> Result<(CheckIdentity, Checked), CheckError> {
-    let task = Task::new(source, spec.share(Share { index: index - 1, count }))?;
+) -> Result<(CheckIdentity, CheckedHistory), CheckError> {
+    let task = HistoryCheck::new(source, spec.share(Share { index: index - 1, count }))?;
     let checked = task.check()?.without_witness();
     let (events, model) = (checked.report.history.ranks(), checked.report.model.clone());
     let guarantees = task.spec.required().to_string();
@@ -101,8 +101,10 @@ fn check(
 
 /// Merges and prints the shard results in `directories`. Returns `None` if there are none.
 pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Option<Exit>> {
-    let results = shards::read::<CheckIdentity, Checked>(directories, STEM)?;
-    let Some(Merged { summary: mut checked, missing, .. }) = shards::merge(results, Checked::add)?
+    let results =
+        shards::read_results::<CheckIdentity, CheckedHistory>(directories, RESULT_FILE_PREFIX)?;
+    let Some(MergedShards { summary: mut checked, missing, .. }) =
+        shards::merge(results, CheckedHistory::merge_shard)?
     else {
         return Ok(None);
     };
@@ -116,19 +118,19 @@ pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Opt
     Ok(Some(exit))
 }
 
-fn print_checked(checked: Checked, json: bool) {
+fn print_checked(checked: CheckedHistory, json: bool) {
     if json {
         let milliseconds = checked.report.milliseconds.total();
-        let entries = vec![Entry::Checked(Box::new(checked))];
-        print_results(&Document::new(entries, Vec::new(), milliseconds));
+        let entries = vec![HistoryResult::Checked(Box::new(checked))];
+        print_results(&JsonOutput::new(entries, Vec::new(), milliseconds));
     } else {
-        print(&show::details(&checked, &look()));
+        print(&format_results::format_details(&checked, &look()));
     }
 }
 
-impl Checked {
+impl CheckedHistory {
     /// Merges in the result for other keys of the same history.
-    fn add(&mut self, other: Checked) {
+    fn merge_shard(&mut self, other: CheckedHistory) {
         if self.report.merge(other.report) {
             self.cause = other.cause;
         }
@@ -148,7 +150,7 @@ mod tests {
     use crate::cli::{Command, parse};
 
     /// Generates a random register history in which some reads are stale.
-    fn history(rng: &mut ChaCha8Rng) -> String {
+    fn random_history(rng: &mut ChaCha8Rng) -> String {
         let keys = rng.random_range(1..6);
         let stale = [0.0, 0.1, 0.3][rng.random_range(0..3)];
         let reads = [0.0, 0.3, 0.6][rng.random_range(0..3)];
@@ -177,7 +179,9 @@ mod tests {
 
     /// Returns the parts of a result that sharding must preserve. If several keys violate a
     /// guarantee, the reported key may differ.
-    fn comparable(Checked { report: checked, .. }: &Checked) -> (VerdictKind, [usize; 2], String) {
+    fn shard_independent_fields(
+        CheckedHistory { report: checked, .. }: &CheckedHistory,
+    ) -> (VerdictKind, [usize; 2], String) {
         let rows =
             checked.guarantees.iter().map(|row| format!("{} {:?}", row.guarantee, row.verdict));
         let rows: Vec<String> = rows.collect();
@@ -189,7 +193,7 @@ mod tests {
     fn merged_shards_give_the_same_verdict_as_one_check() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("history.jsonl");
-        let source = Source::File(path.clone());
+        let source = HistorySource::File(path.clone());
         let mut rng = ChaCha8Rng::seed_from_u64(19);
         let mut seen = std::collections::BTreeMap::<String, u32>::new();
         for guarantees in
@@ -202,22 +206,22 @@ mod tests {
             };
             let spec = || arguments.spec_arguments.spec();
             for _ in 0..60 {
-                let text = history(&mut rng);
+                let text = random_history(&mut rng);
                 fs::write(&path, &text).expect("a file");
-                let whole = super::super::task::check(&source, spec()).expect("a verdict");
+                let whole = super::super::history_check::check(&source, spec()).expect("a verdict");
                 *seen.entry(format!("{:?}", whole.report.verdict())).or_default() += 1;
                 for count in [1, 2, 3, 5] {
                     let shard = |index| {
-                        check(&source, spec(), Shard { index, count }).expect("a verdict").1
+                        check_shard(&source, spec(), Shard { index, count }).expect("a verdict").1
                     };
                     let merged = (1..=count).map(shard).reduce(|mut all, next| {
-                        all.add(next);
+                        all.merge_shard(next);
                         all
                     });
                     let merged = merged.expect("at least one shard");
                     assert_eq!(
-                        comparable(&merged),
-                        comparable(&whole),
+                        shard_independent_fields(&merged),
+                        shard_independent_fields(&whole),
                         "{count} shards of\n{text}"
                     );
                 }

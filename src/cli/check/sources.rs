@@ -22,7 +22,7 @@ pub(super) const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.edn.gz",
 
 /// The source of one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum HistorySource {
     /// Standard input.
     Stdin,
     /// A file that must be a history. Failing to parse it is an error.
@@ -31,20 +31,22 @@ pub(super) enum Source {
     Candidate(PathBuf),
 }
 
-impl Source {
+impl HistorySource {
     /// Returns the path, or `None` for standard input.
     pub(super) fn path(&self) -> Option<&Path> {
         match self {
-            Source::Stdin => None,
-            Source::File(path) | Source::Candidate(path) => Some(path),
+            HistorySource::Stdin => None,
+            HistorySource::File(path) | HistorySource::Candidate(path) => Some(path),
         }
     }
 
     /// Returns the name used in messages and results.
     pub(super) fn name(&self) -> String {
         match self {
-            Source::Stdin => "<stdin>".to_owned(),
-            Source::File(path) | Source::Candidate(path) => path.display().to_string(),
+            HistorySource::Stdin => "<stdin>".to_owned(),
+            HistorySource::File(path) | HistorySource::Candidate(path) => {
+                path.display().to_string()
+            }
         }
     }
 }
@@ -52,7 +54,7 @@ impl Source {
 /// The reason for skipping a file in a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Reason {
+pub(super) enum SkipReason {
     /// The name is not that of a history file.
     Name,
     /// The name could be that of a history file, but the content is not a history.
@@ -61,38 +63,39 @@ pub(super) enum Reason {
     Hidden,
     /// A symlink to a directory, or anything else that is not a regular file.
     Kind,
-    /// A node trace.
+    /// The file is a node's event trace, which `rashomon trace` reads.
     Trace,
-    /// Another file of a Jepsen or Maelstrom run whose history is checked.
+    /// The file belongs to a Jepsen or Maelstrom run, of which only the main history file is
+    /// checked.
     SameRun,
 }
 
-impl Reason {
+impl SkipReason {
     /// Returns the text printed after "N files skipped:".
     pub(super) fn as_str(self) -> &'static str {
         match self {
-            Reason::Name => {
+            SkipReason::Name => {
                 "not named like a history (.jsonl, .rash, .edn, .json, .csv, .tsv, .log, .txt, or these with .gz or .zst)"
             }
-            Reason::Content => "no history inside",
-            Reason::SameRun => "part of a Jepsen run whose history is checked",
-            Reason::Hidden => "hidden",
-            Reason::Kind => "a link to a directory, or not a regular file",
-            Reason::Trace => "a node's trace, for `rashomon trace`",
+            SkipReason::Content => "the content is not a history",
+            SkipReason::SameRun => "part of a Jepsen run whose history is checked",
+            SkipReason::Hidden => "hidden",
+            SkipReason::Kind => "a link to a directory, or not a regular file",
+            SkipReason::Trace => "a node's trace, for `rashomon trace`",
         }
     }
 }
 
 /// A skipped file in a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Skipped {
+pub(super) struct SkippedFile {
     pub(super) file: String,
-    pub(super) reason: Reason,
+    pub(super) reason: SkipReason,
 }
 
-impl Skipped {
-    pub(super) fn new(file: &Path, reason: Reason) -> Self {
-        Skipped { file: file.display().to_string(), reason }
+impl SkippedFile {
+    pub(super) fn new(file: &Path, reason: SkipReason) -> Self {
+        SkippedFile { file: file.display().to_string(), reason }
     }
 }
 
@@ -109,61 +112,61 @@ pub(super) enum SourceError {
 
 /// The histories to check, and the skipped files.
 #[derive(Debug, Default)]
-pub(super) struct Sources {
-    pub(super) histories: Vec<Source>,
-    pub(super) skipped: Vec<Skipped>,
+pub(super) struct HistorySources {
+    pub(super) histories: Vec<HistorySource>,
+    pub(super) skipped: Vec<SkippedFile>,
 }
 
-impl Sources {
+impl HistorySources {
     /// Expands `paths` into sources. Directories are searched recursively in name order.
     ///
     /// # Errors
     /// Fails if a directory cannot be listed or contains no history, or if `-` is given twice.
     pub(super) fn gather(paths: &[PathBuf]) -> Result<Self, SourceError> {
-        let mut sources = Sources::default();
+        let mut sources = HistorySources::default();
         for path in paths {
             if path.as_os_str() == STDIN {
-                if sources.histories.contains(&Source::Stdin) {
+                if sources.histories.contains(&HistorySource::Stdin) {
                     return Err(SourceError::StdinTwice);
                 }
-                sources.histories.push(Source::Stdin);
+                sources.histories.push(HistorySource::Stdin);
             } else if path.is_dir() {
                 let (histories, skipped) = (sources.histories.len(), sources.skipped.len());
-                sources.walk(path)?;
+                sources.add_directory(path)?;
                 if sources.histories.len() == histories {
                     let skipped = sources.skipped.len() - skipped;
                     return Err(SourceError::NoHistory(path.clone(), skipped));
                 }
             } else {
-                sources.histories.push(Source::File(path.clone()));
+                sources.histories.push(HistorySource::File(path.clone()));
             }
         }
         Ok(sources)
     }
 
-    fn walk(&mut self, directory: &Path) -> Result<(), SourceError> {
+    fn add_directory(&mut self, directory: &Path) -> Result<(), SourceError> {
         let failed = |error: io::Error| SourceError::List(directory.to_owned(), error);
         let entries = fs::read_dir(directory).map_err(failed)?;
         let mut entries = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
         entries.sort_by_key(fs::DirEntry::file_name);
         if let Some(history) = jepsen_history(directory, &entries) {
             let others = entries.iter().map(fs::DirEntry::path).filter(|path| *path != history);
-            others.for_each(|path| self.skip(&path, Reason::SameRun));
-            self.histories.push(Source::File(history));
+            others.for_each(|path| self.record_skipped(&path, SkipReason::SameRun));
+            self.histories.push(HistorySource::File(history));
             return Ok(());
         }
         for entry in entries {
             let path = entry.path();
             let kind = entry.file_type().map_err(failed)?;
             if entry.file_name().as_encoded_bytes().starts_with(b".") {
-                self.skip(&path, Reason::Hidden);
+                self.record_skipped(&path, SkipReason::Hidden);
             } else if is_other_run_file(&path) {
-                self.skip(&path, Reason::Name);
+                self.record_skipped(&path, SkipReason::Name);
             } else if kind.is_dir() {
-                self.walk(&path)?;
+                self.add_directory(&path)?;
             } else if !path.is_file() {
                 // Do not follow symlinks to directories: they can cause duplicates or cycles.
-                self.skip(&path, Reason::Kind);
+                self.record_skipped(&path, SkipReason::Kind);
             } else {
                 self.add_file(path);
             }
@@ -177,25 +180,25 @@ impl Sources {
         let extension = plain.extension().map(|it| it.to_string_lossy().to_lowercase());
         let is_history = plain.file_stem().is_some_and(|stem| stem == "history");
         match extension.as_deref() {
-            Some("jsonl") if is_trace(&path) => self.skip(&path, Reason::Trace),
-            Some("jsonl" | "ndjson" | "rash") => self.histories.push(Source::File(path)),
+            Some("jsonl") if is_trace(&path) => self.record_skipped(&path, SkipReason::Trace),
+            Some("jsonl" | "ndjson" | "rash") => self.histories.push(HistorySource::File(path)),
             Some("edn" | "json" | "csv" | "tsv" | "txt") if is_history => {
-                self.histories.push(Source::File(path));
+                self.histories.push(HistorySource::File(path));
             }
             Some("edn" | "json" | "csv" | "tsv" | "log" | "txt") => {
-                self.histories.push(Source::Candidate(path));
+                self.histories.push(HistorySource::Candidate(path));
             }
-            _ => self.skip(&path, Reason::Name),
+            _ => self.record_skipped(&path, SkipReason::Name),
         }
     }
 
-    fn skip(&mut self, path: &Path, reason: Reason) {
-        self.skipped.push(Skipped::new(path, reason));
+    fn record_skipped(&mut self, path: &Path, reason: SkipReason) {
+        self.skipped.push(SkippedFile::new(path, reason));
     }
 }
 
-/// Returns `true` if `path` is a part of a run that could be mistaken for a history: the message
-/// log, the crash points, the cleanup journal, or a node's data.
+/// Returns `true` if `path` is one of a run's other files, which could be mistaken for a history:
+/// the message log, the list of crash points, the cleanup journal, or a node's data.
 fn is_other_run_file(path: &Path) -> bool {
     let run = |depth| path.ancestors().nth(depth).map(RunDir::open);
     let node = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
@@ -215,14 +218,15 @@ fn jepsen_history(directory: &Path, entries: &[fs::DirEntry]) -> Option<PathBuf>
     markers.iter().any(has).then(|| directory.join(history))
 }
 
-/// Returns `true` if the first line of `path` is a node trace event.
+/// Returns `true` if the first line of `path` is an event of a node's trace, as read by `rashomon
+/// trace`.
 pub(super) fn is_trace(path: &Path) -> bool {
     /// Upper bound on the length of a trace event, in bytes. Avoids reading all of a file that has
     /// no newlines.
-    const EVENT_BYTES_MAX: u64 = 1 << 16;
+    const MAX_EVENT_BYTES: u64 = 1 << 16;
     let mut line = String::new();
     let read = File::open(path)
-        .and_then(|file| BufReader::new(file.take(EVENT_BYTES_MAX)).read_line(&mut line));
+        .and_then(|file| BufReader::new(file.take(MAX_EVENT_BYTES)).read_line(&mut line));
     read.is_ok() && serde_json::from_str::<Event>(&line).is_ok()
 }
 

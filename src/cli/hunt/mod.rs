@@ -1,10 +1,11 @@
-//! `rashomon hunt`: a campaign that chooses its own runs and minimises the violations it finds.
+//! `rashomon hunt`: searches a store for bugs by choosing workloads and faults automatically, and
+//! minimises the fault schedule of each violation.
 
+mod cpu_load;
+mod format_summary;
 mod hunter;
-mod load;
-mod replay;
+mod minimiser;
 pub(super) mod shrink;
-mod text;
 
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
@@ -18,17 +19,17 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
 use rashomon_nemesis::parse_duration;
 
-use super::campaign::cells::{Job, Work};
-use super::campaign::executor::{Executor, Limits};
-use super::campaign::{Failure, directory, report_failure, write_junit};
-use super::live::RecoveryTimeout;
+use super::campaign::executor::{CampaignExecutor, CampaignLimits};
+use super::campaign::jobs::{Job, JobKind};
+use super::campaign::{Failure, prepare_output_directory, report_failure, write_junit};
+use super::live_run::RecoveryTimeout;
 use super::system::{self, SelectedStore};
 use super::test::StoreOptions;
 use super::{print_error, print_json, print_text, printable, write_stderr};
 use crate::exit::Exit;
 pub(super) use hunter::Hunter;
 
-/// Search a store for bugs, and minimise a fault schedule that reproduces each
+/// Search a store for bugs, and find a short fault schedule that reproduces each
 #[derive(Clone, Debug, Args)]
 #[command(disable_version_flag = true)]
 pub(super) struct HuntArguments {
@@ -52,9 +53,9 @@ pub(super) struct HuntArguments {
     /// Number of concurrent runs. Default: one per CPU, more while CPUs are idle, and at most 8
     #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,
-    /// Execute only shard I of N, such as 3/64. Combine the results with `rashomon merge`. See
-    /// docs/campaigns.md
-    #[arg(long, value_name = "I/N", value_parser = super::shard, help_heading = "Limits")]
+    /// Split the hunt into N shards and execute only shard I, such as 3/64. Combine the results
+    /// with `rashomon merge`. See docs/campaigns.md
+    #[arg(long, value_name = "I/N", value_parser = super::parse_shard, help_heading = "Limits")]
     shard: Option<Shard>,
     #[command(flatten)]
     recovery: RecoveryTimeout,
@@ -71,10 +72,10 @@ pub(super) struct HuntArguments {
 }
 
 /// Maximum number of concurrent runs, unless `--jobs` is given.
-const JOBS_MAX: usize = 8;
+const MAX_DEFAULT_JOBS: usize = 8;
 
 pub(super) fn run(arguments: &HuntArguments) -> Exit {
-    let (stores, space) = match stores(arguments) {
+    let (stores, space) = match search_space(arguments) {
         Ok(resolved) => resolved,
         Err(error) => {
             print_error(&*error, None);
@@ -85,14 +86,16 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
         print_error(&error, None);
         return Exit::Infrastructure;
     }
-    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
+    // Entering the sandbox re-executes the command, so print nothing before this point: it would
+    // appear twice.
     stores[0].enter_sandbox(false).unwrap_or_else(|| {
-        execute(arguments, stores, space).unwrap_or_else(|error| report_failure(&error))
+        run_hunt(arguments, stores, space).unwrap_or_else(|error| report_failure(&error))
     })
 }
 
-/// Returns the store followed by its stress variants, and the search space over them.
-fn stores(arguments: &HuntArguments) -> Result<(Vec<SelectedStore>, Space), Failure> {
+/// Returns the selected store, followed by its variants with stress settings such as frequent
+/// snapshots. Also returns the workloads, cluster sizes and faults that the hunt can choose from.
+fn search_space(arguments: &HuntArguments) -> Result<(Vec<SelectedStore>, Space), Failure> {
     let store = arguments.store.selected()?;
     store.check_bug(arguments.bug.as_deref())?;
     let mut stores = vec![store.clone()];
@@ -107,25 +110,28 @@ fn stores(arguments: &HuntArguments) -> Result<(Vec<SelectedStore>, Space), Fail
     Ok((stores, space))
 }
 
-fn execute(
+fn run_hunt(
     arguments: &HuntArguments,
     stores: Vec<SelectedStore>,
     space: Space,
 ) -> Result<Exit, Failure> {
-    let directory = directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
+    let directory = prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let mut plan =
         hunt::plan(&stores[0].to_string(), arguments.bug.as_deref(), arguments.seed, shard);
     if let Some(nodes) = arguments.nodes {
         plan.parts[0].command += &format!(" --nodes {nodes}");
     }
-    // A campaign can be resumed with more stores and seeds, but a hunt cannot: its summary would
-    // lose the earlier findings.
+    // Resuming a hunt requires the same store and options. With different ones, the summary would
+    // omit the violations found earlier.
     if let Ok(earlier) = Loaded::read(&directory)
         && earlier.plan.parts != plan.parts
     {
         let command = earlier.plan.parts.first().map_or("", |part| &part.command);
-        let error = Failure::from(format!("{} belongs to `{command}`", directory.display()));
+        let error = Failure::from(format!(
+            "{} holds the results of a different command: `{command}`",
+            directory.display()
+        ));
         print_error(&*error, Some("repeat that command, or choose another directory with --out"));
         return Ok(Exit::Usage);
     }
@@ -133,42 +139,47 @@ fn execute(
     let directories = [directory.clone()];
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested = arguments.jobs.map(|jobs| usize::from(jobs.get()));
-    let base_jobs = requested.unwrap_or(cpus.min(JOBS_MAX));
+    let base_jobs = requested.unwrap_or(cpus.min(MAX_DEFAULT_JOBS));
     // Allow more jobs than CPUs, because runs are idle while they wait for elections.
-    let jobs = requested.unwrap_or((3 * cpus).min(JOBS_MAX));
-    let limits = Limits {
+    let jobs = requested.unwrap_or((3 * cpus).min(MAX_DEFAULT_JOBS));
+    let limits = CampaignLimits {
         until_violation: arguments.until_violation,
-        ..Limits::of_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
+        ..CampaignLimits::of_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
     };
     status!(
-        "hunting {} for {}, in {}",
+        "searching {} for bugs for {}; results go to {}",
         plan.parts[0].cell.system(),
-        text::format_time(arguments.time_budget),
+        format_summary::format_time(arguments.time_budget),
         directory.display()
     );
     let hunter = Hunter::new(
         stores,
         space,
-        read(&plan, &directories)?,
+        load_hunt(&plan, &directories)?,
         arguments.time_budget,
         limits,
         base_jobs,
     );
-    let jobs = [Job { part: plan.parts[0].clone(), work: Work::Hunt(Box::new(hunter)) }];
-    let executor = Executor::new(&directory, &jobs, limits)?;
-    let (records, written) = executor.work(&plan, shard, log, known);
-    let signal = executor.signal();
+    let jobs = [Job { part: plan.parts[0].clone(), work: JobKind::Hunt(Box::new(hunter)) }];
+    let executor = CampaignExecutor::new(&directory, &jobs, limits)?;
+    let (records, written) = executor.run_shard(&plan, shard, log, known);
+    let signal = executor.signal_exit_code();
     let summary = campaign::Summary::of(&plan, shard, &records);
     let saved = written.and_then(|()| match signal {
         None => summary.complete(&directory, shard),
         Some(_) => Ok(()),
     });
-    let [Job { work: Work::Hunt(hunter), .. }] = &jobs else {
+    let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {
         unreachable!("the only job is the hunt")
     };
     let output = (arguments.json, arguments.junit.as_deref());
-    let mut exit =
-        report(&hunter.state(), &summary, &runs_of(&plan, &records), &directories, output);
+    let mut exit = print_hunt_summary(
+        &hunter.state(),
+        &summary,
+        &runs_of(&plan, &records),
+        &directories,
+        output,
+    );
     if let Err(error) = &saved {
         print_error(error, None);
         exit = exit.worst(Exit::Infrastructure);
@@ -178,7 +189,7 @@ fn execute(
 }
 
 /// Rebuilds the state of the hunt `plan` from the logs in `directories`.
-pub(super) fn read(plan: &campaign::Plan, directories: &[PathBuf]) -> Result<Hunt, LogError> {
+pub(super) fn load_hunt(plan: &campaign::Plan, directories: &[PathBuf]) -> Result<Hunt, LogError> {
     let mut hunt = Hunt::default();
     for directory in directories {
         let entries: Vec<hunt::Entry> = Loaded::lines_of(directory, &plan.parts[0].cell, "hunt")?;
@@ -188,7 +199,7 @@ pub(super) fn read(plan: &campaign::Plan, directories: &[PathBuf]) -> Result<Hun
 }
 
 /// Prints the summary of the hunt stored in `directories`, and returns the exit code.
-pub(super) fn report(
+pub(super) fn print_hunt_summary(
     hunt: &Hunt,
     campaign: &campaign::Summary,
     runs: &[&Record],
@@ -196,7 +207,7 @@ pub(super) fn report(
     (json, junit): (bool, Option<&Path>),
 ) -> Exit {
     let summary = hunt.summary(campaign);
-    let text = text::summary(&summary, directories);
+    let text = format_summary::format_summary(&summary, directories);
     if json {
         write_stderr(&printable(&text));
         print_json(&summary);

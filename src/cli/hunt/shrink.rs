@@ -1,4 +1,5 @@
-//! `rashomon shrink RUN`: minimises the violation of a live run, as a hunt does.
+//! `rashomon shrink RUN`: minimises the fault schedule of a run on real processes that found a
+//! violation.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,18 +10,19 @@ use rashomon_harness::hunt::{Outcome, Timeline};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::replay::Replay;
-use super::text;
+use super::format_summary;
+use super::minimiser::ScheduleMinimiser;
 use crate::cli::again::{announce_commands, read_plan};
-use crate::cli::campaign::executor::{Executor, Limits};
-use crate::cli::campaign::{Failure, directory, report_failure};
+use crate::cli::campaign::executor::{CampaignExecutor, CampaignLimits};
+use crate::cli::campaign::{Failure, prepare_output_directory, report_failure};
 use crate::cli::{print_error, print_json, print_text};
 use crate::exit::Exit;
 
-/// Minimises the violation of the live run in directory `run`. No new run starts after `budget`.
+/// Minimises the fault schedule of the violating run in the directory `run`. No new run starts once
+/// `budget` has elapsed.
 pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     let (run, mut runs) = (RunDir::open(run), PathBuf::from("runs"));
-    let read = results(&run).and_then(|results| {
+    let read = read_live_results(&run).and_then(|results| {
         let directory = RunDir::open(std::path::absolute(run.path())?);
         Ok((results, read_plan(&run.plan(), Some(&run), &mut runs)?, directory))
     });
@@ -42,35 +44,43 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     let shrink = || -> Result<Exit, Failure> {
         warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
         announce_commands(&store);
-        let out = directory(None, &runs, "shrink")?;
+        let out = prepare_output_directory(None, &runs, "shrink")?;
         status!(
-            "minimising {signature} for at most {}, in {}",
-            text::format_time(budget),
+            "minimising the fault schedule of {signature}, for at most {}; results go to {}",
+            format_summary::format_time(budget),
             out.display()
         );
-        let executor =
-            Executor::new(&out, &[], Limits::of_hunt(1, budget, stored.recovery_timeout()))?;
+        let executor = CampaignExecutor::new(
+            &out,
+            &[],
+            CampaignLimits::of_hunt(1, budget, stored.recovery_timeout()),
+        )?;
         let timeline = Timeline::of(plan);
         let outcome = Outcome::of(&timeline, &run, &results, &mut record);
-        let mut replay = Replay::new(&executor, &cell, (&*store.0, plan), &signature, budget);
+        let mut replay =
+            ScheduleMinimiser::new(&executor, &cell, (&*store.0, plan), &signature, budget);
         replay.counts_documented = true;
         let reproduction = replay.minimise(&timeline, &outcome);
         if json {
             print_json(&reproduction);
         } else {
-            print_text(&text::reproduction(&signature, &reproduction, &out));
+            print_text(&format_summary::format_reproduction(&signature, &reproduction, &out));
         }
         Ok(Exit::Violation)
     };
-    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
+    // Entering the sandbox re-executes the command, so print nothing before this point: it would
+    // appear twice.
     let entered = store.enter_sandbox(plan.faults.needs_disks());
     entered.map_or_else(shrink, Ok).unwrap_or_else(|error| report_failure(&error))
 }
 
-fn results(run: &RunDir) -> Result<Results, Failure> {
+fn read_live_results(run: &RunDir) -> Result<Results, Failure> {
     if run.path().join("scenario.toml").exists() {
         let name = run.path().display();
-        return Err(format!("{name} is simulated; use --scenario {name}/scenario.toml").into());
+        return Err(format!(
+            "{name} is a simulated run; shrink it with --scenario {name}/scenario.toml"
+        )
+        .into());
     }
     let path = run.results();
     let failed = |error: &dyn std::error::Error| format!("cannot read {}: {error}", path.display());

@@ -22,13 +22,13 @@ pub(super) enum Command {
         out: PathBuf,
     },
     #[command(hide = true)]
-    Demo(Ignored),
+    Demo(IgnoredArguments),
     #[command(hide = true)]
-    Doc(Ignored),
+    Doc(IgnoredArguments),
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Ignored {
+pub(super) struct IgnoredArguments {
     #[arg(allow_hyphen_values = true, trailing_var_arg = true, hide = true)]
     _words: Vec<String>,
 }

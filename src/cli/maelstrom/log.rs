@@ -9,12 +9,12 @@ use crate::cli::system::SelectedStore;
 
 #[derive(Debug, Args)]
 pub(super) struct LogArguments {
-    /// Print each message when it is sent. If more than 8 MiB of output is waiting, lines are
-    /// skipped and counted
+    /// Print each message when it is sent. If printing falls more than 8 MiB behind, lines are
+    /// dropped and counted
     #[arg(long, help_heading = "Output")]
     log_net_send: bool,
-    /// Print each message when it is delivered. If more than 8 MiB of output is waiting, lines are
-    /// skipped and counted
+    /// Print each message when it is delivered. If printing falls more than 8 MiB behind, lines are
+    /// dropped and counted
     #[arg(long, help_heading = "Output")]
     log_net_recv: bool,
     /// Print the nodes' standard error. It is always saved in the run directory
@@ -25,7 +25,7 @@ pub(super) struct LogArguments {
 impl LogArguments {
     /// Returns `store` with the requested logging enabled. Logging is not part of the plan, because
     /// it does not affect the run.
-    pub(super) fn apply(&self, store: SelectedStore) -> Result<SelectedStore, String> {
+    pub(super) fn enable_logging(&self, store: SelectedStore) -> Result<SelectedStore, String> {
         if !(self.log_net_send || self.log_net_recv || self.log_stderr) {
             return Ok(store);
         }

@@ -21,7 +21,7 @@ use rashomon_systems::maelstrom::{
     parse_availability, parse_name,
 };
 
-use super::live::{Output, execute_plan};
+use super::live_run::{LiveRunOptions, execute_plan};
 use super::print_error;
 use super::system::SelectedStore;
 use super::test;
@@ -30,9 +30,10 @@ use log::LogArguments;
 use workload::WorkloadArguments;
 
 /// Maelstrom's default for `--nemesis-interval`.
-const NEMESIS_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum number of nemesis intervals in a run. Each fault adds a line to the plan.
-const INTERVALS_MAX: u32 = 100_000;
+const DEFAULT_NEMESIS_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of `--nemesis-interval` periods in a run. The limit bounds the size of the plan,
+/// to which each fault adds a line.
+const MAX_NEMESIS_INTERVALS: u32 = 100_000;
 
 /// Test Maelstrom and Gossip Glomers nodes, with Maelstrom's own options
 #[derive(Debug, Args)]
@@ -68,8 +69,8 @@ struct TestArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     node_count: Option<u16>,
     /// Comma-separated node names. Default: n1 to n5. The names c, c1 and so on are reserved for
-    /// clients. In plan.toml, faults number the nodes from n1 in this order; with --node-count, n0
-    /// is the last
+    /// clients. The fault schedule in plan.toml calls the first of these nodes n1, the second n2,
+    /// and so on. With --node-count, the node n0 has the highest number there
     #[arg(long, value_name = "NAMES", value_delimiter = ',', action = ArgAction::Set)]
     nodes: Vec<String>,
     /// Name of one node. May be repeated
@@ -87,7 +88,7 @@ struct TestArguments {
     time_limit: Duration,
     /// Total operations per second, across all clients. With 0, the nodes run without client
     /// operations
-    #[arg(long, value_name = "OPS", default_value_t = 5.0, value_parser = rate)]
+    #[arg(long, value_name = "OPS", default_value_t = 5.0, value_parser = parse_rate_or_zero)]
     rate: f64,
     /// Number of concurrent clients. The suffix n means per node, so 2n is two clients per node
     #[arg(long, value_name = "N", default_value = "1n")]
@@ -113,31 +114,31 @@ struct TestArguments {
     #[command(flatten)]
     options: WorkloadArguments,
     /// Seconds to wait between the end of the workload and the final reads
-    #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_S, value_parser = whole_seconds)]
+    #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_S, value_parser = parse_whole_seconds)]
     recovery: u16,
     #[command(flatten)]
     log: LogArguments,
     /// Seed for operations, latencies and faults. Default: random
-    #[arg(long, value_parser = test::seed)]
+    #[arg(long, value_parser = test::parse_seed)]
     seed: Option<u64>,
     #[command(flatten)]
-    output: Output,
+    output: LiveRunOptions,
 }
 
 fn possible_values<T>(known: &[(&'static str, T)]) -> PossibleValuesParser {
     PossibleValuesParser::new(known.iter().map(|(name, _)| *name))
 }
 
-fn whole_seconds(text: &str) -> Result<u16, String> {
+fn parse_whole_seconds(text: &str) -> Result<u16, String> {
     let time = parse_duration(text).map_err(|error| error.to_string())?;
     let seconds = u16::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0);
-    seconds.ok_or_else(|| format!("it must be a whole number of seconds, at most {}", u16::MAX))
+    seconds.ok_or_else(|| format!("expected a whole number of seconds, at most {}", u16::MAX))
 }
 
-fn rate(text: &str) -> Result<f64, String> {
+fn parse_rate_or_zero(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(0.0) => Ok(0.0),
-        _ => test::rate(text).map_err(|error| format!("{error}, or 0")),
+        _ => test::parse_rate(text).map_err(|error| format!("{error}, or 0")),
     }
 }
 
@@ -148,7 +149,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
     };
     for index in 0..arguments.test_count {
         let seed = arguments.seed.map_or_else(random_seed, |seed| seed.wrapping_add(index.into()));
-        let (store, plan) = match plan(arguments, seed) {
+        let (store, plan) = match build_plan(arguments, seed) {
             Ok(planned) => planned,
             Err(error) => {
                 print_error(&*Box::<dyn std::error::Error>::from(error), None);
@@ -157,7 +158,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
         };
         if index == 0 && plan.nodes == 1 && !arguments.nemesis.0.is_empty() {
             print_stderr!(
-                "--nemesis: one node has no links to other nodes, so there are no faults"
+                "--nemesis: no faults are injected, because a single node has no network links"
             );
         }
         if let (0, Ok(workload)) =
@@ -175,8 +176,8 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
     Exit::Valid
 }
 
-fn plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), String> {
-    let setup = setup(arguments)?;
+fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), String> {
+    let setup = build_setup(arguments)?;
     let options = arguments.options.options(setup.workload);
     let (nodes, store) = if let Some(count) = arguments.node_count {
         (count, format!("{setup}{options}"))
@@ -199,7 +200,7 @@ fn plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), S
     request.nodes = Some(nodes);
     request.workload =
         Some(setup.workload.workload().parse().expect("every protocol has a workload"));
-    request.concurrency = concurrency(&arguments.concurrency, nodes)?;
+    request.concurrency = parse_concurrency(&arguments.concurrency, nodes)?;
     let has_operations = arguments.rate > 0.0;
     // `Request` requires a positive rate. The real rate is set on the plan below.
     request.rate = if has_operations { arguments.rate } else { 0.01 };
@@ -213,11 +214,11 @@ fn plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), S
     let kinds = plan.faults.kinds();
     // Maelstrom has no `link` faults, so they use the timing of `rashomon test` unless an interval
     // is given.
-    let default = (!kinds.0.contains(&FaultKind::Link)).then_some(NEMESIS_INTERVAL);
+    let default = (!kinds.0.contains(&FaultKind::Link)).then_some(DEFAULT_NEMESIS_INTERVAL);
     if let Some(interval) = arguments.nemesis_interval.or(default).filter(|_| !kinds.0.is_empty()) {
-        plan.faults = schedule(&fault_steps(&kinds, nodes), interval, time, seed)?;
+        plan.faults = maelstrom_schedule(&fault_steps(&kinds, nodes), interval, time, seed)?;
     }
-    Ok((arguments.log.apply(store)?, plan))
+    Ok((arguments.log.enable_logging(store)?, plan))
 }
 
 /// Returns the node names from `--nodes-file`, `--nodes` and `--node`, in the order that Maelstrom
@@ -229,7 +230,7 @@ fn node_names(arguments: &TestArguments) -> Result<Vec<String>, String> {
         let text = std::fs::read_to_string(path).map_err(|error| problem(error.to_string()))?;
         names.extend(text.split_whitespace().map(str::to_owned));
         if names.is_empty() {
-            return Err(problem("it is empty; write the name of a node on each line".into()));
+            return Err(problem("the file is empty; write the name of a node on each line".into()));
         }
     }
     names.extend(arguments.nodes.iter().chain(&arguments.node).map(|it| it.trim().to_owned()));
@@ -242,7 +243,7 @@ fn node_names(arguments: &TestArguments) -> Result<Vec<String>, String> {
     }
 }
 
-fn setup(arguments: &TestArguments) -> Result<Setup, String> {
+fn build_setup(arguments: &TestArguments) -> Result<Setup, String> {
     const DASHES: [char; 3] = ['\u{2013}', '\u{2014}', '\u{2212}'];
     if let Some(word) = arguments.words.iter().find(|word| word.starts_with(DASHES)) {
         let flag = word.trim_start_matches(|sign| sign == '-' || DASHES.contains(&sign));
@@ -276,7 +277,7 @@ fn setup(arguments: &TestArguments) -> Result<Setup, String> {
 }
 
 /// Parses a number of clients, either in total (`10`) or per node (`2n`).
-fn concurrency(text: &str, nodes: u16) -> Result<u16, String> {
+fn parse_concurrency(text: &str, nodes: u16) -> Result<u16, String> {
     let count = match text.strip_suffix('n') {
         Some(per_node) => {
             per_node.parse::<u16>().ok().and_then(|per_node| per_node.checked_mul(nodes))
@@ -284,11 +285,12 @@ fn concurrency(text: &str, nodes: u16) -> Result<u16, String> {
         None => text.parse().ok(),
     };
     let count = count.filter(|count| (1..=1000).contains(count));
-    count.ok_or_else(|| format!("--concurrency {text}: write a number up to 1000, or 2n"))
+    count.ok_or_else(|| format!("--concurrency {text}: write a number of clients up to 1000, or a number per node such as 2n"))
 }
 
-/// Returns the faults to choose from, for at least two nodes. The partitions are those of Jepsen's combined
-/// nemesis (one node, a majority, less than a third, a ring), except where one would cut no link.
+/// Returns the faults to choose from, as schedule text, for a cluster of at least two nodes. The
+/// partitions follow Jepsen's combined nemesis: they isolate one node, half of the nodes or less
+/// than a third, or form a ring. Partitions that would cut no link are omitted.
 fn fault_steps(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
     let mut fault_steps = Vec::new();
     if kinds.0.contains(&FaultKind::Partition) {
@@ -296,7 +298,8 @@ fn fault_steps(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
         fault_steps.extend(sizes.map(|size| format!("cut random {size} | rest")));
         match nodes {
             ..=2 => {}
-            // Each node receives from only one of the other two.
+            // With three nodes, make a one-way ring, in which each node receives from only one of
+            // the other two.
             3 => fault_steps.push("cut n1 -> n2 and n2 -> n3 and n3 -> n1".into()),
             _ => fault_steps.push("cut ring".into()),
         }
@@ -310,15 +313,15 @@ fn fault_steps(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
 
 /// Builds a schedule with Maelstrom's timing: a fault at time zero, then alternating heals and
 /// faults, with gaps uniformly distributed between zero and twice `interval`.
-fn schedule(
+fn maelstrom_schedule(
     fault_steps: &[String],
     interval: Duration,
     time: Duration,
     seed: u64,
 ) -> Result<FaultPlan, String> {
-    if interval < (time / INTERVALS_MAX).max(Duration::from_millis(1)) {
+    if interval < (time / MAX_NEMESIS_INTERVALS).max(Duration::from_millis(1)) {
         return Err(format!(
-            "--nemesis-interval must be at least 1ms, and at least 1/{INTERVALS_MAX} of --time-limit"
+            "--nemesis-interval must be at least 1ms, and at least 1/{MAX_NEMESIS_INTERVALS} of --time-limit"
         ));
     }
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
@@ -345,12 +348,12 @@ mod tests {
     use super::*;
     use crate::cli::{Command, parse};
 
-    fn planned(words: &str) -> Result<Plan, String> {
+    fn plan_from_command(words: &str) -> Result<Plan, String> {
         // The binary is never executed, so any existing file works.
         let words = format!("maelstrom test --bin Cargo.toml {words}");
         match parse(words.split_whitespace().map(str::to_owned)) {
             Ok(Command::Maelstrom(MaelstromArguments { command: MaelstromCommand::Test(it) })) => {
-                plan(&it, 1).map(|(_, plan)| plan)
+                build_plan(&it, 1).map(|(_, plan)| plan)
             }
             other => panic!("{words}: {other:?}"),
         }
@@ -383,12 +386,13 @@ mod tests {
                 4,
             ),
         ] {
-            let plan = planned(words).expect(words);
+            let plan = plan_from_command(words).expect(words);
             assert_eq!((plan.workload.name, plan.concurrency), (workload, clients));
             let again: SelectedStore = plan.store.parse().expect("the plan names its system");
             assert_eq!(again.to_string(), plan.store);
             let command = plan.command();
-            // Quoted arguments contain no quotes themselves.
+            // Split at single quotes, which is safe because quoted arguments contain no quotes
+            // themselves.
             let parts = command.split('\'').enumerate().flat_map(|(position, part)| {
                 if position % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
             });
@@ -434,13 +438,13 @@ mod tests {
             ("--nodes a,b --node-count 3", 3, 3, ""),
             ("--nodes a,b --nodes c1x --rate 1 --rate 2 -w echo -w kafka", 1, 1, ",names=c1x"),
         ] {
-            let plan = planned(words).expect(words);
+            let plan = plan_from_command(words).expect(words);
             assert_eq!((plan.nodes, plan.concurrency), (nodes, clients), "{words}");
             assert_eq!(plan.store.split_once("Cargo.toml").map(|it| it.1), Some(settings));
         }
     }
 
-    /// The names are those of Elle 0.2.2, which Maelstrom uses.
+    /// The consistency model names are those of Elle 0.2.2, which Maelstrom uses.
     #[test]
     fn every_consistency_model_of_elle_is_kept_in_the_plan() {
         let names = "1SR PL-1 PL-2 PL-2+ PL-2.99 PL-2L PL-3 PL-3U PL-CS PL-FCV PL-MSR PL-SI PL-SS PRAM \
@@ -456,7 +460,8 @@ mod tests {
             update-serializable view-serializable writes-follow-reads";
         for name in names.split_whitespace() {
             let plan =
-                planned(&format!("-w txn-rw-register --consistency-models {name}")).expect(name);
+                plan_from_command(&format!("-w txn-rw-register --consistency-models {name}"))
+                    .expect(name);
             let (_, kept) = plan.store.split_once(",consistency-models=").expect(name);
             assert_eq!(kept.parse::<ConsistencyModel>(), name.parse(), "{name}");
         }
@@ -469,10 +474,11 @@ mod tests {
             ("--concurrency many", "write a number"),
             ("--time-limit 0", "from a second"),
         ] {
-            let error = planned(words).expect_err(words);
+            let error = plan_from_command(words).expect_err(words);
             assert!(error.contains(why), "{error}");
         }
-        let plan = planned("--nemesis partition --nemesis-interval 3").expect("valid options");
+        let plan =
+            plan_from_command("--nemesis partition --nemesis-interval 3").expect("valid options");
         assert!(matches!(plan.faults, FaultPlan::Given(_)));
     }
 }

@@ -1,4 +1,4 @@
-//! Maelstrom's options for transactions and logs.
+//! Maelstrom's options for its transaction and Kafka-style log workloads.
 
 use clap::{Args, value_parser};
 use rashomon_harness::guarantees::Guarantees;
@@ -10,10 +10,10 @@ use rashomon_systems::maelstrom::{Protocol, WorkloadOptions};
 pub(super) struct WorkloadArguments {
     /// Comma-separated consistency models that transactions must satisfy. Default:
     /// strict-serializable
-    #[arg(long, value_name = "MODELS", value_parser = Required::parse)]
-    consistency_models: Option<Required>,
-    /// Number of keys in use at any time, in transaction and log workloads. Each key is chosen
-    /// twice as often as the previous one
+    #[arg(long, value_name = "MODELS", value_parser = RequiredModels::parse)]
+    consistency_models: Option<RequiredModels>,
+    /// Number of keys in use at any time, in the transaction and kafka workloads. Their popularity
+    /// is exponential: each key is chosen twice as often as the previous one
     #[arg(long, value_name = "N", default_value_t = KeyOptions::default().key_count, value_parser = value_parser!(u32).range(1..))]
     key_count: u32,
     /// Maximum number of reads and writes in a transaction
@@ -27,14 +27,14 @@ pub(super) struct WorkloadArguments {
 
 /// The value of `--consistency-models`.
 #[derive(Clone, Debug)]
-struct Required {
+struct RequiredModels {
     models: Vec<ConsistencyModel>,
     /// Guarantees that are not transactional models, such as `convergence`, as for `rashomon test
     /// --expect`.
     guarantees: Option<Guarantees>,
 }
 
-impl Required {
+impl RequiredModels {
     fn parse(text: &str) -> Result<Self, String> {
         let (mut models, mut others) = (Vec::new(), Vec::new());
         for name in text.split(',').map(str::trim) {
@@ -45,13 +45,17 @@ impl Required {
             }
         }
         let guarantees = (!others.is_empty()).then(|| others.join(",").parse::<Guarantees>());
-        Ok(Required { models, guarantees: guarantees.transpose().map_err(|it| it.to_string())? })
+        Ok(RequiredModels {
+            models,
+            guarantees: guarantees.transpose().map_err(|it| it.to_string())?,
+        })
     }
 }
 
 impl WorkloadArguments {
-    /// Returns `--consistency-models`, if the workload has transactions. Maelstrom ignores it otherwise.
-    fn required(&self, workload: Protocol) -> Option<&Required> {
+    /// Returns `--consistency-models`, if the workload has transactions. Maelstrom ignores it
+    /// otherwise.
+    fn required_models(&self, workload: Protocol) -> Option<&RequiredModels> {
         let has_transactions = matches!(workload, Protocol::ListAppend | Protocol::RwRegister);
         self.consistency_models.as_ref().filter(|_| has_transactions)
     }
@@ -62,19 +66,21 @@ impl WorkloadArguments {
         options.keys.max_txn_length = self.max_txn_length;
         // Saturating is safe, because no run has more than `u32::MAX` writes.
         options.keys.max_writes_per_key = self.max_writes_per_key.try_into().unwrap_or(u32::MAX);
-        options.models.extend(self.required(workload).into_iter().flat_map(|it| &it.models));
+        options.models.extend(self.required_models(workload).into_iter().flat_map(|it| &it.models));
         options
     }
 
     pub(super) fn guarantees(&self, workload: Protocol) -> Option<Guarantees> {
-        self.required(workload)?.guarantees.clone()
+        self.required_models(workload)?.guarantees.clone()
     }
 
-    /// Returns a note for each requested model that is checked by means of another model, or not at
-    /// all.
+    /// Returns a note for each requested consistency model that is not checked exactly: either
+    /// another model is checked in its place, or none.
     pub(super) fn notes(&self, workload: Protocol) -> Vec<String> {
-        if self.consistency_models.is_some() && self.required(workload).is_none() {
-            return vec![format!("it has no effect on {workload}, which has no transactions")];
+        if self.consistency_models.is_some() && self.required_models(workload).is_none() {
+            return vec![format!(
+                "this option has no effect on the {workload} workload, which has no transactions"
+            )];
         }
         let note = |model: ConsistencyModel| match model {
             // Read committed is checked exactly as in Elle, so it needs no note.

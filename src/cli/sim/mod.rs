@@ -22,10 +22,10 @@ use rashomon_harness::shell::quote;
 use rashomon_stores::replica::NodeId;
 
 use super::signals::Signals;
-use super::test::seed;
+use super::test::parse_seed;
 use super::{look, print, print_error, print_results, print_text};
 use crate::exit::Exit;
-use crate::output::Output;
+use crate::output::OutputKind;
 use progress::Progress;
 use rashomon_report::terminal::{self, Detail};
 use rashomon_simulator::explore::{self, explore};
@@ -35,7 +35,7 @@ use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
 pub(super) use settings::SettingsArguments;
-use shards::Seeds;
+use shards::ShardedSeeds;
 use summary::Summary;
 
 /// Run a built-in store in the deterministic simulator, once per seed
@@ -47,9 +47,10 @@ pub(super) struct SimArguments {
     #[arg(long, value_name = "RANGE", value_parser = seeds, default_value = "1..100")]
     seeds: RangeInclusive<u64>,
     /// Run only this seed
-    #[arg(long, value_parser = seed, conflicts_with = "seeds")]
+    #[arg(long, value_parser = parse_seed, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// Replay a scenario file, which contains all settings
+    /// Replay a scenario file, as written by --out or `rashomon shrink`. The file contains all
+    /// settings
     #[arg(long, value_name = "FILE", conflicts_with_all = ["SettingsArguments", "seeds", "seed", "jobs", "keep_going"])]
     scenario: Option<PathBuf>,
     /// Number of threads. Default: one per CPU
@@ -58,16 +59,16 @@ pub(super) struct SimArguments {
     /// Continue after the first violation
     #[arg(long)]
     keep_going: bool,
-    /// Run only shard I of N of the seeds, such as 3/64. Use `auto` in a Slurm array, or `auto/64`
-    /// in a Kubernetes Indexed Job. Combine the results in --out with `rashomon merge`. See
-    /// docs/campaigns.md
-    #[arg(long, value_name = "I/N", value_parser = super::shard, requires = "out", conflicts_with_all = ["seed", "scenario"])]
+    /// Split the seeds into N shards and run only shard I, such as 3/64. Use `auto` in a Slurm
+    /// array, or `auto/64` in a Kubernetes Indexed Job. Each shard writes its result to --out;
+    /// combine them with `rashomon merge`. See docs/campaigns.md
+    #[arg(long, value_name = "I/N", value_parser = super::parse_shard, requires = "out", conflicts_with_all = ["seed", "scenario"])]
     shard: Option<Shard>,
     /// Print every message, state change and operation. Requires --seed or --scenario
     #[arg(long, conflicts_with = "json", help_heading = "Output")]
     trace: bool,
-    /// Write node traces to this directory, or to a single file if the name ends in .jsonl.
-    /// Requires --seed or --scenario. See `rashomon trace`
+    /// Write each node's events, with vector clocks, to this directory, or to a single file if the
+    /// name ends in .jsonl. Requires --seed or --scenario. See `rashomon trace`
     #[arg(long, value_name = "DIR|FILE", help_heading = "Output")]
     trace_nodes: Option<PathBuf>,
     /// Save the first violating run (or the only run) in this directory, with a report
@@ -76,18 +77,20 @@ pub(super) struct SimArguments {
     /// Print the results as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Set if the command is `rashomon again`.
+    /// The stored run to repeat, if the command is `rashomon again`.
     #[arg(skip)]
-    again: Option<Again>,
+    again: Option<RepeatedRun>,
 }
 
 /// The stored run that `rashomon again` repeats.
 #[derive(Clone, Debug)]
-pub(super) struct Again {
+pub(super) struct RepeatedRun {
     pub(super) stored: Stored,
-    /// Whether the run was part of a comparison, in which case the comparison's waiver applies.
+    /// Whether the run was part of `rashomon compare`. If so, and the store supports none of the
+    /// requested faults, the run can be VALID although no fault took effect.
     pub(super) is_compared: bool,
-    /// Directory in which to save the run if it has to use a different seed.
+    /// Directory in which to save the new run, if the stored violation reproduces only with a
+    /// different seed.
     pub(super) out: PathBuf,
 }
 
@@ -96,24 +99,25 @@ pub(super) struct Again {
 /// # Errors
 /// Returns a message that shows the expected syntax.
 pub fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
-    const SYNTAX: &str = "write it as 1..1000, both included";
-    let (from, to) = text.split_once("..").ok_or(SYNTAX)?;
-    let number = |text: &str| text.trim_start_matches('=').parse::<u64>().map_err(|_| SYNTAX);
+    const SYNTAX_HINT: &str = "expected an inclusive range of seeds, such as 1..1000";
+    let (from, to) = text.split_once("..").ok_or(SYNTAX_HINT)?;
+    let number = |text: &str| text.trim_start_matches('=').parse::<u64>().map_err(|_| SYNTAX_HINT);
     let (from, to) = (number(from)?, number(to)?);
     // Stay far below `u64::MAX`, so that seed counters cannot wrap around.
-    if from > to || to > u64::MAX / 2 { Err(SYNTAX.into()) } else { Ok(from..=to) }
+    if from > to || to > u64::MAX / 2 { Err(SYNTAX_HINT.into()) } else { Ok(from..=to) }
 }
 
-/// The work requested on the command line.
-enum Task {
-    /// A scenario, the command that replays it, and the stored outcome of an earlier run.
+/// The simulations requested on the command line.
+enum SimulationRequest {
+    /// One run: its scenario, the command that replays it, and the stored outcome of an earlier run
+    /// to compare with.
     One(Box<Scenario>, String, Stored),
     /// A range of seeds with these settings.
     Many(Box<Settings>),
 }
 
 pub(super) fn run(arguments: &SimArguments) -> Exit {
-    let task = match task(arguments) {
+    let task = match requested_simulation(arguments) {
         Ok(task) => task,
         Err(error) => {
             print_error(&*error, None);
@@ -121,8 +125,10 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
         }
     };
     let outcome = match task {
-        Task::One(scenario, command, stored) => run_one(*scenario, command, &stored, arguments),
-        Task::Many(settings) => run_many(&settings, arguments),
+        SimulationRequest::One(scenario, command, stored) => {
+            run_single_scenario(*scenario, command, &stored, arguments)
+        }
+        SimulationRequest::Many(settings) => run_seed_range(&settings, arguments),
     };
     outcome.unwrap_or_else(|error| {
         print_error(&*error, None);
@@ -131,7 +137,7 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
 }
 
 /// Replays a stored simulated run from its `scenario` file.
-pub(super) fn again(scenario: &Path, json: bool, again: Again) -> Exit {
+pub(super) fn replay_stored_run(scenario: &Path, json: bool, again: RepeatedRun) -> Exit {
     let scenario = format!("--scenario={}", scenario.display());
     let mut words = vec!["sim", &scenario];
     words.extend(json.then_some("--json"));
@@ -143,19 +149,21 @@ pub(super) fn again(scenario: &Path, json: bool, again: Again) -> Exit {
     }
 }
 
-fn task(arguments: &SimArguments) -> Result<Task, Box<dyn std::error::Error>> {
+fn requested_simulation(
+    arguments: &SimArguments,
+) -> Result<SimulationRequest, Box<dyn std::error::Error>> {
     if let Some(path) = &arguments.scenario {
         let (command, file) = (scenario_command(path), read_scenario(path)?);
         let again = arguments.again.as_ref();
         let stored =
             again.map_or_else(|| Stored::of_file(&file, path), |again| again.stored.clone());
-        return Ok(Task::One(Box::new(file.scenario), command, stored));
+        return Ok(SimulationRequest::One(Box::new(file.scenario), command, stored));
     }
     let settings = arguments.settings.settings()?;
     match arguments.seed {
         Some(seed) => {
             let scenario = Box::new(Scenario::generate(seed, &settings));
-            Ok(Task::One(scenario, settings.command(seed), Stored::default()))
+            Ok(SimulationRequest::One(scenario, settings.command(seed), Stored::default()))
         }
         None if arguments.trace => {
             Err("--trace applies to a single run: add --seed or --scenario".into())
@@ -163,7 +171,7 @@ fn task(arguments: &SimArguments) -> Result<Task, Box<dyn std::error::Error>> {
         None if arguments.trace_nodes.is_some() => {
             Err("--trace-nodes applies to a single run: add --seed or --scenario".into())
         }
-        None => Ok(Task::Many(Box::new(settings))),
+        None => Ok(SimulationRequest::Many(Box::new(settings))),
     }
 }
 
@@ -187,14 +195,14 @@ fn cpus() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-type Outcome = Result<Exit, Box<dyn std::error::Error>>;
+type CommandResult = Result<Exit, Box<dyn std::error::Error>>;
 
-fn run_one(
+fn run_single_scenario(
     scenario: Scenario,
     command: String,
     stored: &Stored,
     arguments: &SimArguments,
-) -> Outcome {
+) -> CommandResult {
     let started = Instant::now();
     let node_traces = arguments.trace_nodes.is_some();
     let record = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
@@ -220,10 +228,11 @@ fn run_one(
     if let Some(story) = run.recorded.story.take() {
         print_text(&story);
     }
-    // A run with a different seed has no scenario file yet, so always save it.
+    // If the stored violation was found again under a different seed, no scenario file has that
+    // seed yet, so save the run even without --out.
     let is_new = run.seed != seed;
     let default_out = arguments.again.as_ref().map_or(Path::new("runs"), |again| &again.out);
-    exit = exit.worst(save(
+    exit = exit.worst(save_run(
         &mut run,
         arguments.out.as_deref().or(is_new.then_some(default_out)),
         is_new,
@@ -233,7 +242,7 @@ fn run_one(
         print_results(results);
     } else {
         if look().detail == Detail::Verbose {
-            print_text(&format!("\n{}", summary::of_scenario(&run.scenario)));
+            print_text(&format!("\n{}", summary::describe_scenario(&run.scenario)));
         }
         print(&terminal::render(results, &look()));
     }
@@ -254,7 +263,8 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
     match stored.search(&Stores, run)? {
         None => {}
         Some(Search { violation, found: true, .. }) => {
-            // The verdict names only the most severe finding, which may be a different one.
+            // Print the invariant violation's details here, because the verdict shows only the most
+            // severe finding, which may be a different one.
             let found = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
             let details = found.map_or(String::new(), |it| format!(": {}", it.what));
             let violation = labels::invariant(&violation);
@@ -264,13 +274,13 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
             );
         }
         Some(Search { violation, seeds, .. }) => print_stderr!(
-            "note: the stored violation ({violation}) no longer occurs with its own seed, nor with {seeds} others"
+            "note: the stored violation ({violation}) no longer occurs with its own seed, nor with {seeds} other seeds"
         ),
     }
     Ok(())
 }
 
-fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
+fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResult {
     let started = Instant::now();
     let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let signals = Signals::listen_on_thread(stop.clone())?;
@@ -280,7 +290,7 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
         stop: &stop,
         done: &done,
     };
-    let all = Seeds::of(settings, &arguments.seeds);
+    let all = ShardedSeeds::of(settings, &arguments.seeds);
     let seeds = match arguments.shard {
         Some(shard) => all.of_shard(shard),
         None => Some(arguments.seeds.clone()),
@@ -295,7 +305,7 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
     let mut exploration = explored?;
     let elapsed = started.elapsed();
     let out = arguments.out.as_deref();
-    let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save(first, out, false));
+    let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save_run(first, out, false));
     let summary = Summary::of(exploration);
     summary::print_summary(&summary, arguments.json);
     print_speed(summary.coverage.virtual_ns, summary.coverage.events, elapsed);
@@ -313,7 +323,7 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
 /// `.jsonl`.
 fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
     let write = |file: &Path, trace: &[u8]| {
-        Output::Traces.check(file).and_then(|()| fs::write(file, trace))
+        OutputKind::Traces.check(file).and_then(|()| fs::write(file, trace))
     };
     if path.extension().is_some_and(|extension| extension == "jsonl") {
         let all: Vec<&[u8]> = traces.iter().map(|(_, trace)| &trace[..]).collect();
@@ -323,10 +333,10 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
     traces.iter().try_for_each(|(node, trace)| write(&path.join(format!("{node}.jsonl")), trace))
 }
 
-/// Saves `run` under `out`, if given. If `is_new`, the replay command is changed to use the saved
-/// scenario. A failure is printed and returned as an exit code, so that the verdict is still
-/// printed.
-fn save(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -> Exit {
+/// Saves `run` under `out`, if given. If `is_new` (the run has a seed that no scenario file
+/// contains), its replay command is changed to use the saved scenario. A failure is printed and
+/// returned as an exit code, so that the verdict is still printed.
+fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -> Exit {
     let Some(out) = out else { return Exit::Valid };
     if let Err(error) = run.add_messages(&Stores) {
         print_error(&error, None);

@@ -11,9 +11,9 @@ use rashomon_nemesis::{Schedule, parse_duration};
 use rashomon_stores::catalogue::{Store, UnknownName};
 use rashomon_stores::raft::ReadMode;
 
-use crate::cli::campaign::Size;
+use crate::cli::campaign::RunSizeOptions;
 use crate::cli::system;
-use crate::cli::test::rate;
+use crate::cli::test::parse_rate;
 use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_simulator::Settings;
 use rashomon_simulator::choices::{ANY, Choices};
@@ -32,27 +32,27 @@ pub(in crate::cli) struct SettingsArguments {
     /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
-    /// Client workload. With `any`, each seed picks a random workload and random values for unset
-    /// options. See `rashomon list workloads`
+    /// Client workload. With `any`, each seed picks a random workload, and random values for
+    /// --nodes, --concurrency and --rate unless they are given. See `rashomon list workloads`
     #[arg(long, default_value = ANY, help_heading = "Workload")]
     workload: WorkloadChoice,
     /// Number of concurrent clients. Default: random, or 10 with --workload
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: Option<u16>,
     /// Total operations per second, across all clients. Default: random, or 100 with --workload
-    #[arg(long, value_name = "OPS", value_parser = rate, help_heading = "Workload")]
+    #[arg(long, value_name = "OPS", value_parser = parse_rate, help_heading = "Workload")]
     rate: Option<f64>,
     /// Duration of the workload, in virtual time
-    #[arg(long, value_name = "TIME", default_value = TIME_LIMIT, value_parser = parse_duration, help_heading = "Workload")]
+    #[arg(long, value_name = "TIME", default_value = DEFAULT_TIME_LIMIT, value_parser = parse_duration, help_heading = "Workload")]
     time_limit: Duration,
     /// Comma-separated fault kinds that a seed may inject, or `all`, `none` or `swarm`. With
-    /// `swarm`, each seed gets the same schedule as in `rashomon test --nemesis swarm`. See
-    /// `rashomon list faults`
+    /// `swarm`, each seed picks a random subset of the kinds, and gets the same fault schedule as
+    /// in `rashomon test --nemesis swarm`. See `rashomon list faults`
     #[arg(long, default_value = "all", value_name = "KINDS", help_heading = "Faults")]
-    nemesis: Nemesis,
+    nemesis: NemesisOption,
     /// Fault schedule, such as 'at 2s cut leader | rest; at 4s heal', or a file that contains one.
     /// Default: random for each seed
-    #[arg(long, value_name = "STEPS", value_parser = system::schedule, help_heading = "Faults")]
+    #[arg(long, value_name = "STEPS", value_parser = system::parse_schedule, help_heading = "Faults")]
     schedule: Option<Schedule>,
     /// Deprecated: use --store raft:reads=MODE
     #[arg(long, hide = true)]
@@ -92,15 +92,16 @@ impl FromStr for WorkloadChoice {
 
 /// The value of `--nemesis`: the allowed fault kinds, and the way schedules are generated.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Nemesis {
+pub(super) struct NemesisOption {
     kinds: FaultKinds,
-    /// Whether schedules are generated from a random fault mix, as in live swarm runs.
+    /// Whether each seed picks a random subset of the fault kinds (swarm testing), as `rashomon
+    /// test --nemesis swarm` does.
     swarm: bool,
     /// Whether the deprecated `guided` or `guided:KINDS` was given.
     guided: bool,
 }
 
-impl FromStr for Nemesis {
+impl FromStr for NemesisOption {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
@@ -109,18 +110,18 @@ impl FromStr for Nemesis {
             "guided" => ("all", false, true),
             _ => text.strip_prefix("guided:").map_or((text, false, false), |it| (it, false, true)),
         };
-        Ok(Nemesis { kinds: kinds.parse()?, swarm, guided })
+        Ok(NemesisOption { kinds: kinds.parse()?, swarm, guided })
     }
 }
 
 /// Maximum duration of a simulated workload.
-const TIME_LIMIT_MAX: Duration = Duration::from_secs(3600);
+const MAX_TIME_LIMIT: Duration = Duration::from_secs(3600);
 
 /// Maximum number of operations in a simulated run, which keeps them all in memory.
-const OPERATIONS_MAX: f64 = 10e6;
+const MAX_OPERATIONS: f64 = 10e6;
 
 /// Default duration of the workload.
-const TIME_LIMIT: &str = "20s";
+const DEFAULT_TIME_LIMIT: &str = "20s";
 
 impl SettingsArguments {
     /// Returns the settings for one job of a campaign. Unset options take the defaults of `rashomon
@@ -130,7 +131,7 @@ impl SettingsArguments {
         bug: Option<&str>,
         workload: &str,
         faults: Option<&str>,
-        size: &Size,
+        size: &RunSizeOptions,
     ) -> Result<Settings, Box<dyn std::error::Error>> {
         let arguments = SettingsArguments {
             store: parse_simulated_store(&store.to_string())?,
@@ -139,9 +140,9 @@ impl SettingsArguments {
             workload: workload.parse()?,
             concurrency: size.concurrency,
             rate: size.rate,
-            time_limit: size.time_limit.map_or_else(|| parse_duration(TIME_LIMIT), Ok)?,
+            time_limit: size.time_limit.map_or_else(|| parse_duration(DEFAULT_TIME_LIMIT), Ok)?,
             nemesis: faults.unwrap_or("all").parse()?,
-            schedule: size.schedule.as_ref().map(|steps| steps.of(store)).transpose()?,
+            schedule: size.schedule.as_ref().map(|steps| steps.for_store(store)).transpose()?,
             reads: None,
             luck: None,
             corpus: None,
@@ -149,8 +150,8 @@ impl SettingsArguments {
         Ok(arguments.settings()?)
     }
 
-    /// Returns `true` if schedules come from the swarm search. The deprecated options of the guided
-    /// search also select it, and print a note.
+    /// Returns `true` if fault schedules are generated by swarm testing. The deprecated options of
+    /// the removed coverage-guided search also select swarm testing, and print a note.
     fn uses_swarm(&self) -> bool {
         let options = [
             ("--nemesis guided", self.nemesis.guided),
@@ -161,12 +162,12 @@ impl SettingsArguments {
         if given.is_empty() {
             return self.nemesis.swarm;
         }
-        // The swarm search uses every fault kind, so it cannot honour a list of kinds or a
-        // schedule.
+        // Swarm testing chooses among all fault kinds, so it cannot be used if the user gave a list
+        // of kinds or a schedule.
         let swarm = self.schedule.is_none() && self.nemesis.kinds.0.len() == FaultKind::ALL.len();
         let instead = if swarm { "--nemesis swarm" } else { "the given faults" };
         print_stderr!(
-            "note: {}: the guided search has been removed; this runs {instead}, and uses no corpus or luck",
+            "note: {}: the guided search has been removed; using {instead} instead, and ignoring any --corpus or --luck",
             given.join(", ")
         );
         swarm
@@ -180,18 +181,19 @@ impl SettingsArguments {
         let store = if self.reads.is_some() { selected.to_string() } else { self.store.clone() };
         if self.reads == Some(ReadMode::Local) {
             print_stderr!(
-                "note: {store} is not checked for linearizability; for that, use --bug stale-read"
+                "note: {store} allows stale reads, so it is not checked for linearizability; \
+                 to see stale reads reported as a violation, use --bug stale-read instead of --reads local"
             );
         }
         selected.check_bug(self.bug.as_deref())?;
         let (nodes, profile) = selected.nodes_and_profile(self.nodes)?;
         let workload = profile.workload(self.workload.0).map_err(|error| error.to_string())?;
-        if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&self.time_limit) {
+        if !(Duration::from_secs(1)..=MAX_TIME_LIMIT).contains(&self.time_limit) {
             return Err("--time-limit must be between 1s and 1h".into());
         }
-        if self.rate.is_some_and(|rate| rate * self.time_limit.as_secs_f64() > OPERATIONS_MAX) {
+        if self.rate.is_some_and(|rate| rate * self.time_limit.as_secs_f64() > MAX_OPERATIONS) {
             return Err(format!(
-                "a simulated run has at most {OPERATIONS_MAX} operations; lower --rate or --time-limit"
+                "a simulated run has at most {MAX_OPERATIONS} operations; lower --rate or --time-limit"
             ));
         }
         if self.schedule.is_some() && self.nemesis.swarm {

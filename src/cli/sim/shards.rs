@@ -11,38 +11,40 @@ use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::summary::{Summary, print_summary};
-use crate::cli::shards::{self, Merged};
+use crate::cli::shards::{self, MergedShards};
 use crate::exit::Exit;
 
 /// File name prefix of the shard results.
-const STEM: &str = "seeds";
+const RESULT_FILE_PREFIX: &str = "seeds";
 
 /// The full seed range and the settings that all shards share.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Seeds {
+pub(super) struct ShardedSeeds {
     /// The command that runs seed 0, which includes every setting.
     command: String,
     first: u64,
     last: u64,
 }
 
-/// Ignores the spelling of fault verbs, so that shards of an earlier release can be merged.
-impl PartialEq for Seeds {
-    fn eq(&self, other: &Seeds) -> bool {
-        let key = |seeds: &Seeds| (verbs::to_current(&seeds.command), seeds.first, seeds.last);
+/// Treats old and new spellings of fault names in the command as equal, so that shards written by
+/// an earlier release can be merged.
+impl PartialEq for ShardedSeeds {
+    fn eq(&self, other: &ShardedSeeds) -> bool {
+        let key =
+            |seeds: &ShardedSeeds| (verbs::to_current(&seeds.command), seeds.first, seeds.last);
         key(self) == key(other)
     }
 }
 
-impl fmt::Display for Seeds {
+impl fmt::Display for ShardedSeeds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} and seeds {}..{}", self.command, self.first, self.last)
     }
 }
 
-impl Seeds {
+impl ShardedSeeds {
     pub(super) fn of(settings: &Settings, seeds: &RangeInclusive<u64>) -> Self {
-        Seeds { command: settings.command(0), first: *seeds.start(), last: *seeds.end() }
+        ShardedSeeds { command: settings.command(0), first: *seeds.start(), last: *seeds.end() }
     }
 
     /// Returns the seeds of `shard`, or `None` if it has none.
@@ -57,7 +59,7 @@ impl Seeds {
         shard: Shard,
         summary: Summary,
     ) -> Result<(), Box<dyn std::error::Error>> {
-        shards::write_result(directory, STEM, (self, shard, summary))
+        shards::write_result(directory, RESULT_FILE_PREFIX, (self, shard, summary))
     }
 }
 
@@ -66,9 +68,9 @@ pub(in crate::cli) fn merge(
     directories: &[PathBuf],
     json: bool,
 ) -> Result<Option<Exit>, Box<dyn std::error::Error>> {
-    let results = shards::read::<Seeds, Summary>(directories, STEM)?;
+    let results = shards::read_results::<ShardedSeeds, Summary>(directories, RESULT_FILE_PREFIX)?;
     let Some(merged) = shards::merge(results, Summary::add)? else { return Ok(None) };
-    let Merged { work, mut summary, mut missing } = merged;
+    let MergedShards { work, mut summary, mut missing } = merged;
     missing.retain(|shard| work.of_shard(*shard).is_some());
     if !missing.is_empty() {
         summary.verdict = summary.verdict.worst(FindingKind::MissingShards.verdict());

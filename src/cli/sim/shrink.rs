@@ -16,10 +16,10 @@ use super::settings::SettingsArguments;
 use super::summary::SCHEMA;
 use super::{cpus, read_scenario, seeds};
 use crate::cli::signals::Signals;
-use crate::cli::test::seed;
+use crate::cli::test::parse_seed;
 use crate::cli::{hunt, print_error, print_results, print_text};
 use crate::exit::Exit;
-use crate::output::{Output, SHRUNK};
+use crate::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
 use rashomon_harness::results::Results;
 use rashomon_harness::shell::quote;
 use rashomon_report::terminal;
@@ -30,8 +30,9 @@ use rashomon_simulator::{Scenario, Settings, Stores};
 
 /// Minimise a violation to a small scenario or a short fault schedule
 ///
-/// Without RUN, finds a violation in the simulator and writes the smallest scenario that reproduces
-/// it. With RUN, repeats that run on real processes to find a short fault schedule.
+/// Without RUN, searches the simulator for a violation, and writes the smallest scenario file that
+/// still reproduces it. With RUN, repeats that run on real processes with fewer and fewer faults,
+/// and prints the shortest fault schedule that reproduced the violation.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ShrinkArguments {
     /// Directory of a run on real processes, such as runs/latest
@@ -46,7 +47,7 @@ pub(in crate::cli) struct ShrinkArguments {
     #[arg(long, value_name = "RANGE", value_parser = seeds, default_value = "1..1000")]
     seeds: RangeInclusive<u64>,
     /// Shrink the scenario of this seed
-    #[arg(long, value_parser = seed, conflicts_with = "seeds")]
+    #[arg(long, value_parser = parse_seed, conflicts_with = "seeds")]
     seed: Option<u64>,
     /// Shrink the scenario in this file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["SettingsArguments", "seeds", "seed"])]
@@ -64,7 +65,7 @@ pub(in crate::cli) struct ShrinkArguments {
 
 impl ShrinkArguments {
     /// Returns an error message if the minimised scenario must not be written to `file`.
-    fn refusal(&self, file: &Path) -> Option<String> {
+    fn overwrite_error(&self, file: &Path) -> Option<String> {
         let input = self.scenario.as_ref().and_then(|input| input.canonicalize().ok());
         if input.is_some() && input == file.canonicalize().ok() {
             return Some(format!(
@@ -72,7 +73,7 @@ impl ShrinkArguments {
                 file.display()
             ));
         }
-        Output::Scenario.refusal(file)
+        OutputKind::Scenario.overwrite_error(file)
     }
 }
 
@@ -89,7 +90,7 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
             exit
         }
     };
-    if let Some(refusal) = arguments.out.as_deref().and_then(|out| arguments.refusal(out)) {
+    if let Some(refusal) = arguments.out.as_deref().and_then(|out| arguments.overwrite_error(out)) {
         return fail_with(Exit::Usage)(refusal.into());
     }
     let stop = Arc::new(AtomicBool::new(false));
@@ -97,7 +98,7 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
         Ok(signals) => signals,
         Err(error) => return fail_with(Exit::Infrastructure)(error.into()),
     };
-    let scenario = match scenario(arguments, &stop) {
+    let scenario = match scenario_to_shrink(arguments, &stop) {
         Ok(Some(scenario)) => scenario,
         Ok(None) => return signals.exit().unwrap_or_else(nothing_to_shrink),
         Err(error) => return fail_with(Exit::Usage)(error),
@@ -105,7 +106,7 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     let seed = scenario.seed;
     match shrink_until(&Stores, scenario, arguments.tries.max(1), &stop) {
         Ok(Some(shrunk)) => {
-            let name = || file_name(arguments, &shrunk.run.scenario, seed);
+            let name = || default_output_file(arguments, &shrunk.run.scenario, seed);
             let file = arguments.out.clone().unwrap_or_else(name);
             let shown = save_and_print(shrunk, &file, arguments.json, signals.received());
             shown.unwrap_or_else(fail_with(Exit::Infrastructure))
@@ -121,7 +122,10 @@ fn nothing_to_shrink() -> Exit {
 }
 
 /// Returns the scenario to shrink, or `None` if the search finds no violating seed.
-fn scenario(arguments: &ShrinkArguments, stop: &AtomicBool) -> Fallible<Option<Scenario>> {
+fn scenario_to_shrink(
+    arguments: &ShrinkArguments,
+    stop: &AtomicBool,
+) -> Fallible<Option<Scenario>> {
     if let Some(file) = &arguments.scenario {
         return read_scenario(file).map(|file| Some(file.scenario));
     }
@@ -147,11 +151,11 @@ fn find_violation(
 
 /// Returns the default output file name, with a numeric suffix if that file must not be
 /// overwritten.
-fn file_name(arguments: &ShrinkArguments, scenario: &Scenario, seed: u64) -> PathBuf {
+fn default_output_file(arguments: &ShrinkArguments, scenario: &Scenario, seed: u64) -> PathBuf {
     let bug = scenario.bug.as_ref().map_or(String::new(), |bug| format!("-{bug}"));
     let stem = format!("{}{bug}-{seed}", scenario.store);
     let (mut file, mut number) = (PathBuf::from(format!("{stem}.toml")), 1);
-    while arguments.refusal(&file).is_some() {
+    while arguments.overwrite_error(&file).is_some() {
         number += 1;
         file = format!("{stem}-{number}.toml").into();
     }
@@ -160,7 +164,7 @@ fn file_name(arguments: &ShrinkArguments, scenario: &Scenario, seed: u64) -> Pat
 
 /// The `--json` output.
 #[derive(Serialize)]
-struct Summary<'a> {
+struct ShrinkJsonOutput<'a> {
     schema: u32,
     from: Size,
     to: Size,
@@ -178,7 +182,7 @@ fn save_and_print(
     signal: Option<&str>,
 ) -> Fallible<Exit> {
     let text = format!(
-        "{SHRUNK}# {}\n{}",
+        "{SHRUNK_SCENARIO_HEADER}# {}\n{}",
         shrunk.run.judged.results.why.replace('\n', " "),
         ScenarioFile::text(&shrunk.run.scenario)
     );
@@ -191,7 +195,16 @@ fn save_and_print(
     if json {
         let Shrunk { tries, is_minimal, .. } = shrunk;
         let (schema, scenario, replay) = (SCHEMA, file, &*replay);
-        print_results(&Summary { schema, from, to, tries, is_minimal, scenario, replay, results });
+        print_results(&ShrinkJsonOutput {
+            schema,
+            from,
+            to,
+            tries,
+            is_minimal,
+            scenario,
+            replay,
+            results,
+        });
         return Ok(Exit::Violation);
     }
     let mut out = String::new();

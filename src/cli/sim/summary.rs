@@ -45,7 +45,7 @@ impl Summary {
         let first = first.map(|run| Box::new(run.judged.results));
         Summary {
             schema: SCHEMA,
-            verdict: verdict(&exploration.coverage),
+            verdict: overall_verdict(&exploration.coverage),
             coverage: exploration.coverage,
             violations: exploration.violations,
             unknown: exploration.unknown,
@@ -58,7 +58,7 @@ impl Summary {
     /// Merges in the summary of a later range of seeds.
     pub(super) fn add(&mut self, later: Summary) {
         self.coverage.add(later.coverage);
-        self.verdict = verdict(&self.coverage);
+        self.verdict = overall_verdict(&self.coverage);
         self.violations.extend(later.violations);
         self.unknown.extend(later.unknown);
         if self.first.is_none() {
@@ -67,9 +67,9 @@ impl Summary {
     }
 }
 
-/// Returns the overall verdict. Seeds that tested nothing do not affect it, unless no seed is
-/// valid.
-fn verdict(coverage: &Coverage) -> VerdictKind {
+/// Returns the overall verdict of a range of seeds. Seeds that tested nothing, for example because
+/// no fault took effect, are ignored unless no seed is valid.
+fn overall_verdict(coverage: &Coverage) -> VerdictKind {
     match (coverage.violations, coverage.unknown, coverage.valid) {
         (1.., _, _) => VerdictKind::Violation,
         (_, 1.., _) | (_, _, 0) => VerdictKind::Unknown,
@@ -78,7 +78,7 @@ fn verdict(coverage: &Coverage) -> VerdictKind {
 }
 
 /// Describes `scenario` in a few lines.
-pub(super) fn of_scenario(scenario: &Scenario) -> String {
+pub(super) fn describe_scenario(scenario: &Scenario) -> String {
     let Scenario { seed, nodes, climate, store, workload, sessionless, .. } = scenario;
     let operations = &scenario.operations;
     let values = format!("{:?}", scenario.values).to_lowercase();
@@ -96,11 +96,11 @@ pub(super) fn of_scenario(scenario: &Scenario) -> String {
 
 /// Prints `summary` as text or JSON.
 pub(super) fn print_summary(summary: &Summary, json: bool) {
-    if json { print_results(summary) } else { print(&text(summary, &look())) }
+    if json { print_results(summary) } else { print(&format_summary(summary, &look())) }
 }
 
 /// Formats the summary and the first violation.
-fn text(summary: &Summary, look: &Look) -> String {
+fn format_summary(summary: &Summary, look: &Look) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
     let _ = write_coverage(&mut text, &summary.coverage);
@@ -130,7 +130,7 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
     }
     let Coverage { operations, ok, fail, info, overlapping, .. } = coverage;
     writeln!(out, "operations {operations}: {ok} ok, {fail} failed, {info} indeterminate")?;
-    // A scheduled `leap` and a random `clock-jump` are counted together.
+    // Count the old and new names of a fault together, such as `leap` and `clock-jump`.
     let mut by_verb = BTreeMap::new();
     for (kind, (injected, effective)) in &coverage.faults {
         let counts = by_verb.entry(verbs::current(kind)).or_insert((0, 0));
@@ -164,13 +164,16 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
         hardship.lost_nodes,
         hardship.pauses
     )?;
-    write_rarest(out, &coverage.sometimes)
+    write_rarest_counters(out, &coverage.sometimes)
 }
 
-/// Writes the coverage events that occurred never or least often, since they may be undertested.
-/// The JSON output lists all of them.
-fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> std::fmt::Result {
-    const SHOWN: usize = 5;
+/// Writes the situations that the simulator's coverage counters saw never or least often, since
+/// they may be undertested. The JSON output lists all counters.
+fn write_rarest_counters(
+    out: &mut String,
+    seen: &BTreeMap<Cow<'static, str>, u64>,
+) -> std::fmt::Result {
+    const MAX_LISTED_COUNTERS: usize = 5;
     let mut seen: Vec<(u64, &str)> =
         seen.iter().map(|(event, count)| (*count, labels::counter(event))).collect();
     seen.sort_unstable();
@@ -179,25 +182,27 @@ fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> st
     if !never.is_empty() {
         writeln!(out, "never      {}", never.join(", "))?;
     }
-    let rarest = seen.iter().take(SHOWN).map(|(count, event)| format!("{count} {event}"));
+    let rarest =
+        seen.iter().take(MAX_LISTED_COUNTERS).map(|(count, event)| format!("{count} {event}"));
     let rarest = rarest.collect::<Vec<_>>().join(", ");
-    match seen.len().saturating_sub(SHOWN) {
+    match seen.len().saturating_sub(MAX_LISTED_COUNTERS) {
         _ if seen.is_empty() => Ok(()),
         0 => writeln!(out, "rarest     {rarest}"),
         more => writeln!(out, "rarest     {rarest}; {more} more with --json"),
     }
 }
 
-const SHOWN: usize = 10;
+/// Maximum number of seeds listed for each verdict.
+const MAX_LISTED_SEEDS: usize = 10;
 
 /// Lists the seeds with an UNKNOWN verdict, and the violating seeds if there is more than one.
 fn write_seeds(out: &mut String, summary: &Summary) -> std::fmt::Result {
-    for (seed, why) in summary.unknown.iter().take(SHOWN) {
+    for (seed, why) in summary.unknown.iter().take(MAX_LISTED_SEEDS) {
         writeln!(out, "unknown    seed {seed}: {why}")?;
     }
     if summary.violations.len() > 1 {
-        let seeds = summary.violations.iter().take(SHOWN).map(u64::to_string);
-        let more = if summary.violations.len() > SHOWN { ", ..." } else { "" };
+        let seeds = summary.violations.iter().take(MAX_LISTED_SEEDS).map(u64::to_string);
+        let more = if summary.violations.len() > MAX_LISTED_SEEDS { ", ..." } else { "" };
         writeln!(out, "violations seeds {}{more}", seeds.collect::<Vec<_>>().join(", "))?;
     }
     Ok(())
@@ -213,7 +218,9 @@ fn verdict_line(summary: &Summary, look: &Look) -> String {
                 let why = "nothing was tested: no fault took effect, or no read succeeded";
                 look.field(Ink::Open, word, why)
             }
-            VerdictKind::Unknown => look.field(Ink::Open, word, "some seeds could not be decided"),
+            VerdictKind::Unknown => {
+                look.field(Ink::Open, word, "the check was undecided for some seeds")
+            }
             _ => look.field(Ink::Good, word, "no seed has a violation"),
         };
     };
@@ -238,7 +245,7 @@ mod tests {
         let render = |seen: &[(&'static str, u64)]| {
             let mut text = String::new();
             let seen = seen.iter().map(|(event, count)| (Cow::from(*event), *count)).collect();
-            write_rarest(&mut text, &seen).expect("a string");
+            write_rarest_counters(&mut text, &seen).expect("a string");
             text
         };
         assert_eq!(render(&[]), "");

@@ -1,4 +1,5 @@
-//! `rashomon::sim`: the simulator.
+//! Deprecated `rashomon::sim` module of release 0.1.0, which adapts the old simulator API to the
+//! current one.
 #![deprecated(note = "use the crate `rashomon_simulator`")]
 
 pub mod scenario;
@@ -12,7 +13,8 @@ use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 use rashomon_simulator as current;
-// The glob includes `labs` whenever the simulator is built with that feature. Names defined here take precedence.
+// The glob re-exports the `labs` module whenever the simulator is built with that feature. Names
+// defined in this file take precedence over the glob.
 pub use rashomon_simulator::*;
 use rashomon_stores::catalogue::Store;
 pub use rashomon_stores::invariants;
@@ -73,14 +75,16 @@ impl From<&Settings> for current::Settings {
     }
 }
 
-/// Derives a profile from the store's name, because the old traits do not describe their system.
+/// Returns the capabilities of the store called `name`. They must be derived from the name, because
+/// the deprecated traits have no method that returns them.
 ///
-/// An invalid built-in store gets the profile of a custom core; simulating it reports the error.
+/// A name that is not a valid built-in store gets default capabilities, as for a user's own
+/// protocol. If the name was a mistake, the simulation reports the error.
 pub(super) fn profile(name: &str, nodes: u16) -> Profile {
     let store = name.parse::<Store>().ok();
     match (store, store.and_then(|store| builtin::profile(store, nodes).ok())) {
-        // Callers of this API expect stale local reads to be a violation, although Raft's profile
-        // allows them.
+        // Callers of this deprecated API expect stale reads with `reads=local` to be a violation,
+        // although the store does not claim linearizability in that mode.
         (Some(Store::Raft(raft)), Some(profile)) if raft.reads == ReadMode::Local => {
             Profile { guarantees: Guarantees::linearizable(), ..profile }
         }
@@ -120,7 +124,7 @@ pub mod explore {
     use rashomon_simulator::explore as current;
     pub use rashomon_simulator::explore::{Coverage, Exploration, Manner};
 
-    use super::system::Adapter;
+    use super::system::SystemAdapter;
     use super::verdict::SeedError;
     use super::{Settings, Stores, System};
 
@@ -138,7 +142,7 @@ pub mod explore {
         seeds: RangeInclusive<u64>,
         manner: Manner<'_>,
     ) -> Result<Exploration, SeedError> {
-        current::explore_of(&Adapter(system), &settings.into(), seeds, manner)
+        current::explore_of(&SystemAdapter(system), &settings.into(), seeds, manner)
     }
 }
 
@@ -147,7 +151,7 @@ pub mod shrink {
     pub use rashomon_simulator::shrink::{Shrunk, Size, Symptom};
 
     use super::System;
-    use super::system::Adapter;
+    use super::system::SystemAdapter;
     use super::verdict::SeedError;
 
     pub fn shrink(
@@ -155,7 +159,7 @@ pub mod shrink {
         scenario: impl Into<Scenario>,
         tries_max: usize,
     ) -> Result<Option<Shrunk>, SeedError> {
-        rashomon_simulator::shrink::shrink(&Adapter(system), scenario.into(), tries_max)
+        rashomon_simulator::shrink::shrink(&SystemAdapter(system), scenario.into(), tries_max)
     }
 }
 
@@ -163,7 +167,7 @@ pub mod verdict {
     pub use rashomon_simulator::verdict::{Seed, SeedError, write_history};
     use rashomon_simulator::{Scenario, verdict as current};
 
-    use super::system::Adapter;
+    use super::system::SystemAdapter;
     use super::{Settings, Stores, System, Telling};
 
     pub fn run_seed(settings: &Settings, seed: u64, record: Telling) -> Result<Seed, SeedError> {
@@ -176,7 +180,7 @@ pub mod verdict {
         seed: u64,
         record: Telling,
     ) -> Result<Seed, SeedError> {
-        current::run_seed_of(&Adapter(system), &settings.into(), seed, record)
+        current::run_seed_of(&SystemAdapter(system), &settings.into(), seed, record)
     }
 
     pub fn run_scenario(
@@ -184,6 +188,6 @@ pub mod verdict {
         scenario: impl Into<Scenario>,
         record: Telling,
     ) -> Result<Seed, SeedError> {
-        current::run_scenario(&Adapter(system), scenario.into(), record)
+        current::run_scenario(&SystemAdapter(system), scenario.into(), record)
     }
 }

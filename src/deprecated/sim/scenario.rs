@@ -1,4 +1,5 @@
-//! `rashomon::sim::scenario`: a scenario that is generated from the old [`Settings`].
+//! Deprecated `rashomon::sim::scenario` module of release 0.1.0: a scenario that is generated from
+//! the old [`Settings`].
 
 use std::ops::{Deref, DerefMut};
 use std::path::Path;

@@ -1,11 +1,12 @@
-//! `rashomon::sim::system`: the old traits of simulated systems, and their adapters to [`Simulated`].
+//! `rashomon::sim::system`: the old traits of simulated systems, and their adapters to
+//! [`Simulated`].
 
 use rashomon_harness::system::Profile;
 pub use rashomon_simulator::system::{SimError, Stores, Unwatched};
 use rashomon_simulator::{self as current, Simulated};
 use rashomon_stores::replica::Replica;
 
-use super::witness::{Shared, Witness};
+use super::witness::{SharedWitness, Witness};
 use super::{Recorded, Scenario, Telling, profile};
 
 pub trait System: Sync {
@@ -38,10 +39,11 @@ impl System for Unwatched {
     }
 }
 
-/// Presents a [`System`] to the simulator. It never resumes from a checkpoint, which would clone the witness.
-pub(super) struct Adapter<'a>(pub(super) &'a dyn System);
+/// Adapts a deprecated [`System`] to the current simulator. Runs never resume from a checkpoint,
+/// because that needs a `Clone` invariant checker, which the old API does not require.
+pub(super) struct SystemAdapter<'a>(pub(super) &'a dyn System);
 
-impl Simulated for Adapter<'_> {
+impl Simulated for SystemAdapter<'_> {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
         Ok(profile(name, nodes))
     }
@@ -59,14 +61,14 @@ struct SubjectAdapter<'a, S>(&'a S);
 
 impl<S: Subject> current::Subject for SubjectAdapter<'_, S> {
     type Core = S::Core;
-    type Witness = Shared<S::Witness>;
+    type Witness = SharedWitness<S::Witness>;
 
     fn options(&self) -> <S::Core as Replica>::Options {
         self.0.options()
     }
 
     fn witness(&self) -> Self::Witness {
-        Shared::new(self.0.witness())
+        SharedWitness::new(self.0.witness())
     }
 
     fn profile(&self, name: &str, nodes: u16) -> Profile {

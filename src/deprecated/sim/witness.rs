@@ -1,4 +1,6 @@
-//! `rashomon::sim::witness`: the witness trait that does not require `Clone` and sees records in order.
+//! Deprecated `rashomon::sim::witness` module of release 0.1.0: the old trait for invariant
+//! checkers ("witnesses"). Unlike the current trait, it does not require `Clone`, and it receives a
+//! node's disk records as a `BTreeMap`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,35 +18,40 @@ pub use rashomon_stores::witness::{Breach, NoWitness, Promise};
 
 pub type Records<R> = BTreeMap<Slot, <R as Replica>::Record>;
 
-type Checked = Result<(), Breach>;
+type InvariantResult = Result<(), Breach>;
 type Message<R> = <R as Replica>::Message;
 type Note<R> = <R as Replica>::Note;
 
-/// See [`current::Witness`] for the methods.
+/// The deprecated form of the invariant checker trait. See [`current::Witness`] for the methods.
 pub trait Witness<R: Replica> {
-    fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> Checked;
-    fn stepped(&mut self, node: NodeId, core: &R) -> Checked;
+    fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> InvariantResult;
+    fn stepped(&mut self, node: NodeId, core: &R) -> InvariantResult;
     fn crashed(&mut self, node: NodeId);
-    fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> Checked;
+    fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> InvariantResult;
     fn sightings(&self) -> Vec<(&'static str, u64)>;
 
     fn is_promise(_message: &R::Message) -> bool {
         false
     }
 
-    fn promised(&mut self, _: &Promise<R::Message>, _core: &R, _disk: &Records<R>) -> Checked {
+    fn promised(
+        &mut self,
+        _: &Promise<R::Message>,
+        _core: &R,
+        _disk: &Records<R>,
+    ) -> InvariantResult {
         Ok(())
     }
 
-    fn recovered(&mut self, _node: NodeId, _core: &R) -> Checked {
+    fn recovered(&mut self, _node: NodeId, _core: &R) -> InvariantResult {
         Ok(())
     }
 
-    fn cut(&mut self, _cut: &Cut<R, R::Message>) -> Checked {
+    fn cut(&mut self, _cut: &Cut<R, R::Message>) -> InvariantResult {
         Ok(())
     }
 
-    // The built-in witnesses also need the remaining methods.
+    // The methods below exist because the built-in invariant checkers need them.
 
     fn said(&mut self, _promise: &Promise<R::Message>) {}
 
@@ -54,20 +61,21 @@ pub trait Witness<R: Replica> {
 
     fn asked(&mut self, _node: NodeId, _read: RequestId, _key: &Key) {}
 
-    fn answered(&mut self, _node: NodeId, _read: RequestId, _core: &R) -> Checked {
+    fn answered(&mut self, _node: NodeId, _read: RequestId, _core: &R) -> InvariantResult {
         Ok(())
     }
 }
 
-/// Implements [`Witness`] for a built-in witness. A blanket implementation would conflict with users' own.
-macro_rules! built_in {
+/// Implements the deprecated [`Witness`] trait for a built-in invariant checker. A blanket
+/// implementation would conflict with users' own implementations.
+macro_rules! impl_deprecated_witness {
     ($witness:ty, $core:ty $(, $generic:ident)?) => {
         impl<$($generic: Replica)?> Witness<$core> for $witness {
-            fn noted(&mut self, node: NodeId, note: &Note<$core>, core: &$core) -> Checked {
+            fn noted(&mut self, node: NodeId, note: &Note<$core>, core: &$core) -> InvariantResult {
                 current::Witness::<$core>::noted(self, node, note, core)
             }
 
-            fn stepped(&mut self, node: NodeId, core: &$core) -> Checked {
+            fn stepped(&mut self, node: NodeId, core: &$core) -> InvariantResult {
                 current::Witness::<$core>::stepped(self, node, core)
             }
 
@@ -75,7 +83,7 @@ macro_rules! built_in {
                 current::Witness::<$core>::crashed(self, node);
             }
 
-            fn glanced(&mut self, cores: &[(NodeId, &$core)], whole: bool) -> Checked {
+            fn glanced(&mut self, cores: &[(NodeId, &$core)], whole: bool) -> InvariantResult {
                 current::Witness::<$core>::glanced(self, cores, whole)
             }
 
@@ -92,16 +100,16 @@ macro_rules! built_in {
                 promise: &Promise<Message<$core>>,
                 core: &$core,
                 disk: &Records<$core>,
-            ) -> Checked {
+            ) -> InvariantResult {
                 let disk = disk.iter().map(|(slot, record)| (slot.clone(), record.clone()));
                 current::Witness::<$core>::promised(self, promise, core, &disk.collect())
             }
 
-            fn recovered(&mut self, node: NodeId, core: &$core) -> Checked {
+            fn recovered(&mut self, node: NodeId, core: &$core) -> InvariantResult {
                 current::Witness::<$core>::recovered(self, node, core)
             }
 
-            fn cut(&mut self, cut: &Cut<$core, Message<$core>>) -> Checked {
+            fn cut(&mut self, cut: &Cut<$core, Message<$core>>) -> InvariantResult {
                 current::Witness::<$core>::cut(self, cut)
             }
 
@@ -117,39 +125,40 @@ macro_rules! built_in {
                 current::Witness::<$core>::asked(self, node, read, key);
             }
 
-            fn answered(&mut self, node: NodeId, read: RequestId, core: &$core) -> Checked {
+            fn answered(&mut self, node: NodeId, read: RequestId, core: &$core) -> InvariantResult {
                 current::Witness::<$core>::answered(self, node, read, core)
             }
         }
     };
 }
 
-built_in!(NoWitness, R, R);
-built_in!(RaftWitness, Raft);
-built_in!(PaxosWitness, Paxos);
-built_in!(EventualWitness, Eventual);
+impl_deprecated_witness!(NoWitness, R, R);
+impl_deprecated_witness!(RaftWitness, Raft);
+impl_deprecated_witness!(PaxosWitness, Paxos);
+impl_deprecated_witness!(EventualWitness, Eventual);
 
-/// Presents a [`Witness`] to the simulator. Clones share their state, so it must not be used with checkpoints.
-pub(super) struct Shared<W>(Rc<RefCell<W>>);
+/// Adapts an invariant checker with the deprecated [`Witness`] trait to the current simulator.
+/// Clones share their state, so this must not be used with simulator checkpoints.
+pub(super) struct SharedWitness<W>(Rc<RefCell<W>>);
 
-impl<W> Shared<W> {
+impl<W> SharedWitness<W> {
     pub(super) fn new(witness: W) -> Self {
-        Shared(Rc::new(RefCell::new(witness)))
+        SharedWitness(Rc::new(RefCell::new(witness)))
     }
 }
 
-impl<W> Clone for Shared<W> {
+impl<W> Clone for SharedWitness<W> {
     fn clone(&self) -> Self {
-        Shared(self.0.clone())
+        SharedWitness(self.0.clone())
     }
 }
 
-impl<R: Replica, W: Witness<R> + 'static> current::Witness<R> for Shared<W> {
-    fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> Checked {
+impl<R: Replica, W: Witness<R> + 'static> current::Witness<R> for SharedWitness<W> {
+    fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> InvariantResult {
         self.0.borrow_mut().noted(node, note, core)
     }
 
-    fn stepped(&mut self, node: NodeId, core: &R) -> Checked {
+    fn stepped(&mut self, node: NodeId, core: &R) -> InvariantResult {
         self.0.borrow_mut().stepped(node, core)
     }
 
@@ -157,7 +166,7 @@ impl<R: Replica, W: Witness<R> + 'static> current::Witness<R> for Shared<W> {
         self.0.borrow_mut().crashed(node);
     }
 
-    fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> Checked {
+    fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> InvariantResult {
         self.0.borrow_mut().glanced(cores, whole)
     }
 
@@ -174,16 +183,16 @@ impl<R: Replica, W: Witness<R> + 'static> current::Witness<R> for Shared<W> {
         promise: &Promise<R::Message>,
         core: &R,
         disk: &current::Records<R>,
-    ) -> Checked {
+    ) -> InvariantResult {
         let disk = disk.iter().map(|(slot, record)| (slot.clone(), record.clone()));
         self.0.borrow_mut().promised(promise, core, &disk.collect())
     }
 
-    fn recovered(&mut self, node: NodeId, core: &R) -> Checked {
+    fn recovered(&mut self, node: NodeId, core: &R) -> InvariantResult {
         self.0.borrow_mut().recovered(node, core)
     }
 
-    fn cut(&mut self, cut: &Cut<R, R::Message>) -> Checked {
+    fn cut(&mut self, cut: &Cut<R, R::Message>) -> InvariantResult {
         self.0.borrow_mut().cut(cut)
     }
 
@@ -199,7 +208,7 @@ impl<R: Replica, W: Witness<R> + 'static> current::Witness<R> for Shared<W> {
         self.0.borrow_mut().asked(node, read, key);
     }
 
-    fn answered(&mut self, node: NodeId, read: RequestId, core: &R) -> Checked {
+    fn answered(&mut self, node: NodeId, read: RequestId, core: &R) -> InvariantResult {
         self.0.borrow_mut().answered(node, read, core)
     }
 }

@@ -14,13 +14,14 @@ use rashomon_harness::workload::Custom;
 use serde::{Deserialize, Serialize};
 
 use super::maelstrom;
-use super::sources::{self, Source};
+use super::sources::{self, HistorySource};
 use crate::cli::one_line;
 use crate::exit::Exit;
 
-/// A report with the likely cause of its violation; `docs/checker.md` describes its JSON.
+/// The checker's report on one history, with the likely cause of any violation. `docs/checker.md`
+/// describes its JSON.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Checked {
+pub(super) struct CheckedHistory {
     #[serde(flatten)]
     pub(super) report: Report,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,7 +38,7 @@ pub(super) enum CheckError {
     #[error("{file}: this is a results file; the history is {history} in the same directory")]
     Results { file: String, history: String },
     #[error(
-        "{0}: the model of this run is a program, which is run only if you name it: --model-program COMMAND"
+        "{0}: this run's model is an external program, which is not executed automatically; pass it with --model-program COMMAND"
     )]
     NeedsProgram(String),
     #[error("{0}: this is a node trace; read it with `rashomon trace`")]
@@ -50,8 +51,8 @@ impl CheckError {
         match self {
             CheckError::Check(error) => error.hint(),
             CheckError::Plan(_) => Some(
-                "the plan determines which guarantees apply; correct it, or copy the history \
-                 elsewhere and name them with --model and --guarantees"
+                "the run's plan.toml determines which guarantees are checked; correct that file, or \
+                 copy the history to another directory and pass --model and --guarantees"
                     .to_owned(),
             ),
             _ => None,
@@ -71,7 +72,7 @@ impl CheckError {
     }
 
     /// Returns the reader's error, if the file could not be read as a history.
-    pub(super) fn unreadable(&self) -> Option<&LoadError> {
+    pub(super) fn load_error(&self) -> Option<&LoadError> {
         match self {
             CheckError::Check(verdict::CheckError::Load(error)) => Some(error),
             _ => None,
@@ -80,23 +81,23 @@ impl CheckError {
 }
 
 /// A history to check, and the specification that applies to it.
-pub(super) struct Task<'a> {
-    source: &'a Source,
+pub(super) struct HistoryCheck<'a> {
+    source: &'a HistorySource,
     pub(super) spec: Spec,
     /// The system that produced the history; empty if unknown.
     system: String,
 }
 
-impl<'a> Task<'a> {
-    /// Completes `spec` from the plan or the Maelstrom run in the source's directory, if there is
-    /// one.
-    pub(super) fn new(source: &'a Source, spec: Spec) -> Result<Self, CheckError> {
+impl<'a> HistoryCheck<'a> {
+    /// Creates the check of `source`. Settings that `spec` leaves open are taken from the run plan
+    /// or the Maelstrom log in the same directory, if there is one.
+    pub(super) fn new(source: &'a HistorySource, spec: Spec) -> Result<Self, CheckError> {
         let Some(claims) = source.path().map(Claims::beside).transpose()?.flatten() else {
-            let spec = match source.path().and_then(maelstrom::Run::of_history) {
-                Some(run) if !spec.is_explicit() => run.apply(spec, &source.name()),
+            let spec = match source.path().and_then(maelstrom::MaelstromRun::of_history) {
+                Some(run) if !spec.is_explicit() => run.apply_defaults(spec, &source.name()),
                 _ => spec,
             };
-            return Ok(Task { source, spec, system: String::new() });
+            return Ok(HistoryCheck { source, spec, system: String::new() });
         };
         if claims.workload.custom().is_some_and(Custom::has_program) && !spec.is_explicit() {
             return Err(CheckError::NeedsProgram(source.name()));
@@ -104,14 +105,14 @@ impl<'a> Task<'a> {
         if claims.guarantees.is_none() {
             let file = one_line(source.name());
             print_stderr!(
-                "warning: {file}: its plan names no guarantees; the default is linearizable"
+                "warning: {file}: the run's plan.toml lists no guarantees, so the default is linearizability"
             );
         }
-        Ok(Task { source, spec: claims.apply(spec), system: claims.store })
+        Ok(HistoryCheck { source, spec: claims.apply(spec), system: claims.store })
     }
 
     /// Reads the whole history and checks it.
-    pub(super) fn check(&self) -> Result<Checked, CheckError> {
+    pub(super) fn check(&self) -> Result<CheckedHistory, CheckError> {
         let report = match self.source.path() {
             Some(path) => self.spec.check_file(path),
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
@@ -120,7 +121,7 @@ impl<'a> Task<'a> {
         if report.verdict() == verdict::VerdictKind::Valid {
             report.warnings.extend(self.unrecorded_violation());
         }
-        Ok(self.explain(report))
+        Ok(self.with_cause(report))
     }
 
     /// Returns a warning if the run's results record a violation that its history does not. Earlier
@@ -131,12 +132,16 @@ impl<'a> Task<'a> {
         let is_unrecorded =
             results.verdict == verdict::VerdictKind::Violation && results.findings().is_empty();
         is_unrecorded.then(|| {
-            format!("its run had a violation that the history does not show: {}", results.why)
+            format!(
+                "the run's results.json records a violation that the history does not show: {}",
+                results.why
+            )
         })
     }
 
-    /// Prints a report's warnings, and adds the cause of its violation.
-    pub(super) fn explain(&self, report: Report) -> Checked {
+    /// Prints the warnings in `report`, and returns it with the likely cause of its violation, if
+    /// it has one.
+    pub(super) fn with_cause(&self, report: Report) -> CheckedHistory {
         for warning in &report.warnings {
             print_stderr!("warning: {}: {}", one_line(&report.file), one_line(warning));
         }
@@ -150,14 +155,14 @@ impl<'a> Task<'a> {
                 system: &self.system,
             })
         });
-        Checked { report, cause: cause.flatten() }
+        CheckedHistory { report, cause: cause.flatten() }
     }
 
     /// Replaces a parse error with a more specific one if the file is a results file or a node
     /// trace.
     fn refine_error(&self, error: verdict::CheckError) -> CheckError {
         let (error, file) = (CheckError::from(error), self.source.name());
-        let Some(path) = self.source.path().filter(|_| error.unreadable().is_some()) else {
+        let Some(path) = self.source.path().filter(|_| error.load_error().is_some()) else {
             return error;
         };
         if let Some(history) = sources::history_of_results(path) {
@@ -169,16 +174,17 @@ impl<'a> Task<'a> {
 }
 
 /// Checks `source` against `spec` and the plan in its directory.
-pub(super) fn check(source: &Source, spec: Spec) -> Result<Checked, CheckError> {
-    Task::new(source, spec)?.check()
+pub(super) fn check(source: &HistorySource, spec: Spec) -> Result<CheckedHistory, CheckError> {
+    HistoryCheck::new(source, spec)?.check()
 }
 
-impl Checked {
+impl CheckedHistory {
     pub(super) fn exit(&self) -> Exit {
         self.report.verdict().into()
     }
 
-    /// Drops the witness orders of a valid verdict, which are as long as the history.
+    /// Drops the witness (the valid order of operations) from the report, because it is as long as
+    /// the history.
     pub(super) fn without_witness(mut self) -> Self {
         (self.report.witness, self.report.orders) = (None, Vec::new());
         self

@@ -1,4 +1,4 @@
-//! Replays the minimiser's candidate timelines on fresh clusters, within a time limit.
+//! Minimises a violation by running shorter fault schedules on fresh clusters, within a time limit.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -8,14 +8,18 @@ use rashomon_harness::hunt::{Attempts, Outcome, Phase, Reproduction, Timeline, m
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::System;
 
-use crate::cli::campaign::executor::Executor;
+use crate::cli::campaign::executor::CampaignExecutor;
 
-/// Fraction of the time allowance used for searching. The rest is used to measure the reproduction
-/// rate.
-const SEARCH_SHARE: f64 = 0.55;
+/// Fraction of the time limit spent on trying shorter schedules. The rest is spent on measuring how
+/// often the final schedule reproduces the violation.
+const SEARCH_TIME_FRACTION: f64 = 0.55;
 
-/// Returns the command that runs `plan` with `timeline`.
-pub(super) fn command(timeline: &Timeline, plan: &Plan, executor: &Executor<'_>) -> String {
+/// Returns the `rashomon test` command that runs `plan` with the fault schedule `timeline`.
+pub(super) fn reproduce_command(
+    timeline: &Timeline,
+    plan: &Plan,
+    executor: &CampaignExecutor<'_>,
+) -> String {
     let mut command = match timeline.apply_to(plan) {
         Ok(plan) => timeline.shorten_command(&plan.command(), &plan),
         Err(_) => plan.command(),
@@ -27,8 +31,8 @@ pub(super) fn command(timeline: &Timeline, plan: &Plan, executor: &Executor<'_>)
 }
 
 /// The state of minimising one violation.
-pub(super) struct Replay<'a> {
-    executor: &'a Executor<'a>,
+pub(super) struct ScheduleMinimiser<'a> {
+    executor: &'a CampaignExecutor<'a>,
     cell: &'a Cell,
     system: &'a dyn System,
     plan: &'a Plan,
@@ -37,23 +41,24 @@ pub(super) struct Replay<'a> {
     pub(super) counts_documented: bool,
     started: Instant,
     allowance: Duration,
-    /// One run directory for each timeline that reproduced the violation.
+    /// One run directory for each fault schedule that reproduced the violation.
     reproducing: Vec<(Timeline, String)>,
-    /// One run directory for each different violation that occurred.
+    /// One run directory for each other kind of violation that occurred while minimising.
     others: Vec<(Signature, String)>,
 }
 
-impl<'a> Replay<'a> {
-    /// Prepares to minimise the violation `signature` of `plan`. No run starts after `allowance`.
+impl<'a> ScheduleMinimiser<'a> {
+    /// Prepares to minimise the fault schedule of `plan`, whose run had the kind of violation
+    /// `signature`. No run starts once `allowance` has elapsed.
     pub(super) fn new(
-        executor: &'a Executor<'a>,
+        executor: &'a CampaignExecutor<'a>,
         cell: &'a Cell,
         (system, plan): (&'a dyn System, &'a Plan),
         signature: &'a Signature,
         allowance: Duration,
     ) -> Self {
         let (started, reproducing, others) = (Instant::now(), Vec::new(), Vec::new());
-        Replay {
+        ScheduleMinimiser {
             executor,
             cell,
             system,
@@ -70,17 +75,17 @@ impl<'a> Replay<'a> {
     pub(super) fn minimise(mut self, original: &Timeline, outcome: &Outcome) -> Reproduction {
         let minimised = minimise(original, outcome, &mut self);
         let timeline = &minimised.timeline;
-        let command = command(timeline, self.plan, self.executor);
+        let command = reproduce_command(timeline, self.plan, self.executor);
         let (kept, obsolete): (Vec<_>, Vec<_>) =
             self.reproducing.iter().partition(|(it, _)| it == timeline);
-        obsolete.iter().for_each(|(_, run)| self.remove(run));
+        obsolete.iter().for_each(|(_, run)| self.delete_run_directory(run));
         let run = kept.first().map(|(_, run)| run.clone());
         let mut reproduction = Reproduction::new(minimised, command);
         (reproduction.run, reproduction.others) = (run, self.others);
         reproduction
     }
 
-    fn remove(&self, run: &str) {
+    fn delete_run_directory(&self, run: &str) {
         // A run whose directory could not be created has an empty name.
         if !run.is_empty() {
             let _ = fs::remove_dir_all(self.executor.directory().join(run));
@@ -88,9 +93,9 @@ impl<'a> Replay<'a> {
     }
 }
 
-impl Attempts for Replay<'_> {
+impl Attempts for ScheduleMinimiser<'_> {
     fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool> {
-        let share = if phase == Phase::Search { SEARCH_SHARE } else { 1.0 };
+        let share = if phase == Phase::Search { SEARCH_TIME_FRACTION } else { 1.0 };
         if self.started.elapsed() >= self.allowance.mul_f64(share) || self.executor.is_stopped() {
             return None;
         }
@@ -123,7 +128,7 @@ impl Attempts for Replay<'_> {
             {
                 self.others.push((other, run));
             }
-            (_, run) => run.iter().for_each(|run| self.remove(run)),
+            (_, run) => run.iter().for_each(|run| self.delete_run_directory(run)),
         }
         Some(is_reproduced)
     }

@@ -1,13 +1,15 @@
-//! Measures whether the cause in a report names the mechanism that a planted bug breaks.
+//! Measures whether a report's diagnosis points to the protocol mechanism, such as elections or
+//! snapshots, that a planted bug breaks.
 //!
-//! The catalogue describes what each bug breaks, and a cause lists suspects from
-//! [`rashomon_harness::cause::suspects`]. The table here maps one to the other. It is used only for
-//! this measurement: reports never know which bug was planted.
+//! A diagnosis lists suspected mechanisms from [`rashomon_harness::cause::suspects`]. The table
+//! here lists the planted bugs that break each of them. It is used only for this measurement:
+//! reports never know which bug was planted.
 
 use rashomon_harness::cause::Cause;
 
-/// Maps each suspect to the bugs whose mechanism it describes. A bug may appear under two suspects.
-const MECHANISMS: &str = r"
+/// Lines of the form `MECHANISM: BUG BUG …`, which list the planted bugs that break each protocol
+/// mechanism. A bug may appear under two mechanisms.
+const BUGS_BY_MECHANISM: &str = r"
 election: second-vote vote-unchecked length-first half-is-enough vote-counted-twice
 election: old-vote-counted term-adopted transfer-unchecked vote-erased own-vote-unrecorded
 log-repair: old-leader-heard prev-term-unchecked truncate-always conflict-kept
@@ -53,13 +55,14 @@ anti-entropy: leaf-skipped hint-restamped older-repaired
 session: token-ignored
 ";
 
-/// Returns the suspects that describe the mechanism of `bug`.
-pub(super) fn suspects_of(bug: &str) -> impl Iterator<Item = &'static str> {
-    let lines = MECHANISMS.lines().filter_map(|line| line.split_once(": "));
+/// Returns the names of the protocol mechanisms that the planted bug `bug` breaks.
+pub(super) fn mechanisms_broken_by(bug: &str) -> impl Iterator<Item = &'static str> {
+    let lines = BUGS_BY_MECHANISM.lines().filter_map(|line| line.split_once(": "));
     lines.filter(move |(_, bugs)| bugs.split(' ').any(|it| it == bug)).map(|(suspect, _)| suspect)
 }
 
-/// Returns `true` if one of the suspects in `cause` describes the mechanism of `bug`.
-pub(super) fn is_named_by(cause: &Cause, bug: &str) -> bool {
-    suspects_of(bug).any(|mechanism| cause.look_for.iter().any(|suspect| suspect.name == mechanism))
+/// Returns `true` if the diagnosis `cause` suspects a mechanism that the planted bug `bug` breaks.
+pub(super) fn is_diagnosed_correctly(cause: &Cause, bug: &str) -> bool {
+    mechanisms_broken_by(bug)
+        .any(|mechanism| cause.look_for.iter().any(|suspect| suspect.name == mechanism))
 }

@@ -10,7 +10,7 @@ use super::{CampaignArguments, Failure};
 use crate::cli::{Command, first_line, parse};
 
 /// Reads the options in `file`. Returns `None` if the file has no keys.
-pub(super) fn read(file: &Path) -> Result<Option<CampaignArguments>, Failure> {
+pub(super) fn read_options(file: &Path) -> Result<Option<CampaignArguments>, Failure> {
     let name = file.display();
     let text = text_file::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
     let table = DeTable::parse(&text).map_err(|error| format!("{name}: {error}"))?;
@@ -64,12 +64,12 @@ mod tests {
 
     use super::*;
 
-    fn file(text: &str) -> Result<CampaignArguments, String> {
+    fn parse_file_text(text: &str) -> Result<CampaignArguments, String> {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("rashomon.toml");
-        fs::write(&path, text).expect("it is writable");
-        read(&path)
-            .map(|read| read.expect("the file has options"))
+        fs::write(&path, text).expect("the file is writable");
+        read_options(&path)
+            .map(|options| options.expect("the file has options"))
             .map_err(|error| error.to_string())
     }
 
@@ -77,7 +77,7 @@ mod tests {
     fn file_keys_are_option_names_and_the_command_line_overrides_them() {
         let text = "sim = true\nstore = [\"raft\", \"eventual:r=2,w=2\"]\nworkload = \"set,register\"\n\
                     nemesis = [\"all\", \"partition,kill\"]\nseeds = \"1..50\"\nrate = 50\ntime-limit = \"8s\"\n";
-        let arguments = file(text).expect("a valid campaign file");
+        let arguments = parse_file_text(text).expect("a valid campaign file");
         assert!(arguments.sim && arguments.size.rate == Some(50.0));
         assert_eq!(arguments.store, ["raft", "eventual:r=2,w=2"]);
         assert_eq!(arguments.workload, ["set", "register"]);
@@ -87,7 +87,7 @@ mod tests {
         else {
             panic!("expected the campaign command");
         };
-        let merged = command_line.or(arguments);
+        let merged = command_line.with_defaults_from(arguments);
         assert_eq!((merged.seeds, merged.store), (Some(7..=7), vec!["paxos".to_owned()]));
     }
 
@@ -99,7 +99,7 @@ mod tests {
             ("\n\nseeds = { from = 1 }\n", ":3: expected a string"),
             ("seeds = \n", "line 1"),
         ] {
-            let error = file(text).expect_err(text);
+            let error = parse_file_text(text).expect_err(text);
             assert!(error.contains(words), "{error}");
         }
     }

@@ -1,5 +1,5 @@
-//! Probes disk faults for external stores, which use a loopback file system or intercepted system
-//! calls.
+//! Tests whether disk faults for external stores work on this machine. They use a loopback file
+//! system or intercepted system calls.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -7,18 +7,18 @@ use std::path::Path;
 
 use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Volume};
 
-use super::nodes::start_idle_process;
-use super::scratch::ScratchDir;
+use super::process_probes::start_idle_process;
+use super::scratch_dir::ScratchDir;
 use super::{Area, Failure, Finding, ProbeResult, fail};
 
-pub(super) async fn findings(scratch: &ScratchDir) -> Vec<Finding> {
+pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
     let (path, journal) = (scratch.path().to_owned(), scratch.journal().clone());
-    let volume = tokio::task::spawn_blocking(move || volume(&path, &journal)).await;
+    let volume = tokio::task::spawn_blocking(move || probe_volume_faults(&path, &journal)).await;
     let volume = volume.unwrap_or_else(|error| Err(error.into()));
     vec![
         Finding::of(
             Area::Disks,
-            "power cut, hang, full, read-only",
+            "power loss, hang, full, read-only",
             with_requirements(
                 volume,
                 "root, permission to mount, loop devices and ext4 (BLK_DEV_LOOP, EXT4_FS)",
@@ -26,9 +26,9 @@ pub(super) async fn findings(scratch: &ScratchDir) -> Vec<Finding> {
         ),
         Finding::of(
             Area::Disks,
-            "fsync late, failing or lying",
+            "slow, failing or ignored fsync",
             with_requirements(
-                fsyncs(scratch.journal()).await,
+                probe_fsync_faults(scratch.journal()).await,
                 "permission to trace processes (ptrace), and strace 4.26 or later",
             ),
         ),
@@ -44,7 +44,7 @@ fn with_requirements(probe: ProbeResult, needs: &str) -> ProbeResult {
 }
 
 /// Creates a small file system and tries every volume fault on it.
-fn volume(scratch: &Path, journal: &CleanupJournal) -> ProbeResult {
+fn probe_volume_faults(scratch: &Path, journal: &CleanupJournal) -> ProbeResult {
     let mut volume =
         Volume::create(&scratch.join("at"), &scratch.join("image"), 16 << 20, journal)?;
     let path = volume.path().to_owned();
@@ -81,7 +81,7 @@ fn expect_write_error(volume: &Volume, kind: ErrorKind) -> Result<(), Failure> {
 }
 
 /// Checks that a process can be traced, which fsync faults require.
-async fn fsyncs(journal: &CleanupJournal) -> ProbeResult {
+async fn probe_fsync_faults(journal: &CleanupJournal) -> ProbeResult {
     let mut process = start_idle_process(journal)?;
     let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
     let journal = journal.clone();

@@ -11,12 +11,12 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::html::{Operations, Page, render_page, stride};
 
 use super::arguments::SpecArguments;
-use super::show;
-use super::sources::Source;
-use super::task::{Checked, check};
+use super::format_results;
+use super::history_check::{CheckedHistory, check};
+use super::sources::HistorySource;
 use crate::cli::{look, one_line, print, print_file_error, print_text};
 use crate::exit::Exit;
-use crate::output::Output;
+use crate::output::OutputKind;
 
 /// Check a history and write an HTML report with its timeline and latencies
 #[derive(Debug, Args)]
@@ -34,12 +34,14 @@ pub(in crate::cli) struct ReportArguments {
 
 pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
     let source = match arguments.path.as_os_str() == "-" {
-        true => Source::Stdin,
-        false if arguments.path.is_dir() => Source::File(RunDir::open(&arguments.path).history()),
-        false => Source::File(arguments.path.clone()),
+        true => HistorySource::Stdin,
+        false if arguments.path.is_dir() => {
+            HistorySource::File(RunDir::open(&arguments.path).history())
+        }
+        false => HistorySource::File(arguments.path.clone()),
     };
     let output = arguments.output.clone().unwrap_or_else(|| default_output(&source));
-    if let Some(refusal) = Output::Page.refusal(&output) {
+    if let Some(refusal) = OutputKind::Page.overwrite_error(&output) {
         print_stderr!("error: {refusal}; choose another path with --output");
         return Exit::Usage;
     }
@@ -50,8 +52,8 @@ pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
             return error.exit();
         }
     };
-    print(&show::details(&checked, &look()));
-    if let Err(error) = fs::write(&output, render(&checked, &source)) {
+    print(&format_results::format_details(&checked, &look()));
+    if let Err(error) = fs::write(&output, render_report(&checked, &source)) {
         print_stderr!(
             "error: cannot write {}: {error}; choose another path with --output",
             output.display()
@@ -63,8 +65,8 @@ pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
 }
 
 /// Returns the default report path, such as `jepsen/history.html` for `jepsen/history.edn.gz`.
-fn default_output(source: &Source) -> PathBuf {
-    let (Source::File(path) | Source::Candidate(path)) = source else {
+fn default_output(source: &HistorySource) -> PathBuf {
+    let (HistorySource::File(path) | HistorySource::Candidate(path)) = source else {
         return "report.html".into();
     };
     let is_compressed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
@@ -72,7 +74,10 @@ fn default_output(source: &Source) -> PathBuf {
     plain.with_extension("html")
 }
 
-fn render(Checked { report: checked, cause }: &Checked, source: &Source) -> String {
+fn render_report(
+    CheckedHistory { report: checked, cause }: &CheckedHistory,
+    source: &HistorySource,
+) -> String {
     let history = &checked.history;
     let mut rows = checked.guarantees.clone();
     checked.findings().attach_to(&mut rows);
@@ -118,10 +123,10 @@ mod tests {
 
     #[test]
     fn default_output_is_next_to_the_history() {
-        let of = |path: &str| default_output(&Source::File(path.into()));
+        let of = |path: &str| default_output(&HistorySource::File(path.into()));
         assert_eq!(of("a/history.edn.gz"), Path::new("a/history.html"));
         assert_eq!(of("a/history.edn"), Path::new("a/history.html"));
         assert_eq!(of("plain"), Path::new("plain.html"));
-        assert_eq!(default_output(&Source::Stdin), Path::new("report.html"));
+        assert_eq!(default_output(&HistorySource::Stdin), Path::new("report.html"));
     }
 }

@@ -1,4 +1,4 @@
-//! Parallel search for the lowest seed that has a finding.
+//! Parallel search for the lowest seed whose simulated run has a violation.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +8,7 @@ use rashomon_simulator::pool;
 
 /// Limits for one search.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bounds<'a> {
+pub(super) struct SeedSearchLimits<'a> {
     /// Number of threads.
     pub(super) jobs: usize,
     /// The last seed to try; the first is 1.
@@ -21,12 +21,12 @@ pub(super) struct Bounds<'a> {
 
 /// The result of a search.
 #[derive(Debug)]
-pub(super) struct Found<T> {
-    /// Number of seeds tried, up to and including the one with the finding.
+pub(super) struct SeedSearchResult<T> {
+    /// Number of seeds tried, up to and including the first one with a violation.
     pub(super) tried: u64,
-    /// Total virtual time of those seeds, in nanoseconds.
+    /// Total virtual time of the seeds that were tried, in nanoseconds.
     pub(super) virtual_ns: u64,
-    /// The lowest seed with a finding, and that finding.
+    /// The lowest seed with a violation, and that violation.
     pub(super) caught: Option<(u64, T)>,
 }
 
@@ -36,10 +36,10 @@ pub(super) struct Found<T> {
 ///
 /// # Errors
 /// Returns the error of the lowest seed that fails.
-pub(super) fn lowest_seed<T: Send, E: Send>(
-    bounds: Bounds<'_>,
+pub(super) fn find_lowest_failing_seed<T: Send, E: Send>(
+    bounds: SeedSearchLimits<'_>,
     run_seed: impl Fn(u64) -> Result<(u64, Option<T>), E> + Sync,
-) -> Result<Found<T>, E> {
+) -> Result<SeedSearchResult<T>, E> {
     // Seeds start in order, so when one ends the search, all lower seeds have already started.
     let has_ended = AtomicBool::new(false);
     let stop = || {
@@ -52,7 +52,7 @@ pub(super) fn lowest_seed<T: Send, E: Send>(
         has_ended.fetch_or(!matches!(result, Ok((_, None))), Ordering::Relaxed);
         (seed, result)
     };
-    let mut found = Found { tried: 0, virtual_ns: 0, caught: None };
+    let mut found = SeedSearchResult { tried: 0, virtual_ns: 0, caught: None };
     let add = |(seed, result): (u64, Result<(u64, Option<T>), E>)| match result {
         Ok((virtual_ns, finding)) => {
             found.tried += 1;
@@ -73,10 +73,15 @@ mod tests {
 
     use super::*;
 
-    static NEVER: AtomicBool = AtomicBool::new(false);
+    static NEVER_STOP: AtomicBool = AtomicBool::new(false);
 
-    fn bounds(jobs: usize, last: u64) -> Bounds<'static> {
-        Bounds { jobs, last, deadline: Instant::now() + Duration::from_secs(3600), stop: &NEVER }
+    fn bounds(jobs: usize, last: u64) -> SeedSearchLimits<'static> {
+        SeedSearchLimits {
+            jobs,
+            last,
+            deadline: Instant::now() + Duration::from_secs(3600),
+            stop: &NEVER_STOP,
+        }
     }
 
     #[test]
@@ -87,24 +92,25 @@ mod tests {
                 thread::sleep(Duration::from_millis(if seed == 10 { 20 } else { 0 }));
                 Ok::<_, ()>((5, (seed % 11 >= 10).then_some(seed * 2)))
             };
-            let found = lowest_seed(bounds(jobs, 100), run_seed).expect("no error");
+            let found = find_lowest_failing_seed(bounds(jobs, 100), run_seed).expect("no error");
             assert_eq!((found.tried, found.virtual_ns, found.caught), (10, 50, Some((10, 20))));
         }
     }
 
     #[test]
     fn handles_no_finding_errors_and_early_stops() {
-        let found = lowest_seed(bounds(3, 20), |_| Ok::<_, ()>((1, None::<u8>))).expect("no error");
+        let found = find_lowest_failing_seed(bounds(3, 20), |_| Ok::<_, ()>((1, None::<u8>)))
+            .expect("no error");
         assert_eq!((found.tried, found.caught), (20, None));
-        let broken = lowest_seed(bounds(3, 20), |seed| match seed {
+        let broken = find_lowest_failing_seed(bounds(3, 20), |seed| match seed {
             4.. => Err(seed),
             _ => Ok((1, None::<u8>)),
         });
         assert_eq!(broken.map(|found| found.tried), Err(4));
-        let late = Bounds { deadline: Instant::now(), ..bounds(2, 20) };
-        let stopped = Bounds { stop: &AtomicBool::new(true), ..bounds(2, 20) };
+        let late = SeedSearchLimits { deadline: Instant::now(), ..bounds(2, 20) };
+        let stopped = SeedSearchLimits { stop: &AtomicBool::new(true), ..bounds(2, 20) };
         for bounds in [late, stopped] {
-            let found = lowest_seed(bounds, |_| Ok::<_, ()>((1, None::<u8>)));
+            let found = find_lowest_failing_seed(bounds, |_| Ok::<_, ()>((1, None::<u8>)));
             assert_eq!(found.map(|found| found.tried), Ok(0));
         }
     }

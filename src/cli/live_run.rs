@@ -23,7 +23,7 @@ use crate::exit::Exit;
 
 /// Options for the output of a live run, and for when it ends.
 #[derive(Clone, Debug, Args)]
-pub(super) struct Output {
+pub(super) struct LiveRunOptions {
     /// Directory in which to create the run's directory
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
     pub(super) out: PathBuf,
@@ -40,15 +40,15 @@ pub(super) struct Output {
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct RecoveryTimeout {
     /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
-    /// give up after about 30s without a change of state
-    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = recovery_timeout)]
+    /// give up once the cluster's state has not changed for about 30s
+    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = parse_recovery_timeout)]
     pub(super) timeout: Option<Duration>,
 }
 
-fn recovery_timeout(text: &str) -> Result<Duration, String> {
+fn parse_recovery_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text).map_err(|error| error.to_string())?;
     let is_long_enough = timeout >= Duration::from_secs(1);
-    is_long_enough.then_some(timeout).ok_or_else(|| "it must be at least a second".to_owned())
+    is_long_enough.then_some(timeout).ok_or_else(|| "expected at least 1s".to_owned())
 }
 
 /// Executes `plan` in a new run directory, prints the results, and returns the exit code. `adjust`
@@ -56,7 +56,7 @@ fn recovery_timeout(text: &str) -> Result<Duration, String> {
 pub(super) fn execute_plan(
     system: &dyn System,
     plan: &Plan,
-    output: &Output,
+    output: &LiveRunOptions,
     adjust: impl FnOnce(Runner<'_>) -> Runner<'_>,
 ) -> Exit {
     heal::clean_up_earlier_runs(&output.out);

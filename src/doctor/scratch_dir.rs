@@ -12,7 +12,7 @@ use rashomon_nemesis::{CleanupJournal, HealError, Identity, heal};
 
 use super::Failure;
 
-const PREFIX: &str = "rashomon-doctor-";
+const DIRECTORY_PREFIX: &str = "rashomon-doctor-";
 
 /// This process's scratch directory. It is removed on drop, unless its cleanup journal still
 /// exists.
@@ -25,10 +25,10 @@ pub(super) struct ScratchDir {
 impl ScratchDir {
     pub(super) fn create() -> Result<Self, Failure> {
         let Identity { pid, began } = Identity::own();
-        let prefix = format!("{PREFIX}{pid}-{}-", began.unwrap_or_default());
+        let prefix = format!("{DIRECTORY_PREFIX}{pid}-{}-", began.unwrap_or_default());
         let mut builder = tempfile::Builder::new();
-        // Other users must not be able to write to the journal, because `heal` executes its
-        // entries.
+        // Other users must not be able to write to the journal, because `rashomon heal` kills the
+        // processes and unmounts the file systems that it lists.
         #[cfg(unix)]
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
         let path = builder.prefix(&prefix).tempdir()?.keep();
@@ -63,9 +63,9 @@ fn journal_path(scratch: &Path) -> PathBuf {
 /// taken, or the error, for each directory.
 pub(crate) fn heal_abandoned() -> Vec<Result<Vec<String>, HealError>> {
     let entries = fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten();
-    let abandoned = entries.filter(is_own).filter(|entry| {
+    let abandoned = entries.filter(is_owned_by_user).filter(|entry| {
         let name = entry.file_name();
-        name.to_str().and_then(owner).is_some_and(|owner| !owner.is_running())
+        name.to_str().and_then(parse_owner).is_some_and(|owner| !owner.is_running())
     });
     abandoned.map(|scratch| heal_directory(&scratch.path())).collect()
 }
@@ -82,8 +82,8 @@ fn heal_directory(scratch: &Path) -> Result<Vec<String>, HealError> {
 }
 
 /// Parses the identity of the owning process from a scratch directory's name.
-fn owner(name: &str) -> Option<Identity> {
-    let mut numbers = name.strip_prefix(PREFIX)?.split('-');
+fn parse_owner(name: &str) -> Option<Identity> {
+    let mut numbers = name.strip_prefix(DIRECTORY_PREFIX)?.split('-');
     let pid = numbers.next()?.parse().ok()?;
     Some(Identity { pid, began: Some(numbers.next()?.parse().ok()?) })
 }
@@ -91,15 +91,15 @@ fn owner(name: &str) -> Option<Identity> {
 /// Returns `true` if `entry` is a directory owned by the current user. The temporary directory is
 /// world-writable, so another user could plant a journal that makes root kill processes and unmount
 /// file systems.
-fn is_own(entry: &fs::DirEntry) -> bool {
+fn is_owned_by_user(entry: &fs::DirEntry) -> bool {
     #[cfg(unix)]
-    let is_own = |metadata: &fs::Metadata| {
+    let is_owned_by_user = |metadata: &fs::Metadata| {
         std::os::unix::fs::MetadataExt::uid(metadata) == rustix::process::geteuid().as_raw()
     };
     #[cfg(not(unix))]
-    let is_own = |_: &fs::Metadata| true;
+    let is_owned_by_user = |_: &fs::Metadata| true;
     // `DirEntry::metadata` does not follow symlinks.
-    entry.metadata().is_ok_and(|metadata| metadata.is_dir() && is_own(&metadata))
+    entry.metadata().is_ok_and(|metadata| metadata.is_dir() && is_owned_by_user(&metadata))
 }
 
 #[cfg(test)]
@@ -107,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directory_names_its_owner_and_is_removed_with_the_journal() {
+    fn directory_name_identifies_the_process_and_drop_removes_it_once_the_journal_is_closed() {
         let scratch = ScratchDir::create().expect("the temporary directory is writable");
         let name = scratch.path().file_name().expect("the path has a file name").to_owned();
-        let owner =
-            owner(name.to_str().expect("a plain name")).expect("the name identifies the owner");
+        let owner = parse_owner(name.to_str().expect("a plain name"))
+            .expect("the name identifies the owner");
         assert_eq!(owner.pid, std::process::id());
         assert_eq!(owner.is_running(), Identity::own().is_running());
         let path = scratch.path().to_owned();
@@ -132,7 +132,7 @@ mod tests {
         for name in
             ["rashomon-doctor-", "rashomon-doctor-x-7-a", "rashomon-doctor-7", "doctor-7-7-a"]
         {
-            assert_eq!(owner(name), None, "{name}");
+            assert_eq!(parse_owner(name), None, "{name}");
         }
     }
 }

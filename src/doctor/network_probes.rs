@@ -1,5 +1,5 @@
-//! Probes network faults between network namespaces. Each fault is injected between two hosts and
-//! observed through sockets.
+//! Tests whether network faults between network namespaces work on this machine. Each fault is
+//! injected between two namespaces and observed through sockets.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::hosts::{Hosts, HostsError, privileged_sandbox, sandbox};
 use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
 
-use super::{Area, Failure, Finding, ProbeResult, fail, sandbox_obstacle};
+use super::{Area, Failure, Finding, ProbeResult, fail, sandbox_requirement};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);
@@ -20,9 +20,9 @@ const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a packet that should not arrive.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Re-executes this binary in a sandbox, and returns the results of the network probes there. An
-/// interrupted sandbox contributes no results.
-pub(super) async fn findings(
+/// Re-executes this binary in a sandbox, and returns the results of testing the network faults
+/// there. Returns no results for a sandbox that was interrupted.
+pub(super) async fn run_probes(
     root: bool,
     journal: &CleanupJournal,
     stop: &AtomicBool,
@@ -93,7 +93,11 @@ async fn rootless_sandbox(program: &Path) -> Result<Command, Failure> {
     if result.status.success() {
         return Ok(sandbox(program)?);
     }
-    fail(format!("no sandbox could be created: {}; {}", error_output(&result), sandbox_obstacle()))
+    fail(format!(
+        "no sandbox could be created: {}; {}",
+        error_output(&result),
+        sandbox_requirement()
+    ))
 }
 
 fn error_output(output: &Output) -> String {
@@ -126,23 +130,28 @@ pub(super) async fn probe_all(area: Area) -> Vec<Finding> {
     findings
 }
 
-/// Observes a fault with sockets at both ends of a link.
-type Observer = fn(&mut Endpoints) -> ProbeResult;
+/// A function that checks the effect of a fault, using sockets at both ends of a link.
+type FaultObserver = fn(&mut LinkEndpoints) -> ProbeResult;
 
 /// For each fault: its name, its schedule step, the kernel features it needs, and the function that
 /// observes it.
-const PROBES: [(&str, &str, &str, Observer); 7] = [
-    ("cut", "cut n1 -> n2", "nftables for bridges (NF_TABLES_BRIDGE)", cut),
-    ("lose", "lose n1 -> n2 at 50%", "random numbers in nftables (NFT_NUMGEN)", lose),
-    ("half-open", "half-open n1 -> n2", "INET_DIAG_DESTROY", half_open),
-    ("slow", "slow n1 -> n2 by 40ms", "NETFILTER_XT_TARGET_NFQUEUE", slow),
-    ("hold", "hold n1 -> n2", "NETFILTER_XT_TARGET_NFQUEUE", hold),
-    ("limit", "limit n1 -> n2 to 200kB/s", "NET_SCH_HTB and NET_CLS_U32", limit),
-    ("reset", "reset n1 -> n2", "NFT_REJECT and NFT_LIMIT", reset),
+const PROBES: [(&str, &str, &str, FaultObserver); 7] = [
+    ("cut", "cut n1 -> n2", "nftables for bridges (NF_TABLES_BRIDGE)", observe_cut),
+    (
+        "lose",
+        "lose n1 -> n2 at 50%",
+        "random numbers in nftables (NFT_NUMGEN)",
+        observe_packet_loss,
+    ),
+    ("half-open", "half-open n1 -> n2", "INET_DIAG_DESTROY", observe_half_open),
+    ("slow", "slow n1 -> n2 by 40ms", "NETFILTER_XT_TARGET_NFQUEUE", observe_delay),
+    ("hold", "hold n1 -> n2", "NETFILTER_XT_TARGET_NFQUEUE", observe_hold),
+    ("limit", "limit n1 -> n2 to 200kB/s", "NET_SCH_HTB and NET_CLS_U32", observe_bandwidth_limit),
+    ("reset", "reset n1 -> n2", "NFT_REJECT and NFT_LIMIT", observe_reset),
 ];
 
-async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: Observer) -> ProbeResult {
-    let mut endpoints = Endpoints::open(hosts)?;
+async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: FaultObserver) -> ProbeResult {
+    let mut endpoints = LinkEndpoints::open(hosts)?;
     let Action::Link(fault, links) = line.parse()? else { return fail("not a network fault") };
     let injected = hosts.inject(fault, &links).await;
     let observed = match injected {
@@ -158,14 +167,14 @@ async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: Observer) -> P
 }
 
 /// UDP sockets and a TCP connection at both ends of a link.
-struct Endpoints {
+struct LinkEndpoints {
     near: UdpSocket,
     far: UdpSocket,
     stream: TcpStream,
     accepted: TcpStream,
 }
 
-impl Endpoints {
+impl LinkEndpoints {
     fn open(hosts: &Hosts) -> Result<Self, Failure> {
         let bind = |node| hosts.within(node, || UdpSocket::bind((hosts.address(node), 0)));
         let listener = hosts.within(N2, || TcpListener::bind((hosts.address(N2), 0)))??;
@@ -176,7 +185,7 @@ impl Endpoints {
         for end in [&stream, &accepted] {
             end.set_read_timeout(Some(ARRIVAL_TIMEOUT))?;
         }
-        Ok(Endpoints { near: bind(N1)??, far: bind(N2)??, stream, accepted })
+        Ok(LinkEndpoints { near: bind(N1)??, far: bind(N2)??, stream, accepted })
     }
 
     /// Sends `count` datagrams from n1 to n2, or from n2 to n1 if `reverse` is set. Returns the
@@ -200,7 +209,7 @@ impl Endpoints {
     }
 }
 
-fn cut(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_cut(endpoints: &mut LinkEndpoints) -> ProbeResult {
     let (forward, reverse) = (
         endpoints.count_delivered(10, SILENCE_TIMEOUT, false)?,
         endpoints.count_delivered(10, ARRIVAL_TIMEOUT, true)?,
@@ -213,7 +222,7 @@ fn cut(endpoints: &mut Endpoints) -> ProbeResult {
     }
 }
 
-fn lose(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_packet_loss(endpoints: &mut LinkEndpoints) -> ProbeResult {
     let lost = 100 - endpoints.count_delivered(100, SILENCE_TIMEOUT, false)?;
     match lost {
         1..100 => Ok(format!("{lost} of 100 packets were dropped (target: 50%)")),
@@ -221,7 +230,7 @@ fn lose(endpoints: &mut Endpoints) -> ProbeResult {
     }
 }
 
-fn half_open(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_half_open(endpoints: &mut LinkEndpoints) -> ProbeResult {
     let gone = endpoints.accepted.read(&mut [0]).is_err();
     endpoints.stream.write_all(b"?")?;
     endpoints.stream.set_read_timeout(Some(SILENCE_TIMEOUT))?;
@@ -234,7 +243,7 @@ fn half_open(endpoints: &mut Endpoints) -> ProbeResult {
     }
 }
 
-fn slow(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_delay(endpoints: &mut LinkEndpoints) -> ProbeResult {
     let mut times = Vec::new();
     for _ in 0..5 {
         let start = Instant::now();
@@ -249,17 +258,17 @@ fn slow(endpoints: &mut Endpoints) -> ProbeResult {
     if ms >= 40.0 { Ok(observed) } else { fail(observed) }
 }
 
-fn hold(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_hold(endpoints: &mut LinkEndpoints) -> ProbeResult {
     match endpoints.count_delivered(1, SILENCE_TIMEOUT, false)? {
         0 => Ok("a packet was held, and delivery resumed after healing".to_owned()),
         _ => fail("a packet was delivered instead of held"),
     }
 }
 
-fn limit(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_bandwidth_limit(endpoints: &mut LinkEndpoints) -> ProbeResult {
     let start = Instant::now();
     let mut received = vec![0; 100_000];
-    let Endpoints { stream, accepted, .. } = endpoints;
+    let LinkEndpoints { stream, accepted, .. } = endpoints;
     std::thread::scope(|scope| -> Result<(), Failure> {
         let sent = scope.spawn(|| stream.write_all(&vec![0; 100_000]));
         accepted.read_exact(&mut received)?;
@@ -271,7 +280,7 @@ fn limit(endpoints: &mut Endpoints) -> ProbeResult {
     if ms >= 250.0 { Ok(observed) } else { fail(observed) }
 }
 
-fn reset(endpoints: &mut Endpoints) -> ProbeResult {
+fn observe_reset(endpoints: &mut LinkEndpoints) -> ProbeResult {
     endpoints.stream.write_all(b"?")?;
     match endpoints.stream.read(&mut [0]) {
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {

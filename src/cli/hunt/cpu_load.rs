@@ -1,4 +1,5 @@
-//! Measures system load, which limits the number of hunt jobs and can explain a slow recovery.
+//! Measures CPU load. A hunt uses it to decide whether to start more jobs, and whether a slow
+//! recovery may be the machine's fault.
 
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -7,36 +8,36 @@ use rashomon_harness::campaign::{Ending, Record};
 
 /// Load average per CPU above which healthy nodes miss their timeouts. A hunt by itself stays well
 /// below this.
-const OVERLOAD: f64 = 12.0;
+const MAX_LOAD_PER_CPU: f64 = 12.0;
 
 /// Idle capacity required to start another job, in CPUs.
-const SPARE_CPUS: f64 = 0.5;
+const MIN_IDLE_CPUS: f64 = 0.5;
 /// Minimum interval over which idle time is measured.
-const WINDOW: Duration = Duration::from_secs(2);
+const MEASUREMENT_WINDOW: Duration = Duration::from_secs(2);
 
 /// Measures CPU idle time. The load average is unsuitable: it lags by a minute and counts threads
 /// blocked on disk I/O.
 #[derive(Debug)]
-pub(super) struct IdleMeter {
+pub(super) struct CpuIdleMeter {
     since: Instant,
     idle_at_start: Option<f64>,
 }
 
-impl IdleMeter {
-    pub(super) fn start() -> Self {
-        IdleMeter { since: Instant::now(), idle_at_start: idle_seconds() }
+impl CpuIdleMeter {
+    pub(super) fn start_measuring() -> Self {
+        CpuIdleMeter { since: Instant::now(), idle_at_start: idle_seconds() }
     }
 
     /// Returns `true` if a measurement window has just ended with enough idle CPU time for another
     /// job. Starts a new window whenever one has ended.
     pub(super) fn has_capacity(&mut self) -> bool {
         let elapsed = self.since.elapsed();
-        if elapsed < WINDOW {
+        if elapsed < MEASUREMENT_WINDOW {
             return false;
         }
-        let then = std::mem::replace(self, IdleMeter::start()).idle_at_start;
+        let then = std::mem::replace(self, CpuIdleMeter::start_measuring()).idle_at_start;
         let idle = self.idle_at_start.zip(then).map_or(0.0, |(now, then)| now - then);
-        idle / elapsed.as_secs_f64() >= SPARE_CPUS + unusable_cpus()
+        idle / elapsed.as_secs_f64() >= MIN_IDLE_CPUS + unusable_cpus()
     }
 }
 
@@ -51,10 +52,10 @@ fn unusable_cpus() -> f64 {
     let times = fs::read_to_string("/proc/stat").unwrap_or_default();
     // The first `cpu` line is the total.
     let all = times.lines().filter(|line| line.starts_with("cpu")).count().saturating_sub(1);
-    all.saturating_sub(cpus()) as f64
+    all.saturating_sub(available_cpus()) as f64
 }
 
-fn cpus() -> usize {
+fn available_cpus() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -63,15 +64,18 @@ fn load_average() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
-/// Downgrades a recovery timeout from VIOLATION to UNKNOWN if the machine is overloaded.
+/// Changes the verdict of a run from VIOLATION to UNKNOWN if the store only failed to recover in
+/// time while the machine is overloaded.
 pub(super) fn downgrade_if_overloaded(record: &mut Record) {
-    downgrade(record, load_average().unwrap_or(0.0) / cpus() as f64);
+    downgrade_recovery_timeout(record, load_average().unwrap_or(0.0) / available_cpus() as f64);
 }
 
-fn downgrade(record: &mut Record, load: f64) {
-    if load > OVERLOAD && record.kind.take_if(|kind| kind.guarantee == "recovery").is_some() {
+fn downgrade_recovery_timeout(record: &mut Record, load: f64) {
+    if load > MAX_LOAD_PER_CPU && record.kind.take_if(|kind| kind.guarantee == "recovery").is_some()
+    {
         record.ending = Ending::Unknown;
-        record.why = format!("with a load of {load:.0} per CPU, {}", record.why);
+        record.why =
+            format!("the machine was overloaded (load average {load:.0} per CPU): {}", record.why);
     }
 }
 
@@ -92,7 +96,7 @@ mod tests {
         ] {
             let mut record = Record::new(cell, 1, Ending::Violation, String::new(), String::new());
             record.kind = Some(Signature { guarantee: guarantee.into(), cause: String::new() });
-            downgrade(&mut record, load);
+            downgrade_recovery_timeout(&mut record, load);
             assert_eq!(
                 (record.ending, record.kind.is_some()),
                 (expected, expected == Ending::Violation)

@@ -1,17 +1,17 @@
-//! Probes clock faults for external stores.
+//! Tests whether clock faults for external stores work on this machine.
 
 use std::time::Duration;
 
 use rashomon_nemesis::{CleanupJournal, ProcessClock};
 
-use super::nodes::start_idle_process;
+use super::process_probes::start_idle_process;
 use super::{Area, Finding, ProbeResult, fail};
 
-pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
-    vec![Finding::of(Area::Clocks, "clock-jump, clock-drift", clock(journal).await)]
+pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<Finding> {
+    vec![Finding::of(Area::Clocks, "clock-jump, clock-drift", probe_clock_jump(journal).await)]
 }
 
-async fn clock(journal: &CleanupJournal) -> ProbeResult {
+async fn probe_clock_jump(journal: &CleanupJournal) -> ProbeResult {
     const HOUR_NS: i64 = 3_600_000_000_000;
     let mut process = start_idle_process(journal)?;
     let Some(pid) = process.pid() else { return fail("the test process exited immediately") };

@@ -6,19 +6,22 @@ use std::path::Path;
 
 use rashomon_harness::shell::quote;
 
-const PROFILE: &str = include_str!("../../deploy/apparmor/rashomon");
+const APPARMOR_PROFILE: &str = include_str!("../../deploy/apparmor/rashomon");
 
-/// The path of the binary in [`PROFILE`].
-const DEFAULT_PATH: &str = "/usr/local/bin/rashomon";
+/// The placeholder path of the binary in the AppArmor profile, which is replaced by the real path.
+const DEFAULT_BINARY_PATH: &str = "/usr/local/bin/rashomon";
 
 /// Returns what the sandbox needs on this machine, as a phrase that begins with "needs".
-pub(crate) fn sandbox_obstacle() -> String {
+pub(crate) fn sandbox_requirement() -> String {
     let binary = std::env::current_exe().unwrap_or_else(|_| "rashomon".into());
-    obstacle(&|setting| fs::read_to_string(Path::new("/proc/sys").join(setting)).ok(), &binary)
+    describe_missing_permission(
+        &|setting| fs::read_to_string(Path::new("/proc/sys").join(setting)).ok(),
+        &binary,
+    )
 }
 
-/// Implements [`sandbox_obstacle`]. `read` returns the contents of a file under `/proc/sys`.
-fn obstacle(read: &dyn Fn(&str) -> Option<String>, binary: &Path) -> String {
+/// Implements [`sandbox_requirement`]. `read` returns the contents of a file under `/proc/sys`.
+fn describe_missing_permission(read: &dyn Fn(&str) -> Option<String>, binary: &Path) -> String {
     let is = |setting: &str, value: &str| read(setting).is_some_and(|it| it.trim() == value);
     if is("user/max_user_namespaces", "0") {
         "needs user namespaces: run `sudo sysctl -w user.max_user_namespaces=15000`".into()
@@ -48,7 +51,7 @@ pub(crate) fn apparmor_profile(binary: &Path) -> String {
         _ => '?',
     };
     let path: String = binary.as_os_str().as_encoded_bytes().iter().map(literal).collect();
-    PROFILE.replace(DEFAULT_PATH, &path)
+    APPARMOR_PROFILE.replace(DEFAULT_BINARY_PATH, &path)
 }
 
 #[cfg(test)]
@@ -56,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_restriction_has_the_command_that_lifts_it() {
+    fn hint_names_the_command_that_lifts_each_restriction() {
         for (setting, value, command) in [
             ("user/max_user_namespaces", "0", "sysctl -w user.max_user_namespaces=15000"),
             ("kernel/unprivileged_userns_clone", "0", "-w kernel.unprivileged_userns_clone=1"),
@@ -68,7 +71,7 @@ mod tests {
             ("kernel/apparmor_restrict_unprivileged_userns", "0", "a container must allow"),
         ] {
             let read = |name: &str| (name == setting).then(|| format!("{value}\n"));
-            let text = obstacle(&read, Path::new("/my bin/rashomon"));
+            let text = describe_missing_permission(&read, Path::new("/my bin/rashomon"));
             assert!(text.contains(command), "{text}");
         }
     }

@@ -1,4 +1,5 @@
-//! Probes the proxy-based network faults of built-in stores, and the process faults of any store.
+//! Tests whether process faults, and the proxy-based network faults of built-in stores, work on
+//! this machine.
 
 use std::time::Duration;
 
@@ -6,13 +7,13 @@ use rashomon_nemesis::{CleanupJournal, Launch, Links, Node, NodeProcess};
 
 use super::{Area, Failure, Finding, ProbeResult};
 
-pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
+pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<Finding> {
     let links = "cut, hold, slow, lose, limit, reset, half-open";
     let built_in = "always available: the built-in nodes implement these faults".to_owned();
     vec![
-        Finding::of(Area::Links, links, proxies().await),
-        Finding::of(Area::Processes, "kill, stop, pause, slow-cpu", signals(journal).await),
-        Finding::of(Area::Processes, "squeeze", memory(journal).await),
+        Finding::of(Area::Links, links, probe_proxies().await),
+        Finding::of(Area::Processes, "kill, stop, pause, slow-cpu", probe_signals(journal).await),
+        Finding::of(Area::Processes, "squeeze", probe_memory_limit(journal).await),
         Finding::of(
             Area::Nodes,
             "clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, power-loss",
@@ -21,7 +22,7 @@ pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
     ]
 }
 
-async fn proxies() -> ProbeResult {
+async fn probe_proxies() -> ProbeResult {
     let links = Links::open([Node(1), Node(2)]).await?;
     links.close().await;
     Ok("two proxies listened on 127.0.0.1".to_owned())
@@ -39,19 +40,19 @@ pub(super) fn start_idle_process(journal: &CleanupJournal) -> Result<NodeProcess
     Ok(NodeProcess::start_with_journal(Node(1), launch, journal)?)
 }
 
-async fn signals(journal: &CleanupJournal) -> ProbeResult {
+async fn probe_signals(journal: &CleanupJournal) -> ProbeResult {
     let mut process = start_idle_process(journal)?;
     let sent = [("SIGSTOP", process.pause().await?), ("SIGCONT", process.resume()?)];
     for (signal, was_sent) in sent {
         if !was_sent {
-            return Err(format!("a process ended before {signal}").into());
+            return Err(format!("the test process exited before it could be sent {signal}").into());
         }
     }
     tokio::time::timeout(Duration::from_secs(10), process.kill()).await??;
     Ok("a process was stopped, continued and killed".to_owned())
 }
 
-async fn memory(journal: &CleanupJournal) -> ProbeResult {
+async fn probe_memory_limit(journal: &CleanupJournal) -> ProbeResult {
     let mut process = start_idle_process(journal)?;
     process.limit_memory()?;
     process.lift_limits().await?;

@@ -18,44 +18,44 @@ use rashomon_report::terminal::{
 };
 use serde::Serialize;
 
-use super::sources::{Skipped, Source};
-use super::task::{CheckError, Checked};
+use super::history_check::{CheckError, CheckedHistory};
+use super::sources::{HistorySource, SkippedFile};
 
 /// Schema version of the `--json` output. Adding a field keeps the version; changing a field's
 /// meaning increments it.
-const SCHEMA: u32 = 3;
+const SCHEMA_VERSION: u32 = 3;
 
 /// The `--json` output, described in `docs/checker.md`.
 #[derive(Debug, Serialize)]
-pub(super) struct Document {
+pub(super) struct JsonOutput {
     schema: u32,
-    histories: Vec<Entry>,
-    skipped: Vec<Skipped>,
-    summary: Summary,
+    histories: Vec<HistoryResult>,
+    skipped: Vec<SkippedFile>,
+    summary: CheckTotals,
 }
 
 /// The result for one history.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-pub(super) enum Entry {
-    Checked(Box<Checked>),
-    Failed(Failed),
+pub(super) enum HistoryResult {
+    Checked(Box<CheckedHistory>),
+    Failed(UncheckedHistory),
 }
 
 /// A history that could not be checked.
 #[derive(Debug, Serialize)]
-pub(super) struct Failed {
+pub(super) struct UncheckedHistory {
     file: String,
     /// Always `"error"`.
     verdict: &'static str,
     why: String,
 }
 
-impl Entry {
+impl HistoryResult {
     /// Converts the entry to a test case for CI reports.
-    pub(super) fn case(&self) -> Case {
+    pub(super) fn to_test_case(&self) -> Case {
         match self {
-            Entry::Checked(checked) => Case {
+            HistoryResult::Checked(checked) => Case {
                 name: checked.report.file.clone(),
                 ending: match checked.report.verdict() {
                     VerdictKind::Valid => CaseOutcome::Valid,
@@ -67,7 +67,7 @@ impl Entry {
                 operations: checked.report.operations,
                 seconds: checked.report.milliseconds.total() / 1e3,
             },
-            Entry::Failed(failed) => Case {
+            HistoryResult::Failed(failed) => Case {
                 name: failed.file.clone(),
                 ending: CaseOutcome::Error,
                 why: failed.why.clone(),
@@ -78,14 +78,18 @@ impl Entry {
         }
     }
 
-    pub(super) fn failed(source: &Source, error: &CheckError) -> Self {
-        Entry::Failed(Failed { file: source.name(), verdict: "error", why: error.to_string() })
+    pub(super) fn failed(source: &HistorySource, error: &CheckError) -> Self {
+        HistoryResult::Failed(UncheckedHistory {
+            file: source.name(),
+            verdict: "error",
+            why: error.to_string(),
+        })
     }
 }
 
 /// Totals over all histories.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Summary {
+pub(super) struct CheckTotals {
     histories: usize,
     operations: usize,
     valid: usize,
@@ -100,17 +104,21 @@ pub(super) struct Summary {
     peak_rss: Option<usize>,
 }
 
-impl Document {
-    pub(super) fn new(histories: Vec<Entry>, skipped: Vec<Skipped>, milliseconds: f64) -> Self {
-        let mut summary = Summary {
+impl JsonOutput {
+    pub(super) fn new(
+        histories: Vec<HistoryResult>,
+        skipped: Vec<SkippedFile>,
+        milliseconds: f64,
+    ) -> Self {
+        let mut summary = CheckTotals {
             histories: histories.len(),
             skipped: skipped.len(),
             milliseconds,
             peak_rss: peak_rss(),
-            ..Summary::default()
+            ..CheckTotals::default()
         };
         for entry in &histories {
-            let Entry::Checked(checked) = entry else {
+            let HistoryResult::Checked(checked) = entry else {
                 summary.errors += 1;
                 continue;
             };
@@ -123,7 +131,7 @@ impl Document {
                 VerdictKind::Unknown => summary.unknown += 1,
             }
         }
-        Document { schema: SCHEMA, histories, skipped, summary }
+        JsonOutput { schema: SCHEMA_VERSION, histories, skipped, summary }
     }
 
     /// Formats the totals as one line.
@@ -148,7 +156,7 @@ impl Document {
         for (count, one, many) in others.into_iter().filter(|(count, ..)| *count > 0) {
             text += &format!(", {}", pluralise(count, one, many));
         }
-        text += &format!("; {}", duration(summary.milliseconds));
+        text += &format!("; {}", format_duration(summary.milliseconds));
         if let Some(bytes) = summary.peak_rss {
             text += &format!(", peak RSS {}", size(bytes));
         }
@@ -157,14 +165,17 @@ impl Document {
 }
 
 /// Formats the detailed report for a single history.
-pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look) -> String {
+pub(super) fn format_details(
+    CheckedHistory { report: checked, cause }: &CheckedHistory,
+    look: &Look,
+) -> String {
     let keys = match checked.keys {
         0 | 1 => String::new(),
         keys => format!(", {keys} keys"),
     };
-    let time = Some(checked.milliseconds.total()).filter(|time| *time > 0.0).map(duration);
-    let engines = Some(engines(&checked.engines)).filter(|engines| !engines.is_empty());
-    let measured = [engines, time, memory(checked)].into_iter().flatten();
+    let time = Some(checked.milliseconds.total()).filter(|time| *time > 0.0).map(format_duration);
+    let engines = Some(engine_names(&checked.engines)).filter(|engines| !engines.is_empty());
+    let measured = [engines, time, format_memory(checked)].into_iter().flatten();
     let measured: String = measured.map(|figure| format!(", {figure}")).collect();
     let ink = match checked.verdict() {
         VerdictKind::Valid => Ink::Good,
@@ -194,7 +205,11 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
         }
     }
     if let (Some(true), Some(took)) = (checked.certified, checked.milliseconds.certify) {
-        let _ = writeln!(text, "           certified: the verifier accepts ({})", duration(took));
+        let _ = writeln!(
+            text,
+            "           certified: the verifier accepts ({})",
+            format_duration(took)
+        );
     }
     let names = rows.iter().map(|row| row.guarantee.len());
     let width = names.max().unwrap_or(0).max(22);
@@ -214,24 +229,25 @@ pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look)
     format!("{headline}{}{cause}{findings}{}", printable(&text), printable(&hint))
 }
 
-/// Formats the operations that prove a violation. Empty for a valid history.
+/// Formats the operations that prove a violation. Returns an empty string for a valid history.
 fn violation_proof(checked: &Report) -> String {
     match checked.verdict() {
         VerdictKind::Valid => String::new(),
-        VerdictKind::Violation | VerdictKind::Unknown => counterexample(checked),
+        VerdictKind::Violation | VerdictKind::Unknown => format_counterexample(checked),
     }
 }
 
-/// Formats a valid history's counterexample to an unclaimed guarantee, if it has one.
+/// Formats an anomaly in a valid history, if there is one: a counterexample to a guarantee that the
+/// store does not claim.
 fn allowed_anomaly(checked: &Report) -> String {
-    match counterexample(checked) {
+    match format_counterexample(checked) {
         text if text.is_empty() => text,
         text => format!("allowed anomaly (the guarantee is not claimed):\n{text}"),
     }
 }
 
 /// Formats the report's counterexample, whether or not it decides the verdict.
-fn counterexample(checked: &Report) -> String {
+fn format_counterexample(checked: &Report) -> String {
     match (&checked.counterexample, guarantees::first_violated(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
         (Some(finding), _) => linearizability_counterexample(finding),
@@ -241,10 +257,12 @@ fn counterexample(checked: &Report) -> String {
 }
 
 /// Formats one line of the table of histories. `width` is the width of the file name column.
-pub(super) fn line(entry: &Entry, width: usize) -> String {
+pub(super) fn format_table_row(entry: &HistoryResult, width: usize) -> String {
     let checked = match entry {
-        Entry::Checked(checked) => &checked.report,
-        Entry::Failed(failed) => return format!("{:10} {}\n", "ERROR", one_line(&failed.file)),
+        HistoryResult::Checked(checked) => &checked.report,
+        HistoryResult::Failed(failed) => {
+            return format!("{:10} {}\n", "ERROR", one_line(&failed.file));
+        }
     };
     let keys = match checked.keys {
         0 => String::new(),
@@ -273,25 +291,25 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
         checked.verdict().as_str(),
         one_line(&checked.file),
         checked.operations,
-        engines(&checked.engines),
-        duration(checked.milliseconds.total()),
-        memory(checked).unwrap_or_default(),
+        engine_names(&checked.engines),
+        format_duration(checked.milliseconds.total()),
+        format_memory(checked).unwrap_or_default(),
     )
 }
 
 /// Returns the memory used by the check. Only the linearizability engines measure it.
-fn memory(report: &Report) -> Option<String> {
+fn format_memory(report: &Report) -> Option<String> {
     (!report.engines.is_empty()).then(|| size(report.memory.history + report.memory.engines))
 }
 
 /// Prints the skipped files, grouped by reason.
-pub(super) fn note_skipped(skipped: &[Skipped]) {
+pub(super) fn print_skipped_files(skipped: &[SkippedFile]) {
     let mut reasons: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for file in skipped {
         reasons.entry(file.reason).or_default().push(&file.file);
     }
     for (reason, files) in reasons {
-        let more = files.len().saturating_sub(SKIPPED_NAMES_MAX);
+        let more = files.len().saturating_sub(MAX_SKIPPED_NAMES);
         let named = one_line(files[..files.len() - more].join(", "));
         let more = if more == 0 { String::new() } else { format!(" and {more} more") };
         let count = pluralise(files.len(), "file", "files");
@@ -300,10 +318,10 @@ pub(super) fn note_skipped(skipped: &[Skipped]) {
 }
 
 /// Maximum number of skipped files listed for each reason.
-const SKIPPED_NAMES_MAX: usize = 5;
+const MAX_SKIPPED_NAMES: usize = 5;
 
 /// Joins the names of the engines that were used. Empty if none was needed.
-fn engines(engines: &BTreeMap<Engine, usize>) -> String {
+fn engine_names(engines: &BTreeMap<Engine, usize>) -> String {
     engines.keys().map(|engine| engine.as_str()).collect::<Vec<_>>().join("+")
 }
 
@@ -311,7 +329,7 @@ fn pluralise(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
-fn duration(milliseconds: f64) -> String {
+fn format_duration(milliseconds: f64) -> String {
     match milliseconds < 1e3 {
         true => format!("{milliseconds:.1} ms"),
         false => format!("{:.2} s", milliseconds / 1e3),
@@ -332,7 +350,7 @@ mod tests {
 
     #[test]
     fn durations_have_units() {
-        assert_eq!(duration(0.26), "0.3 ms");
-        assert_eq!(duration(61_500.0), "61.50 s");
+        assert_eq!(format_duration(0.26), "0.3 ms");
+        assert_eq!(format_duration(61_500.0), "61.50 s");
     }
 }

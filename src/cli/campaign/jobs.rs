@@ -16,20 +16,22 @@ use crate::exit::Exit;
 /// One combination of store, workload and faults, which is run once per seed.
 #[derive(Debug)]
 pub(in crate::cli) struct Job {
-    /// The job's entry in the campaign plan.
+    /// The job's entry in the campaign plan: its store, workload and faults, and the equivalent
+    /// command.
     pub(in crate::cli) part: Part,
-    /// The settings for executing its runs.
-    pub(in crate::cli) work: Work,
+    /// Whether the job's runs are simulated or use real processes, and their settings.
+    pub(in crate::cli) work: JobKind,
 }
 
 /// The way a job's runs are executed.
 #[derive(Debug)]
-pub(in crate::cli) enum Work {
-    /// In the simulator.
+pub(in crate::cli) enum JobKind {
+    /// Runs in the simulator.
     Sim(Box<Settings>),
-    /// On real processes.
+    /// Runs on real processes.
     Live(SelectedStore, Box<Request>),
-    /// On real processes, with settings that a hunt chooses for each seed.
+    /// Runs on real processes, with a workload and faults that `rashomon hunt` chooses for each
+    /// seed.
     Hunt(Box<Hunter>),
 }
 
@@ -38,13 +40,13 @@ impl Job {
     /// its exit code. Returns `None` if this process should run the job.
     pub(super) fn enter_sandbox(&self) -> Option<Exit> {
         match &self.work {
-            Work::Live(store, _) => store.enter_sandbox(false),
-            Work::Sim(_) | Work::Hunt(_) => None,
+            JobKind::Live(store, _) => store.enter_sandbox(false),
+            JobKind::Sim(_) | JobKind::Hunt(_) => None,
         }
     }
 }
 
-/// Builds the plan of a live run for `seed`.
+/// Builds the plan of a run on real processes, for `seed`.
 pub(super) fn live_plan(
     store: &SelectedStore,
     request: &Request,
@@ -58,7 +60,9 @@ pub(super) fn live_plan(
 /// Returns the requested jobs, and a message for each skipped combination. A combination that a
 /// store does not support is skipped, but it is an error if a named store or workload has no job at
 /// all.
-pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<String>), Failure> {
+pub(super) fn expand_jobs(
+    arguments: &CampaignArguments,
+) -> Result<(Vec<Job>, Vec<String>), Failure> {
     let or_default = |list: &[String], default: &str| match list {
         [] => vec![default.to_owned()],
         list => list.to_vec(),
@@ -83,10 +87,10 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
         list => list.iter().map(|kinds| Some(kinds.as_str())).collect(),
     };
     let (mut jobs, mut rejected): (Vec<Job>, Vec<(String, String, Failure)>) = Default::default();
-    for (store, bug) in systems(&or_default(&arguments.store, "raft"), &arguments.bug)? {
+    for (store, bug) in stores_with_bugs(&or_default(&arguments.store, "raft"), &arguments.bug)? {
         for workload in &workloads(&store) {
             for faults in &faults {
-                match job(arguments, &store, bug.as_deref(), workload, *faults) {
+                match build_job(arguments, &store, bug.as_deref(), workload, *faults) {
                     Ok(job) => jobs.push(job),
                     Err(error) => rejected.push((store.to_string(), workload.clone(), error)),
                 }
@@ -111,7 +115,7 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
     }
 }
 
-fn job(
+fn build_job(
     arguments: &CampaignArguments,
     store: &SelectedStore,
     bug: Option<&str>,
@@ -122,13 +126,17 @@ fn job(
         let settings =
             SettingsArguments::of_campaign(store, bug, workload, faults, &arguments.size)?;
         let command = settings.command(0);
-        (Work::Sim(Box::new(settings)), command, "all".to_owned())
+        (JobKind::Sim(Box::new(settings)), command, "all".to_owned())
     } else {
         let (mut request, size) = (Request::default(), &arguments.size);
         request.bug = bug.map(str::to_owned);
         request.workload = Some(plan::workload(&*store.0, workload)?);
-        let schedule =
-            size.schedule.as_ref().map(|steps| steps.of(store)).transpose()?.map(Nemesis::Schedule);
+        let schedule = size
+            .schedule
+            .as_ref()
+            .map(|steps| steps.for_store(store))
+            .transpose()?
+            .map(Nemesis::Schedule);
         request.nemesis = faults.map(str::parse).transpose()?.or(schedule);
         request.nodes = size.nodes;
         request.concurrency = size.concurrency.unwrap_or(request.concurrency);
@@ -136,7 +144,7 @@ fn job(
         request.time_limit = size.time_limit.unwrap_or(request.time_limit);
         request.expect.clone_from(&arguments.expect);
         let plan = live_plan(store, &request, 0)?;
-        let work = Work::Live(store.clone(), Box::new(request));
+        let work = JobKind::Live(store.clone(), Box::new(request));
         (work, plan.command(), plan.faults.kinds().to_string())
     };
     let default = if arguments.size.schedule.is_some() { "schedule".to_owned() } else { default };
@@ -151,7 +159,7 @@ fn job(
 
 /// Pairs each store with every bug in `bugs` that can be planted in it, or with `None` if there is
 /// no such bug.
-fn systems(
+fn stores_with_bugs(
     stores: &[String],
     bugs: &[String],
 ) -> Result<Vec<(SelectedStore, Option<String>)>, Failure> {
@@ -215,7 +223,7 @@ mod tests {
             let cell = job.part.cell;
             format!("{} {} {}", cell.system(), cell.workload, cell.faults)
         };
-        let (jobs, _) = jobs(&arguments).map_err(|error| error.to_string())?;
+        let (jobs, _) = expand_jobs(&arguments).map_err(|error| error.to_string())?;
         Ok(jobs.into_iter().map(describe).collect())
     }
 
@@ -243,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn store_workload_or_bug_without_a_job_is_an_error() {
+    fn unknown_or_unsupported_options_are_rejected() {
         for (words, error) in [
             ("--store raft,eventual --workload register,bank --rate x", "'x'"),
             ("--store eventual --workload bank", "bank"),
