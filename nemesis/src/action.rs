@@ -186,7 +186,7 @@ impl Resolved {
 
     fn describe_links(&self, link_fault: LinkFault, grudge: &Grudge) -> String {
         if grudge.is_empty() {
-            return format!("{} no link", link_fault.name());
+            return format!("{} no link", link_fault.verb());
         }
         let blocks = grudge.blocks();
         let parts: Vec<String> = blocks

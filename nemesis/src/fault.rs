@@ -171,20 +171,25 @@ impl Fault {
         Fault::Shutdown(Shutdown::Kill, nodes.into())
     }
 
+    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
+    pub fn name(&self) -> &'static str {
+        crate::verbs::original(self.verb())
+    }
+
     /// Returns the fault's keyword in a schedule: `heal`, `restart`, `add`, `remove`, `retire`,
     /// `transfer`, or the keyword of a [`LinkFault`], [`Shutdown`], [`NodeFault`], [`Part`] or
     /// [`FileFault`].
-    pub fn name(&self) -> &'static str {
+    pub fn verb(&self) -> &'static str {
         match self {
-            Fault::Link(link_fault, _) => link_fault.name(),
+            Fault::Link(link_fault, _) => link_fault.verb(),
             Fault::Heal => "heal",
-            Fault::Shutdown(shutdown, _) => shutdown.name(),
+            Fault::Shutdown(shutdown, _) => shutdown.verb(),
             Fault::Restart(_) => "restart",
             Fault::Add(_) => "add",
             Fault::Remove(_) => "remove",
             Fault::Retire(_) => "retire",
             Fault::Transfer(_) => "transfer",
-            Fault::Node(node_fault, _) => node_fault.name(),
+            Fault::Node(node_fault, _) => node_fault.verb(),
             Fault::Cure(part) => part.heal_verb(),
             Fault::File(file_fault, _) => file_fault.name(),
         }
@@ -323,7 +328,7 @@ impl Fault {
             let (node_fault, set) = node_fault.parse_arguments(cursor)?;
             return Ok(Fault::Node(node_fault, set));
         }
-        if let Some(shutdown) = Shutdown::ALL.into_iter().find(|shutdown| shutdown.name() == word) {
+        if let Some(shutdown) = Shutdown::ALL.into_iter().find(|shutdown| shutdown.verb() == word) {
             cursor.advance();
             return Ok(Fault::Shutdown(shutdown, NodeSet::parse(cursor)?));
         }
@@ -360,7 +365,7 @@ impl Fault {
 /// Returns the keywords of all faults in the schedule syntax, such as `kill` and `heal`.
 fn fault_keywords() -> Vec<&'static str> {
     let links = LinkFault::names().into_iter().chain(["heal"]);
-    let shutdowns = Shutdown::ALL.map(Shutdown::name).into_iter().chain(["restart"]);
+    let shutdowns = Shutdown::ALL.map(Shutdown::verb).into_iter().chain(["restart"]);
     let nodes = NodeFault::names().into_iter().chain(Part::ALL.map(Part::heal_verb));
     let members = ["add", "remove", "retire", "transfer"];
     links
@@ -415,7 +420,7 @@ impl fmt::Display for Partition {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())?;
+        f.write_str(self.verb())?;
         match self {
             Fault::Link(link_fault, partition) => {
                 write!(f, " {partition}")?;

@@ -92,17 +92,22 @@ impl LinkFault {
 
     /// Returns the schedule keywords of all link faults.
     pub(crate) fn names() -> [&'static str; 7] {
-        LinkFault::KINDS.map(LinkFault::name)
+        LinkFault::KINDS.map(LinkFault::verb)
     }
 
     /// Returns the fault whose schedule keyword is `verb`, with a placeholder parameter that
     /// [`parse_argument`](Self::parse_argument) fills in.
     pub(crate) fn named(verb: &str) -> Option<Self> {
-        LinkFault::KINDS.into_iter().find(|kind| kind.name() == verb)
+        LinkFault::KINDS.into_iter().find(|kind| kind.verb() == verb)
+    }
+
+    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
+    pub fn name(self) -> &'static str {
+        crate::verbs::original(self.verb())
     }
 
     /// Returns the fault's keyword in a schedule, such as `cut`.
-    pub fn name(self) -> &'static str {
+    pub fn verb(self) -> &'static str {
         match self {
             LinkFault::Cut => "cut",
             LinkFault::Hold => "hold",

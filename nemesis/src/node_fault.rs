@@ -84,9 +84,9 @@ impl KeptFaults {
     /// replace each other. So do `full-disk` and `fsync-failure`, because both stop the node.
     pub fn contains(&self, node: Node, fault: NodeFault) -> bool {
         let kind = |fault| match fault {
-            NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).name(),
-            NodeFault::Balk => NodeFault::Fill.name(),
-            fault => fault.name(),
+            NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).verb(),
+            NodeFault::Balk => NodeFault::Fill.verb(),
+            fault => fault.verb(),
         };
         self.iter().any(|(target, kept)| target == node && kind(kept) == kind(fault))
     }
@@ -150,17 +150,22 @@ impl NodeFault {
 
     /// Returns the schedule keywords of all node faults.
     pub(crate) fn names() -> [&'static str; 9] {
-        NodeFault::KINDS.map(NodeFault::name)
+        NodeFault::KINDS.map(NodeFault::verb)
     }
 
     /// Returns the fault whose schedule keyword is `verb`, with a placeholder parameter that
     /// [`parse_arguments`](Self::parse_arguments) fills in.
     pub(crate) fn named(verb: &str) -> Option<Self> {
-        NodeFault::KINDS.into_iter().find(|kind| kind.name() == verb)
+        NodeFault::KINDS.into_iter().find(|kind| kind.verb() == verb)
+    }
+
+    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
+    pub fn name(self) -> &'static str {
+        crate::verbs::original(self.verb())
     }
 
     /// Returns the fault's keyword in a schedule, such as `pause`.
-    pub fn name(self) -> &'static str {
+    pub fn verb(self) -> &'static str {
         match self {
             NodeFault::Pause => "pause",
             NodeFault::Throttle(_) => "slow-cpu",

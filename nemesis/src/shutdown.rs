@@ -15,8 +15,13 @@ impl Shutdown {
     /// All kinds of shutdown.
     pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::Unplug];
 
-    /// Returns the fault's keyword in a schedule, such as `kill`.
+    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
     pub fn name(self) -> &'static str {
+        crate::verbs::original(self.verb())
+    }
+
+    /// Returns the fault's keyword in a schedule, such as `kill`.
+    pub fn verb(self) -> &'static str {
         match self {
             Shutdown::Kill => "kill",
             Shutdown::Stop => "stop",

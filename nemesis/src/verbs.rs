@@ -91,7 +91,8 @@ mod tests {
             assert_eq!([original(old), original(new)], [old, old]);
             for verb in [new, old] {
                 let text = format!("{verb} {arguments}");
-                assert_eq!(text.parse::<Fault>().expect(&text).name(), new);
+                let fault: Fault = text.parse().expect(&text);
+                assert_eq!([fault.verb(), fault.name()], [new, old]);
                 let action: Action = text.parse().expect(&text);
                 assert_eq!(action.to_string(), format!("{new} {arguments}"));
             }

@@ -254,7 +254,10 @@ fn heal_removes_every_resource_of_a_killed_harness() {
         "{actions:#?}"
     );
     assert!(switch.iter().all(|switch| !switch.exists()), "{actions:#?}");
-    assert_eq!(actions.iter().any(|what| what.starts_with("removed the hosts ")), switch.is_some());
+    assert_eq!(
+        actions.iter().any(|what| what.starts_with("removed the virtual network ")),
+        switch.is_some()
+    );
     assert!(!file.exists());
     assert_eq!(heal(&file).expect("heal succeeds"), [""; 0]);
     if !is_root() {

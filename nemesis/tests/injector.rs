@@ -512,7 +512,7 @@ async fn every_action_and_its_healing_has_a_description() {
     std::fs::create_dir(&data).expect("create the directory");
     std::fs::write(data.join("file"), "something").expect("write the file");
     let healed = "network healed; no link had lost or delayed messages";
-    let clock = "n2: clock runs true again";
+    let clock = "n2: clock runs at normal speed";
     let mut actions = vec![
         ("cut n1 | n2", "no messages between n1 and n2", "heal", healed),
         ("hold n1 | n2", "messages held between n1 and n2", "heal", healed),
@@ -529,7 +529,7 @@ async fn every_action_and_its_healing_has_a_description() {
             "slow-cpu n2 at 50%",
             "n2 limited to 50% of a processor's time",
             "resume",
-            "n2: time and memory as before",
+            "n2: CPU and memory limits removed",
         ),
         ("clock-drift n2 at 50%", "clock of n2 runs at 50% speed", "steady", clock),
         (
@@ -542,13 +542,18 @@ async fn every_action_and_its_healing_has_a_description() {
             "clock-jump n2 by 3s",
             "clock of n2 jumps ahead by 3s",
             "steady",
-            "n2: clock runs true again, 3s ahead",
+            "n2: clock runs at normal speed, 3s ahead",
         ),
-        ("stall n2 by 1s", "disk of n2 takes 1s longer to sync", "clear", "n2: writes as usual"),
-        ("full-disk n2", "disk of n2 is full", "clear", "n2: writes as usual"),
-        ("fsync-failure n2", "disk of n2 fails to sync", "clear", "n2: writes as usual"),
+        (
+            "stall n2 by 1s",
+            "disk of n2 takes 1s longer to sync",
+            "clear",
+            "n2: disk works normally",
+        ),
+        ("full-disk n2", "disk of n2 is full", "clear", "n2: disk works normally"),
+        ("fsync-failure n2", "disk of n2 fails to sync", "clear", "n2: disk works normally"),
         // The node is running, so its files are not touched.
-        ("flip n2", "no node that is down had files for that", "heal", "no link was broken"),
+        ("flip n2", "no stopped node had a suitable file", "heal", "no link was broken"),
         ("kill n2", "n2 killed", "kill n2", "none of these nodes was running"),
         ("save n2", "n2: 1 file saved", "rollback n2", "n2: 1 file put back"),
         ("flip n2", "n2: bit _ of byte _ of file", "truncate n2", "n2: _ of _ bytes of file left"),
@@ -560,7 +565,7 @@ async fn every_action_and_its_healing_has_a_description() {
             "squeeze n2",
             "n2 cannot allocate more memory",
             "resume",
-            "n2: time and memory as before",
+            "n2: CPU and memory limits removed",
         );
         actions.push(memory);
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use clap::{Args, ValueEnum};
+use rashomon_nemesis::verbs::to_current;
 
 use super::signals::Signals;
 use super::system::SelectedStore;
@@ -133,9 +134,10 @@ fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Str
             let _ = write!(text, "\n{}\n", finding.area.title());
         }
         let same_area = findings.iter().filter(|other| other.area == finding.area);
-        let widest = same_area.map(|other| other.faults.chars().count()).max().unwrap_or(0);
+        let widest = same_area.map(|other| to_current(&other.faults).len()).max().unwrap_or(0);
         let can = if finding.can { "yes" } else { "no " };
-        let _ = writeln!(text, "  {can}  {:widest$}  {}", finding.faults, finding.said);
+        let _ =
+            writeln!(text, "  {can}  {:widest$}  {}", to_current(&finding.faults), finding.said);
     }
     let failed = findings.iter().filter(|finding| !finding.can).count();
     let _ = match failed {

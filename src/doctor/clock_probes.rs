@@ -8,7 +8,7 @@ use super::process_probes::start_idle_process;
 use super::{Area, Finding, ProbeResult, fail};
 
 pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<Finding> {
-    vec![Finding::of(Area::Clocks, "clock-jump, clock-drift", probe_clock_jump(journal).await)]
+    vec![Finding::of(Area::Clocks, "leap, drift", probe_clock_jump(journal).await)]
 }
 
 async fn probe_clock_jump(journal: &CleanupJournal) -> ProbeResult {

@@ -18,7 +18,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
     vec![
         Finding::of(
             Area::Disks,
-            "power loss, hang, full, read-only",
+            "power cut, hang, full, read-only",
             with_requirements(
                 volume,
                 "root, permission to mount, loop devices and ext4 (BLK_DEV_LOOP, EXT4_FS)",
@@ -26,7 +26,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<Finding> {
         ),
         Finding::of(
             Area::Disks,
-            "slow, failing or ignored fsync",
+            "fsync late, failing or lying",
             with_requirements(
                 probe_fsync_faults(scratch.journal()).await,
                 "permission to trace processes (ptrace), and strace 4.26 or later",

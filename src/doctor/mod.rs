@@ -79,7 +79,8 @@ impl Area {
 pub struct Finding {
     /// The group that the faults belong to.
     pub area: Area,
-    /// Names of the faults, as written in schedules where they have such a name.
+    /// Names of the faults. Verbs have their [original spelling](rashomon_nemesis::verbs), because
+    /// programs read this field.
     pub faults: String,
     /// Whether the faults work.
     pub can: bool,

@@ -8,17 +8,13 @@ use rashomon_nemesis::{CleanupJournal, Launch, Links, Node, NodeProcess};
 use super::{Area, Failure, Finding, ProbeResult};
 
 pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<Finding> {
-    let links = "cut, hold, slow, lose, limit, reset, half-open";
+    let links = "cut, hold, slow, lose, limit, reset, strand";
     let built_in = "always available: the built-in nodes implement these faults".to_owned();
     vec![
         Finding::of(Area::Links, links, probe_proxies().await),
-        Finding::of(Area::Processes, "kill, stop, pause, slow-cpu", probe_signals(journal).await),
+        Finding::of(Area::Processes, "kill, stop, pause, throttle", probe_signals(journal).await),
         Finding::of(Area::Processes, "squeeze", probe_memory_limit(journal).await),
-        Finding::of(
-            Area::Nodes,
-            "clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, power-loss",
-            Ok(built_in),
-        ),
+        Finding::of(Area::Nodes, "leap, drift, strobe, stall, fill, balk, unplug", Ok(built_in)),
     ]
 }
 

@@ -210,8 +210,11 @@ fn invalid_arguments_are_explained_before_any_run_starts() {
         (&["compare"][..], "STORE"),
         (&["compare", "rafts"], "unknown store"),
         (&["compare", "paxos:reads=local"], "unknown paxos setting \"reads=local\""),
-        (&["compare", "raft", "raft"], "named twice"),
-        (&["compare", "raft", "--expect", "paxos=none"], "paxos is not compared"),
+        (&["compare", "raft", "raft"], "listed twice"),
+        (
+            &["compare", "raft", "--expect", "paxos=none"],
+            "paxos is not one of the stores being compared",
+        ),
         (&["compare", "raft", "--expect", "raft=speed"], "`speed`"),
         (&["compare", "raft", "--expect", "raft"], "raft=linearizable"),
         (

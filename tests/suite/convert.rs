@@ -81,7 +81,7 @@ fn a_failed_conversion_leaves_no_file() {
         ),
         (&["good.jsonl", "out", "--format", "jepsen-log"], "cannot write out.partial"),
         (&["good.jsonl", "none/out.rash"], "cannot write none/out.rash"),
-        (&["good.jsonl", "./good.jsonl"], "./good.jsonl would be overwritten with itself"),
+        (&["good.jsonl", "./good.jsonl"], "./good.jsonl is both the input and the output"),
     ];
     for (files, expected_error) in cases {
         let convert = dir.rashomon(&[&["convert"], files].concat());

@@ -39,7 +39,7 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
     }
     // These are the only clock faults that schedules support for external binaries.
     #[cfg(target_os = "linux")]
-    find_finding(&findings, "clocks", "clock-jump, clock-drift");
+    find_finding(&findings, "clocks", "leap, drift");
     for finding in &findings {
         let message = finding["said"].as_str().expect("a message");
         assert!(!message.is_empty(), "{finding}");

@@ -35,7 +35,8 @@ fn a_hunt_finds_a_planted_bug_and_its_log_can_be_resumed_and_merged() {
         let other = dir
             .rashomon(&Vec::from_iter(["hunt", "--out=hunt"].into_iter().chain(other.split(' '))));
         assert!(
-            other.code() == Some(2) && other.stderr.contains("belongs to"),
+            other.code() == Some(2)
+                && other.stderr.contains("holds the results of a different command"),
             "{}",
             other.full_output()
         );

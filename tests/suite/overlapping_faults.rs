@@ -14,15 +14,15 @@ fn a_timed_fault_heals_without_healing_overlapping_faults() {
     let mut rest = run.stderr.as_str();
     for line in [
         "  n2 restarted\n",
-        "  n3: time and memory as before\n",
+        "  n3: CPU and memory limits removed\n",
         "  n4: was paused for",
-        "  n5: clock runs true again\n",
-        "  n5: writes as usual\n",
+        "  n5: clock runs at normal speed\n",
+        "  n5: disk works normally\n",
         // The remaining faults are healed when the run ends.
         "after the workload: n1 restarted\n",
         "after the workload: n3: was paused for",
-        "after the workload: n2: clock runs true again\n",
-        "after the workload: n2: writes as usual\n",
+        "after the workload: n2: clock runs at normal speed\n",
+        "after the workload: n2: disk works normally\n",
     ] {
         rest = rest.split_once(line).unwrap_or_else(|| panic!("no {line} in {}", run.stderr)).1;
     }

@@ -123,7 +123,7 @@ impl ActiveFaults {
                         Some(since) => {
                             format!("was paused for {:.1} s", since.elapsed().as_secs_f64())
                         }
-                        None => "time and memory as before".to_owned(),
+                        None => "CPU and memory limits removed".to_owned(),
                     }));
                 }
                 if memory_limited && !is_down {
@@ -153,7 +153,7 @@ impl ActiveFaults {
                     Duration::ZERO => String::new(),
                     ahead => format!(", {} ahead", display_time(ahead)),
                 };
-                Ok(HealResult::Healed(format!("clock runs true again{ahead}")))
+                Ok(HealResult::Healed(format!("clock runs at normal speed{ahead}")))
             }
             Part::Disk => {
                 if !keeps(NodeFault::Stall(before.sync_delay)) {
@@ -184,7 +184,7 @@ impl ActiveFaults {
                 if failed && exits_within(process, EXIT_TIMEOUT).await? && !is_down {
                     return self.restart::<W>(process).await;
                 }
-                Ok(HealResult::Healed("writes as usual".to_owned()))
+                Ok(HealResult::Healed("disk works normally".to_owned()))
             }
         }
     }

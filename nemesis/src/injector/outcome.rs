@@ -58,10 +58,10 @@ impl Outcome {
             Some(Action::Heal) => "no link was broken",
             Some(Action::Shutdown(..) | Action::Node(..)) => "none of these nodes was running",
             Some(Action::Restart(_)) => "no node had to be started",
-            Some(Action::Cure(Part::Process)) => "no process was paused or short of anything",
+            Some(Action::Cure(Part::Process)) => "no process was paused or limited",
             Some(Action::Cure(Part::Clock)) => "no clock was wrong",
             Some(Action::Cure(Part::Disk)) => "no disk was slow, full or failing",
-            Some(Action::File(..)) => "no node that is down had files for that",
+            Some(Action::File(..)) => "no stopped node had a suitable file",
             // `Outcome` has no field that lists injected link faults or membership changes, so
             // describe the action itself.
             Some(action) => {
@@ -73,7 +73,7 @@ impl Outcome {
     }
 }
 
-/// Merges consecutive nodes that have the same description: `n1, n2: writes as usual`.
+/// Merges consecutive nodes that have the same description: `n1, n2: disk works normally`.
 fn group_by_description(nodes: &[(Node, String)]) -> impl Iterator<Item = String> {
     nodes.chunk_by(|(_, one), (_, other)| one == other).map(|chunk| {
         let names: Vec<String> = chunk.iter().map(|(node, _)| node.to_string()).collect();

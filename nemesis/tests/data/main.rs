@@ -334,7 +334,7 @@ fn errors_give_the_position_and_the_expected_input() {
         ("at 3s heal n1", "line 1, column 12: expected the end of the line or `;`, found `n1`".to_owned()),
         ("seed 1\nseed 2", "line 2, column 1: expected `at` or `every`, found `seed`".to_owned()),
         ("at 1s after many operations heal", "line 1, column 13: expected a number of operations, found `many`".to_owned()),
-        ("at 1s when leader changes heal for 2s", "line 1, column 32: expected the end of the line or `;`: `for` is for faults that can be healed and have no trigger, found `for`".to_owned()),
+        ("at 1s when leader changes heal for 2s", "line 1, column 32: expected the end of the line or `;` (`for` is for faults that can be healed, and cannot follow `when leader changes` or `after N operations`), found `for`".to_owned()),
         ("every 2s±3s until 9s heal", "line 1, column 13: expected a period such as `5s` or `5s±2s`, with jitter no larger than the period, found `until`".to_owned()),
         ("every 2s heal", "line 1, column 10: expected `until` and a time, found `heal`".to_owned()),
         ("seed x", "line 1, column 6: expected a whole number, found `x`".to_owned()),

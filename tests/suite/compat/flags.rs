@@ -166,7 +166,7 @@ fn flags_of_the_first_release_still_work() {
             "",
         ),
         (&format!("{sim} --store paxos --reads lease"), "", "error: --reads: "),
-        (&format!("{sim} --store raft:reads=lease --reads local"), "", "has that setting already"),
+        (&format!("{sim} --store raft:reads=lease --reads local"), "", "already has the setting"),
         (&format!("{sim} --nemesis network"), "--nemesis link ", ""),
         (
             &format!("{sim} --nemesis guided"),

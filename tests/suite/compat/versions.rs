@@ -170,7 +170,7 @@ fn no_command_silently_ignores_a_stored_violation() {
         assert_command(&Workspace::new(), &format!("rashomon {command}"), code, &[text]);
     }
     let live = Workspace::new().shell("rashomon again 92e839f/sim-eventual/plan.toml");
-    assert!(live.stderr.contains("this run was simulated"), "{}", live.full_output());
+    assert!(live.stderr.contains("the original run was simulated"), "{}", live.full_output());
 }
 
 #[test]
