@@ -25,8 +25,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum length of an output line, in bytes.
 const MAX_LINE_BYTES: usize = 64 << 20;
 /// Maximum number of standard error lines, and of characters per line, shown in an error.
-const LINES_SHOWN: usize = 12;
-const CHARACTERS_SHOWN: usize = 300;
+const MAX_STDERR_LINES_SHOWN: usize = 12;
+const MAX_CHARACTERS_SHOWN: usize = 300;
 
 /// Error from starting or communicating with an external program.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,10 +34,11 @@ const CHARACTERS_SHOWN: usize = 300;
 pub struct ProgramError(String);
 
 impl ProgramError {
-    /// Appends the request that was being handled to the message.
+    /// Appends `request`, the request that the program was handling when it failed, to the error
+    /// message.
     #[must_use]
     pub fn while_answering(self, request: &str) -> Self {
-        ProgramError(format!("{}\nthe request was: {}", self.0, shortened(request)))
+        ProgramError(format!("{}\nthe request was: {}", self.0, truncate_for_message(request)))
     }
 }
 
@@ -74,8 +75,8 @@ impl Program {
             let open = |path| File::options().read(true).append(true).create(true).open(path);
             let errors = log.map_or_else(tempfile::tempfile, open)?;
             let mut shell = Command::new("/bin/sh");
-            // A separate process group shields the program from Ctrl-C, since it is still needed
-            // afterwards.
+            // Use a separate process group, so that Ctrl-C does not kill the program while it is
+            // still needed to check the history.
             shell.args(["-c", command]).current_dir(directory).process_group(0);
             shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
             let mut child = shell.spawn()?;
@@ -119,7 +120,7 @@ impl Program {
             }
             self.received.drain(..std::mem::take(&mut self.start));
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.timeout);
-            match self.transfer(deadline) {
+            match self.exchange_data(deadline) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::TimedOut => {
@@ -141,7 +142,7 @@ impl Program {
         if self.start == self.received.len() {
             return Ok(());
         }
-        let extra = shortened(&String::from_utf8_lossy(&self.received[self.start..]));
+        let extra = truncate_for_message(&String::from_utf8_lossy(&self.received[self.start..]));
         Err(self.error(&format!(
             "printed {extra:?}, which is not a response to any request; other output belongs on standard error"
         )))
@@ -149,7 +150,7 @@ impl Program {
 
     /// Returns the error for a response `line` that does not have the `expected` form.
     pub fn invalid_response(&self, line: &str, expected: &str) -> ProgramError {
-        self.error(&format!("answered {:?}; expected {expected}", shortened(line)))
+        self.error(&format!("answered {:?}; expected {expected}", truncate_for_message(line)))
     }
 
     /// Returns an error with the program's name, the description `what`, and the end of its
@@ -165,20 +166,21 @@ impl Program {
         if !lines.is_empty() {
             message += "\nits standard error ends with:";
         }
-        for line in &lines[lines.len().saturating_sub(LINES_SHOWN)..] {
-            message += &format!("\n  {}", crate::text::one_line(shortened(line)));
+        for line in &lines[lines.len().saturating_sub(MAX_STDERR_LINES_SHOWN)..] {
+            message += &format!("\n  {}", crate::text::one_line(truncate_for_message(line)));
         }
         ProgramError(message)
     }
 
     /// Writes as much queued input as the pipe accepts, waits until a pipe is ready, and reads any
     /// output.
-    fn transfer(&mut self, deadline: Instant) -> io::Result<()> {
+    fn exchange_data(&mut self, deadline: Instant) -> io::Result<()> {
         if !self.unsent.is_empty() {
             match self.input.write(&self.unsent) {
                 Ok(count) => drop(self.unsent.drain(..count)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                // Keep reading: the output printed before the program exited may explain why.
+                // Keep reading after a broken pipe, because the program's last output may explain
+                // why it exited.
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => self.unsent.clear(),
                 Err(error) => return Err(error),
             }
@@ -220,8 +222,8 @@ impl Drop for Program {
     }
 }
 
-fn shortened(text: &str) -> String {
-    text.trim_end().chars().take(CHARACTERS_SHOWN).collect()
+fn truncate_for_message(text: &str) -> String {
+    text.trim_end().chars().take(MAX_CHARACTERS_SHOWN).collect()
 }
 
 #[cfg(test)]
@@ -233,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn more_lines_than_both_pipes_hold_do_not_deadlock() {
+    fn sending_more_than_the_pipe_capacity_does_not_deadlock() {
         let (mut program, line) = (start("cat"), "x".repeat(1_000));
         (0..1_000).for_each(|_| program.send(&line));
         assert!((0..1_000).all(|_| program.receive().unwrap() == line));

@@ -1,7 +1,7 @@
-//! A stable sort by integer keys that is compiled only once.
+//! A stable sort by integer keys whose code is not duplicated for each item type.
 //!
-//! Every call of `sort_by_key` instantiates a whole sorting algorithm. Those copies were a sixth of this crate's
-//! optimised code.
+//! Every call of the standard `sort_by_key` instantiates a whole sorting algorithm. Such copies
+//! would make up a sixth of this crate's optimised code.
 
 /// Sorts `items` by `key`. Items with equal keys stay in their order.
 pub(crate) fn by_key<T, K: Into<u64>>(items: &mut [T], key: impl Fn(&T) -> K) {
@@ -10,15 +10,16 @@ pub(crate) fn by_key<T, K: Into<u64>>(items: &mut [T], key: impl Fn(&T) -> K) {
         for (index, item) in items.iter().enumerate() {
             keys.push((key(item).into(), index));
         }
-        permute(keys, &mut |one, other| items.swap(one, other));
+        sort_by_swapping(keys, &mut |one, other| items.swap(one, other));
     }
 }
 
-/// Calls `swap` until the items are in the order of their `keys`, each of which is paired with its item's index.
-fn permute(mut keys: Vec<(u64, usize)>, swap: &mut dyn FnMut(usize, usize)) {
+/// Sorts items by calling `swap`. `keys` holds each item's sort key and current index.
+fn sort_by_swapping(mut keys: Vec<(u64, usize)>, swap: &mut dyn FnMut(usize, usize)) {
     keys.sort_unstable();
     for start in 0..keys.len() {
-        // Follow one cycle of the permutation. A finished position is marked as its own source.
+        // Follow one cycle of the permutation. Mark each finished position by making it point to
+        // itself.
         let mut position = start;
         loop {
             let source = std::mem::replace(&mut keys[position].1, position);

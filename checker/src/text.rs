@@ -3,13 +3,14 @@
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
 
-/// Whether `character` can move the cursor, begin a line, or change the direction of the text around it.
+/// Returns whether `character` can move the cursor, start a new line, or change the direction of
+/// the text around it.
 pub(crate) fn is_unsafe(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-fn escape(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
+fn escape_matching(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
     if !text.contains(&is_escaped) {
         return text.into();
     }
@@ -24,9 +25,10 @@ fn escape(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
     escaped.into()
 }
 
-/// Escapes control characters and direction controls in a whole message. Newlines and tabs are kept.
+/// Escapes control characters and Unicode bidirectional controls, so that a message is safe to
+/// print. Newlines and tabs are kept.
 pub fn printable(text: &str) -> Cow<'_, str> {
-    escape(text, |it| is_unsafe(it) && !matches!(it, '\n' | '\t'))
+    escape_matching(text, |it| is_unsafe(it) && !matches!(it, '\n' | '\t'))
 }
 
 /// Like [`printable`], but also escapes newlines and tabs. Use it for a name that is put into a message.
@@ -35,7 +37,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 /// assert_eq!(rashomon_checker::text::one_line("a\nb\u{202e}é"), r"a\nb\u{202e}é");
 /// ```
 pub fn one_line(name: impl Display) -> String {
-    escape(&name.to_string(), is_unsafe).into_owned()
+    escape_matching(&name.to_string(), is_unsafe).into_owned()
 }
 
 /// Returns `word` as one argument for a POSIX shell, in single quotes unless it needs none. A word that
@@ -74,16 +76,17 @@ pub fn quote(word: impl Display) -> String {
 /// Maximum number of characters for a value to be shown in full.
 pub(crate) const SHOWN_MAX: usize = 80;
 
-/// Describes how the printed collection `value` differs from `base`, as in `the same with 7, without 3, 4`.
-/// Returns `None` if `value` is short enough to be shown, or has little in common with `base`.
+/// Describes how the printed collection `value` differs from the printed collection `base`, as in
+/// `the same with 7, without 3, 4`. Returns `None` if `value` is short enough to print in full, or
+/// has little in common with `base`.
 pub fn difference(base: &str, value: &str) -> Option<String> {
-    const LISTED: usize = 6;
-    fn elements(text: &str) -> Vec<&str> {
+    const MAX_LISTED_ELEMENTS: usize = 6;
+    fn split_elements(text: &str) -> Vec<&str> {
         text.split(|it: char| it.is_whitespace() || "[]{}#,".contains(it))
             .filter(|it| !it.is_empty())
             .collect()
     }
-    fn surplus<'a>(of: &[&'a str], over: &[&str]) -> Vec<&'a str> {
+    fn extra_elements<'a>(of: &[&'a str], over: &[&str]) -> Vec<&'a str> {
         let mut counts = std::collections::BTreeMap::<&str, usize>::new();
         over.iter().for_each(|it| *counts.entry(it).or_default() += 1);
         let is_extra = |it: &&str| {
@@ -94,13 +97,17 @@ pub fn difference(base: &str, value: &str) -> Option<String> {
     if value.chars().count() <= SHOWN_MAX {
         return None;
     }
-    let (base, value) = (elements(base), elements(value));
-    let (added, removed) = (surplus(&value, &base), surplus(&base, &value));
+    let (base, value) = (split_elements(base), split_elements(value));
+    let (added, removed) = (extra_elements(&value, &base), extra_elements(&base, &value));
     let listed = |word: &str, elements: &[&str]| {
-        let more = elements.len().saturating_sub(LISTED);
+        let more = elements.len().saturating_sub(MAX_LISTED_ELEMENTS);
         let more = if more == 0 { String::new() } else { format!(" and {more} more") };
-        (!elements.is_empty())
-            .then(|| format!("{word} {}{more}", elements[..elements.len().min(LISTED)].join(", ")))
+        (!elements.is_empty()).then(|| {
+            format!(
+                "{word} {}{more}",
+                elements[..elements.len().min(MAX_LISTED_ELEMENTS)].join(", ")
+            )
+        })
     };
     let changes: Vec<String> =
         listed("with", &added).into_iter().chain(listed("without", &removed)).collect();

@@ -1,9 +1,10 @@
-//! The names of the collections and of their operations.
+//! Names of the collection checkers, such as `bank` and `set-full`, and of the operations that they
+//! support.
 //!
-//! `collections` checks these operations, and `model` mentions them in its errors. This module imports
-//! nothing, so that `model` does not depend on `collections`.
+//! The `collections` module checks these operations, and the `model` module mentions them in its
+//! errors. This module imports nothing, so that `model` does not depend on `collections`.
 
-/// The names of all collections.
+/// Names of all collection checkers.
 pub(crate) const COLLECTIONS: [&str; 9] = [
     "bank",
     "set-full",
@@ -16,7 +17,8 @@ pub(crate) const COLLECTIONS: [&str; 9] = [
     "lease-ttl",
 ];
 
-/// Returns the operations of the collection called `name`, or none if there is no such collection.
+/// Returns the operations that the collection checker called `name` supports, or an empty slice if
+/// the name is unknown.
 pub(crate) fn collection_operations(name: &str) -> &'static [&'static str] {
     match name {
         "bank" => &["read", "transfer"],

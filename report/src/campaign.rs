@@ -12,15 +12,15 @@ use rashomon_harness::campaign::{
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::cases::{self, Case, Suite, cell, fenced};
-use crate::comparison::interval;
+use crate::cases::{self, Case, Suite, collapsible_code_block, escape_markdown_cell};
+use crate::comparison::format_interval;
 
-/// The legend of the table.
+/// Legend for the symbols in a campaign's table of outcomes.
 pub(crate) const LEGEND: &str =
     "ok: valid   ✗ violation   ? unknown   ! infrastructure or a bug in rashomon\n";
 
-/// Formats the outcomes of a cell's runs: `48 ok  2 ✗`.
-fn outcomes(counts: &Counts) -> String {
+/// Formats the outcome counts for one combination of store, workload and faults: `48 ok  2 ✗`.
+fn format_outcome_counts(counts: &Counts) -> String {
     let parts = [
         (counts.valid, "ok"),
         (counts.violations, "✗"),
@@ -33,13 +33,14 @@ fn outcomes(counts: &Counts) -> String {
     if text.is_empty() { "–".into() } else { text }
 }
 
-/// The cells as a grid, with one row per store and fault set, and one column per workload.
-pub(crate) struct Grid<'a> {
+/// A campaign's outcome counts as a grid, with one row per store and fault set, and one column per
+/// workload.
+pub(crate) struct OutcomeGrid<'a> {
     pub(crate) workloads: Vec<&'a str>,
     pub(crate) lines: Vec<(String, Vec<String>)>,
 }
 
-impl<'a> Grid<'a> {
+impl<'a> OutcomeGrid<'a> {
     pub(crate) fn of(cells: &'a [Row]) -> Self {
         let mut workloads: Vec<&str> = Vec::new();
         let mut lines: Vec<(String, BTreeMap<&str, &Counts>)> = Vec::new();
@@ -56,20 +57,22 @@ impl<'a> Grid<'a> {
                 lines.push((name.clone(), BTreeMap::new()));
             }
             let line = lines.iter_mut().find(|(known, _)| *known == name);
-            line.expect("it was just added").1.insert(&cell.workload, counts);
+            line.expect("the row was inserted above").1.insert(&cell.workload, counts);
         }
         let text = |by: &BTreeMap<&str, &Counts>| {
-            let cell = |workload: &&str| by.get(workload).map_or(String::new(), |it| outcomes(it));
+            let cell = |workload: &&str| {
+                by.get(workload).map_or(String::new(), |it| format_outcome_counts(it))
+            };
             workloads.iter().map(cell).collect()
         };
         let lines = lines.iter().map(|(name, by)| (name.clone(), text(by))).collect();
-        Grid { workloads, lines }
+        OutcomeGrid { workloads, lines }
     }
 }
 
-/// Formats the cells as a text table.
+/// Formats a campaign's outcome counts as a text table, by store and workload.
 pub fn table(cells: &[Row]) -> String {
-    let grid = Grid::of(cells);
+    let grid = OutcomeGrid::of(cells);
     let length = |text: &str| text.chars().count();
     let names = grid.lines.iter().map(|(name, _)| length(name)).max().unwrap_or(0) + 3;
     let width = |column: usize| {
@@ -89,18 +92,18 @@ pub fn table(cells: &[Row]) -> String {
     head + &lines.collect::<String>()
 }
 
-/// Formats the whole summary. `place` is the campaign's directory.
+/// Formats a campaign's summary for the terminal. `place` is the campaign's directory.
 pub fn text(summary: &Summary, place: &str) -> String {
     let mut out = format!("\n{}\n{LEGEND}", table(&summary.cells));
     // Writing to a string cannot fail.
     for inconclusive in &summary.doubts {
-        let _ = write!(out, "\n{}", self::inconclusive(inconclusive));
+        let _ = write!(out, "\n{}", self::format_inconclusive_runs(inconclusive));
     }
     for past in &summary.past {
-        let _ = write!(out, "\n{}", self::past(past));
+        let _ = write!(out, "\n{}", self::format_past_violation(past));
     }
     for kind in &summary.kinds {
-        let _ = write!(out, "\n{}", self::kind(kind, place));
+        let _ = write!(out, "\n{}", self::format_violation_kind(kind, place));
     }
     let _ = writeln!(out, "\n{:10} {}", summary.verdict.as_str(), sentence(summary));
     out
@@ -127,7 +130,8 @@ pub fn sentence(summary: &Summary) -> String {
     text
 }
 
-/// Returns the name of the directory for the first simulated run with this kind of violation.
+/// Returns the directory name for the report of the first simulated run that had this kind of
+/// violation.
 pub fn page_of(kind: &Kind) -> String {
     let first = &kind.first;
     RunDir::file_name(&format!(
@@ -136,7 +140,8 @@ pub fn page_of(kind: &Kind) -> String {
     ))
 }
 
-/// Links each kind of violation to its [directory](page_of), if that exists in `directory`.
+/// Sets the report link of each kind of violation to the subdirectory that [`page_of`] names, if it
+/// exists in `directory`.
 pub fn link(summary: &mut Summary, directory: &Path) {
     for kind in summary.kinds.iter_mut().filter(|kind| kind.first.run.is_none()) {
         let name = page_of(kind);
@@ -160,18 +165,19 @@ pub fn short(why: &str) -> String {
 }
 
 /// Formats the frequency of a kind of violation: `in 3 of 50 runs (2–17 %)`.
-pub(crate) fn frequency(kind: &Kind) -> String {
-    let rate = kind.rate.map_or(String::new(), |rate| format!(" ({})", interval(rate)));
+pub(crate) fn format_frequency(kind: &Kind) -> String {
+    let rate = kind.rate.map_or(String::new(), |rate| format!(" ({})", format_interval(rate)));
     format!("in {} of {}{rate}", count(kind.violations as usize), many(kind.runs as usize, "run"))
 }
 
-fn kind(kind: &Kind, place: &str) -> String {
+fn format_violation_kind(kind: &Kind, place: &str) -> String {
     let Kind { system, signature, first, .. } = kind;
     let trend = kind.trend.map_or(String::new(), |trend| format!("{}: ", trend.as_str()));
-    let mut out = format!("{trend}{system}: {signature}, {}\n", frequency(kind));
+    let mut out = format!("{trend}{system}: {signature}, {}\n", format_frequency(kind));
     let why = short(&first.why);
     let _ = writeln!(out, "{:11}{}, seed {}: {why}", "first", first.workload, first.seed);
-    // Print only the diagram. The rest of the proof is in the report.
+    // Print only the counterexample's diagram, which ends at the first empty line. The HTML report
+    // has the rest.
     for line in first.proof.lines().take_while(|line| !line.is_empty()) {
         let _ = writeln!(out, "           {line}");
     }
@@ -183,7 +189,7 @@ fn kind(kind: &Kind, place: &str) -> String {
 }
 
 /// Returns the heading for a group of runs without a verdict.
-pub(crate) fn undecided_title(inconclusive: &InconclusiveRuns) -> String {
+pub(crate) fn inconclusive_heading(inconclusive: &InconclusiveRuns) -> String {
     let outcome = match inconclusive.ending {
         Ending::Infrastructure => "could not be set up",
         Ending::Bug => "hit a bug in rashomon",
@@ -192,12 +198,12 @@ pub(crate) fn undecided_title(inconclusive: &InconclusiveRuns) -> String {
     format!("{}: {} {outcome}", inconclusive.system, many(inconclusive.runs as usize, "run"))
 }
 
-fn inconclusive(inconclusive: &InconclusiveRuns) -> String {
+fn format_inconclusive_runs(inconclusive: &InconclusiveRuns) -> String {
     let first = &inconclusive.first;
     let why = short(&first.why);
     format!(
         "{}\n{:11}{}, seed {}: {why}\n{:11}{}\n",
-        undecided_title(inconclusive),
+        inconclusive_heading(inconclusive),
         "first",
         first.workload,
         first.seed,
@@ -206,8 +212,8 @@ fn inconclusive(inconclusive: &InconclusiveRuns) -> String {
     )
 }
 
-/// Describes a violation that the earlier campaign found and this one did not.
-pub(crate) fn past(past: &Past) -> String {
+/// Describes a kind of violation that a previous campaign found, but the current campaign did not.
+pub(crate) fn format_past_violation(past: &Past) -> String {
     let Kind { system, signature, .. } = &past.kind;
     let now = many(past.runs_now as usize, "run");
     let status = match past.trend {
@@ -218,35 +224,47 @@ pub(crate) fn past(past: &Past) -> String {
             format!("not seen in {now} now, but there is a {missed} % chance of missing it")
         }
     };
-    let then = frequency(&past.kind);
+    let then = format_frequency(&past.kind);
     format!("{}: {system}: {signature}, earlier {then}; {status}\n", past.trend.as_str())
 }
 
 /// Formats the summary as Markdown, for a CI job.
 pub fn markdown(summary: &Summary) -> String {
-    let grid = Grid::of(&summary.cells);
-    let mut out = format!("**{}**: {}\n\n| |", summary.verdict.as_str(), cell(&sentence(summary)));
+    let grid = OutcomeGrid::of(&summary.cells);
+    let mut out = format!(
+        "**{}**: {}\n\n| |",
+        summary.verdict.as_str(),
+        escape_markdown_cell(&sentence(summary))
+    );
     for workload in &grid.workloads {
-        let _ = write!(out, " {} |", cell(workload));
+        let _ = write!(out, " {} |", escape_markdown_cell(workload));
     }
     let _ = write!(out, "\n|---|{}\n", "---|".repeat(grid.workloads.len()));
     for (name, cells) in &grid.lines {
-        let _ = writeln!(out, "| {} | {} |", cell(name), cells.join(" | "));
+        let _ = writeln!(out, "| {} | {} |", escape_markdown_cell(name), cells.join(" | "));
     }
     let _ = write!(out, "\n{LEGEND}");
     for kind in &summary.kinds {
         let trend = kind.trend.map_or(String::new(), |trend| format!(" {}", trend.as_str()));
-        let title = format!("{}: {}, {}", kind.system, kind.signature, frequency(kind));
+        let title = format!("{}: {}, {}", kind.system, kind.signature, format_frequency(kind));
         let first = &kind.first;
         let details = format!("{}\n\n{}\n{}", first.why, first.proof, first.command);
-        let _ =
-            write!(out, "\n- **violation{trend}**: {}\n{}", cell(&title), fenced("why", &details));
+        let _ = write!(
+            out,
+            "\n- **violation{trend}**: {}\n{}",
+            escape_markdown_cell(&title),
+            collapsible_code_block("why", &details)
+        );
     }
     for inconclusive in &summary.doubts {
-        let _ = write!(out, "\n- {}", cell(&self::inconclusive(inconclusive)));
+        let _ = write!(
+            out,
+            "\n- {}",
+            escape_markdown_cell(&self::format_inconclusive_runs(inconclusive))
+        );
     }
     for past in &summary.past {
-        let _ = write!(out, "\n- {}", cell(&self::past(past)));
+        let _ = write!(out, "\n- {}", escape_markdown_cell(&self::format_past_violation(past)));
     }
     out + "\n"
 }
@@ -290,8 +308,9 @@ mod tests {
 
     use super::*;
 
-    /// Ten seeds of three cells. One cell has three violations, and one fails to start once.
-    fn campaign() -> (Plan, Vec<Record>) {
+    /// Returns a campaign of three configurations with ten seeds each. One configuration has three
+    /// violations, and another fails to start once.
+    fn sample_campaign() -> (Plan, Vec<Record>) {
         let cell = |store: &str, bug: Option<&str>, workload: &str| Cell {
             store: store.into(),
             bug: bug.map(Into::into),
@@ -326,7 +345,7 @@ mod tests {
 
     #[test]
     fn violations_of_one_kind_are_reported_once() {
-        let (plan, records) = campaign();
+        let (plan, records) = sample_campaign();
         let text = text(&Summary::of(&plan, Shard::WHOLE, &records), "out");
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines.contains(&"raft with stale|read   7 ok  3 ✗   10 ok"), "{text}");
@@ -348,7 +367,7 @@ mod tests {
 
     #[test]
     fn the_page_lists_violations_and_links_to_their_reports() {
-        let (plan, records) = campaign();
+        let (plan, records) = sample_campaign();
         let mut summary = Summary::of(&plan, Shard::WHOLE, &records);
         summary.kinds[0].first.run = Some("run#4".into());
         let page = crate::html::campaign::render(&summary);
@@ -366,7 +385,7 @@ mod tests {
 
     #[test]
     fn markdown_and_junit_include_every_result() {
-        let (plan, records) = campaign();
+        let (plan, records) = sample_campaign();
         let text = markdown(&Summary::of(&plan, Shard::WHOLE, &records));
         assert!(text.contains("| raft with stale\\|read | 7 ok  3 ✗ | 10 ok |"), "{text}");
         assert!(text.contains("```text\nprocess 1 read <5>"), "{text}");

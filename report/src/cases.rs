@@ -33,7 +33,7 @@ pub enum CaseOutcome {
     Unknown,
     /// The input is invalid, so it could not be checked.
     Error,
-    /// The case tested nothing, but similar cases have a verdict.
+    /// The run tested nothing, but another run with the same configuration was valid.
     Skipped,
 }
 
@@ -59,9 +59,9 @@ pub struct Suite<'a> {
     pub cases: &'a [Case],
 }
 
-/// Returns the case counts as XML attributes, and the number of skipped cases. The latter is
+/// Returns the totals of `cases` as XML attributes, and the number of skipped cases. That number is
 /// separate because the xUnit schema forbids it on `<testsuites>`.
-fn counts<'a>(cases: impl Iterator<Item = &'a Case>) -> (String, u32) {
+fn count_attributes<'a>(cases: impl Iterator<Item = &'a Case>) -> (String, u32) {
     let (mut tests, mut failures, mut errors, mut skipped, mut seconds) = (0, 0, 0, 0, 0.0);
     for case in cases {
         tests += 1;
@@ -77,20 +77,21 @@ fn counts<'a>(cases: impl Iterator<Item = &'a Case>) -> (String, u32) {
 /// Formats `suites` as JUnit XML. A violation is a failure. An UNKNOWN verdict or invalid input is
 /// an error, never a success.
 pub fn junit(suites: &[Suite<'_>]) -> String {
-    let (all, _) = counts(suites.iter().flat_map(|suite| suite.cases));
+    let (all, _) = count_attributes(suites.iter().flat_map(|suite| suite.cases));
     let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {all}>\n");
     for suite in suites {
-        let (name, (counts, skipped)) = (escape(suite.name), counts(suite.cases.iter()));
+        let (name, (counts, skipped)) =
+            (escape_xml(suite.name), count_attributes(suite.cases.iter()));
         // Writing to a string cannot fail.
         let _ = writeln!(xml, "  <testsuite name=\"{name}\" {counts} skipped=\"{skipped}\">");
-        suite.cases.iter().for_each(|case| testcase(&mut xml, &name, case));
+        suite.cases.iter().for_each(|case| write_testcase(&mut xml, &name, case));
         xml += "  </testsuite>\n";
     }
     xml + "</testsuites>\n"
 }
 
-fn testcase(xml: &mut String, suite: &str, case: &Case) {
-    let (name, seconds) = (escape(&case.name), case.seconds);
+fn write_testcase(xml: &mut String, suite: &str, case: &Case) {
+    let (name, seconds) = (escape_xml(&case.name), case.seconds);
     let _ =
         write!(xml, "    <testcase classname=\"{suite}\" name=\"{name}\" time=\"{seconds:.3}\"");
     let element = match case.ending {
@@ -106,14 +107,14 @@ fn testcase(xml: &mut String, suite: &str, case: &Case) {
         xml,
         ">\n      <{element} type=\"{}\" message=\"{}\">{}</{element}>\n    </testcase>\n",
         case.ending.as_str().to_lowercase(),
-        escape(&case.why),
-        escape(&case.details),
+        escape_xml(&case.why),
+        escape_xml(&case.details),
     );
 }
 
 /// Escapes text for XML content or a quoted attribute. XML cannot represent control characters, so
 /// they become Rust escapes.
-fn escape(text: &str) -> String {
+fn escape_xml(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match character {
@@ -138,31 +139,31 @@ pub fn markdown(cases: &[Case]) -> String {
             text,
             "| {} | {} | {} | {} |",
             case.ending.as_str(),
-            cell(&case.name),
+            escape_markdown_cell(&case.name),
             case.operations,
-            cell(&case.why)
+            escape_markdown_cell(&case.why)
         );
     }
     for case in cases.iter().filter(|case| !case.details.trim().is_empty()) {
-        text += &fenced(&case.name, &case.details);
+        text += &collapsible_code_block(&case.name, &case.details);
     }
     text
 }
 
 /// Formats `details` as a collapsible Markdown code block titled `name`.
-pub(crate) fn fenced(name: &str, details: &str) -> String {
-    // Make the fence longer than any run of backticks in the text, so that the text cannot close
-    // it.
+pub(crate) fn collapsible_code_block(name: &str, details: &str) -> String {
+    // Make the code fence longer than any sequence of backticks in the text, so that the text
+    // cannot close the block.
     let longest = details.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
-    let (details, name) = (details.trim_end(), escape(name).replace(['\n', '\t'], " "));
+    let (details, name) = (details.trim_end(), escape_xml(name).replace(['\n', '\t'], " "));
     format!(
         "\n<details><summary>{name}</summary>\n\n{fence}text\n{details}\n{fence}\n\n</details>\n"
     )
 }
 
 /// Escapes text for a Markdown table cell.
-pub(crate) fn cell(text: &str) -> String {
+pub(crate) fn escape_markdown_cell(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match character {
@@ -180,7 +181,7 @@ pub(crate) fn cell(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn cases() -> [Case; 3] {
+    fn sample_cases() -> [Case; 3] {
         let case = |name: &str, ending, why: &str, details: &str| Case {
             name: name.into(),
             ending,
@@ -198,7 +199,7 @@ mod tests {
 
     #[test]
     fn junit_counts_an_unknown_verdict_as_an_error() {
-        let xml = junit(&[Suite { name: "rashomon check", cases: &cases() }]);
+        let xml = junit(&[Suite { name: "rashomon check", cases: &sample_cases() }]);
         assert!(
             xml.contains("<testsuites tests=\"3\" failures=\"1\" errors=\"1\" time=\"0.750\">"),
             "{xml}"
@@ -209,12 +210,12 @@ mod tests {
         assert!(xml.contains("name=\"b|&lt;b&gt;.edn\""), "{xml}");
     }
 
-    /// The rules are those of `junit-10.xsd` in Jenkins's xUnit plugin.
+    /// The allowed elements and attributes come from `junit-10.xsd` in Jenkins's xUnit plugin.
     #[test]
     fn junit_conforms_to_the_xunit_schema() {
         // Each entry is an element, its parent, its required attributes and its optional
         // attributes.
-        const ALLOWED: [(&str, &str, &str, &str); 6] = [
+        const ALLOWED_ELEMENTS: [(&str, &str, &str, &str); 6] = [
             ("testsuites", "", "", "name time tests failures errors"),
             ("testsuite", "testsuites", "name tests failures errors", "time skipped"),
             ("testcase", "testsuite", "name", "time classname"),
@@ -222,7 +223,7 @@ mod tests {
             ("error", "testcase", "", "type message"),
             ("skipped", "testcase", "", "type message"),
         ];
-        let mut cases = cases().to_vec();
+        let mut cases = sample_cases().to_vec();
         cases.extend(
             [CaseOutcome::Error, CaseOutcome::Skipped]
                 .map(|ending| Case { ending, ..cases[1].clone() }),
@@ -237,7 +238,7 @@ mod tests {
             }
             let (name, attributes) = tag.split_once(' ').expect("every element has attributes");
             let (_, parent, required, optional) =
-                ALLOWED.iter().find(|it| it.0 == name).expect(name);
+                ALLOWED_ELEMENTS.iter().find(|it| it.0 == name).expect(name);
             assert_eq!(open.last(), Some(parent), "{tag}");
             let parts: Vec<&str> = attributes.split('"').collect();
             let pairs: Vec<(&str, &str)> =
@@ -259,12 +260,12 @@ mod tests {
             open.extend((!tag.ends_with('/')).then_some(name));
             seen.insert(name);
         }
-        assert_eq!((open, seen.len()), (vec![""], ALLOWED.len()));
+        assert_eq!((open, seen.len()), (vec![""], ALLOWED_ELEMENTS.len()));
     }
 
     #[test]
     fn markdown_escapes_text_from_histories() {
-        let text = markdown(&cases());
+        let text = markdown(&sample_cases());
         assert!(text.contains("| VALID | a.edn | 7 | linearizable |"), "{text}");
         assert!(text.contains("| VIOLATION | b\\|&lt;b>.edn | 7 |"), "{text}");
         assert!(text.contains("\n````text\n|- read -|\n```"), "{text}");

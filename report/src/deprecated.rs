@@ -1,4 +1,5 @@
-//! Former names of renamed items. Each module here is re-exported where its items used to be.
+//! Deprecated aliases for renamed items. Each submodule is re-exported from the module of the same
+//! name.
 
 use crate::home::Entry;
 

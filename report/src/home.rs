@@ -15,7 +15,7 @@ use crate::unclaimed;
 #[doc(hidden)]
 pub use crate::deprecated::home::*;
 
-/// The state of a run.
+/// Status of a test run in the index of runs: still running, aborted, or finished with a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -44,14 +44,14 @@ impl State {
     }
 }
 
-/// The summary of one run in the index.
+/// One row in the index of runs, which summarises a test run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
     /// Path of the run's directory, relative to the directory of all runs.
     pub run: String,
     /// Time at which the run ended, in seconds since the Unix epoch.
     pub at: u64,
-    /// State of the run.
+    /// Whether the run is in progress, was aborted, or has a verdict.
     pub state: State,
     /// Name of the store, including any planted bug.
     pub store: String,
@@ -121,7 +121,7 @@ pub struct Campaign {
     pub verdict: Ending,
     /// One sentence that explains the verdict.
     pub sentence: String,
-    /// The first seed.
+    /// The lowest seed in the campaign's range of seeds.
     pub first: u64,
     /// One row for each combination of store, workload and faults.
     pub rows: Vec<SeedRow>,
@@ -142,18 +142,18 @@ pub struct SeedRow {
 /// A kind of violation that a campaign found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ViolationKind {
-    /// The store and the violation's signature.
+    /// Heading that names the store, the anomaly and the violated guarantee.
     pub title: String,
     /// Number of runs that had this violation.
     pub violations: u64,
-    /// Total number of runs against which `violations` is counted.
+    /// Number of runs of the same store that ended VALID or VIOLATION.
     pub runs: u64,
-    /// One sentence that describes the first occurrence.
+    /// One sentence that describes the first run with this violation.
     pub why: String,
-    /// The command that reproduces the first occurrence.
+    /// The command that reproduces the first run with this violation.
     pub command: String,
-    /// Path of the first occurrence's directory, relative to the directory of all runs. `None` if
-    /// it was not kept.
+    /// Directory of the first run with this violation, relative to the directory of all runs.
+    /// `None` if it was not kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
 }
@@ -176,14 +176,14 @@ impl Campaign {
             verdict: summary.verdict,
             sentence: sentence(summary),
             first: plan.first,
-            rows: rows(plan, records),
+            rows: seed_rows(plan, records),
             kinds: summary.kinds.iter().map(found).collect(),
             run,
         }
     }
 }
 
-fn rows(plan: &Plan, records: &[Record]) -> Vec<SeedRow> {
+fn seed_rows(plan: &Plan, records: &[Record]) -> Vec<SeedRow> {
     let runs = runs_of(plan, records);
     let last = runs.iter().map(|run| run.seed).max().unwrap_or(plan.first);
     let length = (last - plan.first + 1) as usize;
@@ -214,7 +214,7 @@ fn rows(plan: &Plan, records: &[Record]) -> Vec<SeedRow> {
 /// The index of all runs and campaigns in a directory.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Home {
-    /// Path of the directory.
+    /// Path of the directory that holds all runs.
     pub place: String,
     /// The runs, newest first.
     pub runs: Vec<Entry>,
@@ -229,7 +229,7 @@ pub fn table(entries: &[&Entry], now: u64) -> String {
         let why = why.lines().next().unwrap_or_default();
         let why = if entry.state == State::Valid { "" } else { why };
         [
-            ago(now.saturating_sub(entry.at)),
+            format_age(now.saturating_sub(entry.at)),
             entry.state.as_str().to_owned(),
             entry.store.clone(),
             entry.workload.clone(),
@@ -263,7 +263,7 @@ pub fn table(entries: &[&Entry], now: u64) -> String {
 }
 
 /// Formats an age in the most suitable unit, such as `4 min`.
-fn ago(seconds: u64) -> String {
+fn format_age(seconds: u64) -> String {
     match seconds {
         0..100 => format!("{seconds} s"),
         100..6_000 => format!("{} min", seconds / 60),
@@ -276,7 +276,7 @@ fn ago(seconds: u64) -> String {
 mod tests {
     use super::*;
 
-    fn entry(run: &str, state: State) -> Entry {
+    fn sample_entry(run: &str, state: State) -> Entry {
         Entry {
             run: run.into(),
             at: 1_000,
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn runs_are_listed_in_a_table_and_filtered_by_words() {
-        let (one, other) = (entry("a", State::Violation), entry("bb", State::Valid));
+        let (one, other) = (sample_entry("a", State::Violation), sample_entry("bb", State::Valid));
         let text = table(&[&one, &other], 1_240);
         let line = "4 min  violation  raft with stale-read  register     7       2,407  stale read (linearizable)  a";
         assert_eq!(text.lines().nth(1), Some(line), "{text}");

@@ -16,10 +16,10 @@
 pub mod campaign;
 pub mod cases;
 pub mod comparison;
+mod crash_points;
 mod deprecated;
 pub mod home;
 pub mod html;
-mod stacks;
 pub mod terminal;
 pub mod topics;
 mod unclaimed;

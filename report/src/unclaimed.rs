@@ -7,7 +7,7 @@ use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
 use rashomon_harness::results::VerdictKind;
 
 /// Returns the result of checking a guarantee, in one or two words.
-pub(crate) fn status(row: &Row) -> &'static str {
+pub(crate) fn guarantee_status(row: &Row) -> &'static str {
     match row.verdict {
         Status::Held => "held",
         Status::Violated if row.given => "violated",
@@ -16,15 +16,15 @@ pub(crate) fn status(row: &Row) -> &'static str {
     }
 }
 
-/// Returns a clause which states that the history does not meet the unclaimed `guarantee`.
-pub(crate) fn note(guarantee: &str) -> String {
+/// Returns a clause such as `the history is not linearizable, which the store does not claim`.
+pub(crate) fn unmet_guarantee_note(guarantee: &str) -> String {
     let is_adjective = guarantee == LINEARIZABLE || guarantee.ends_with("serializable");
     let verb = if is_adjective { "is not" } else { "does not meet" };
     format!("the history {verb} {guarantee}, which the store does not claim")
 }
 
-/// Returns the verdict's sentence `why` without any allowed anomaly. Results stored by earlier
-/// releases append one to the sentence of a valid run.
+/// Returns the verdict's explanation `why` without a trailing remark about an allowed anomaly.
+/// Results that were stored by earlier releases have such a remark for valid runs.
 pub(crate) fn verdict_sentence(verdict: VerdictKind, why: &str) -> &str {
     let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
     match with_guarantee.and_then(|start| start.rsplit_once("; not ")) {
@@ -39,18 +39,24 @@ mod tests {
 
     #[test]
     fn only_a_claimed_guarantee_is_violated() {
-        assert_eq!(status(&Row::new(LINEARIZABLE, true, Status::Violated)), "violated");
-        assert_eq!(status(&Row::new(LINEARIZABLE, false, Status::Violated)), "not met");
+        assert_eq!(guarantee_status(&Row::new(LINEARIZABLE, true, Status::Violated)), "violated");
+        assert_eq!(guarantee_status(&Row::new(LINEARIZABLE, false, Status::Violated)), "not met");
     }
 
     #[test]
-    fn the_note_is_grammatical_for_adjectives_and_nouns() {
-        assert!(note("strict-serializable").starts_with("the history is not strict-serializable,"));
-        assert!(note("read-committed").starts_with("the history does not meet read-committed,"));
+    fn unclaimed_guarantee_note_is_grammatical_for_adjectives_and_nouns() {
+        assert!(
+            unmet_guarantee_note("strict-serializable")
+                .starts_with("the history is not strict-serializable,")
+        );
+        assert!(
+            unmet_guarantee_note("read-committed")
+                .starts_with("the history does not meet read-committed,")
+        );
     }
 
     #[test]
-    fn a_stored_valid_verdict_loses_its_allowed_anomaly() {
+    fn allowed_anomaly_is_stripped_from_a_stored_valid_verdict() {
         let held = "5 operations keep every guarantee: sequential";
         let stored = format!("{held}; not linearizable, as expected of this store: a; not b");
         assert_eq!(verdict_sentence(VerdictKind::Valid, &stored), held);

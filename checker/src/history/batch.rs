@@ -6,25 +6,25 @@
 
 use std::sync::Arc;
 
-use super::draft::Draft;
-use super::error::Skipped;
+use super::error::SkippedLines;
 use super::event::{Event, EventType, Process};
-use super::intern::{NameId, NameTable, Translation, ValueId, ValueTable};
-use super::unused::Unused;
+use super::event_builder::EventBuilder;
+use super::intern::{IdTranslation, NameId, NameTable, ValueId, ValueTable};
+use super::unused_fields::UnusedFields;
 
-/// The process of a row: a client number or an interned name.
+/// The process of an event in compact form: a client number or an interned name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Actor {
+pub(super) enum InternedProcess {
     Client(u64),
     Named(NameId),
 }
 
-/// An [`Event`], with ids instead of names and values.
+/// Compact form of an [`Event`], with interned ids instead of names and values.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Row {
+pub(super) struct EventRow {
     pub(super) index: u64,
     pub(super) time: Option<u64>,
-    pub(super) actor: Actor,
+    pub(super) actor: InternedProcess,
     pub(super) kind: EventType,
     pub(super) f: NameId,
     pub(super) node: Option<NameId>,
@@ -36,36 +36,36 @@ pub(super) struct Row {
     pub(super) line: u32,
 }
 
-impl Row {
-    /// Returns the client number, or `None` for a named process.
+impl EventRow {
+    /// Returns the client number, or `None` for a non-client process such as the nemesis.
     pub(super) fn client(&self) -> Option<u64> {
         match self.actor {
-            Actor::Client(number) => Some(number),
-            Actor::Named(_) => None,
+            InternedProcess::Client(number) => Some(number),
+            InternedProcess::Named(_) => None,
         }
     }
 }
 
-/// Interning tables for the names and values in rows.
+/// Interning tables for the names and values that compact events refer to by id.
 #[derive(Debug)]
-pub(super) struct Tables {
+pub(super) struct InternTables {
     pub(super) names: NameTable,
     pub(super) values: ValueTable,
 }
 
-impl Tables {
+impl InternTables {
     pub(super) fn new() -> Self {
-        Tables { names: NameTable::default(), values: ValueTable::new() }
+        InternTables { names: NameTable::default(), values: ValueTable::new() }
     }
 
-    /// Converts `event` to a row, interning its names and values.
-    pub(super) fn row(&mut self, event: &Event) -> Row {
-        Row {
+    /// Converts `event` to its compact form, interning its names and values.
+    pub(super) fn intern_event(&mut self, event: &Event) -> EventRow {
+        EventRow {
             index: event.index,
             time: event.time,
             actor: match &event.process {
-                Process::Client(number) => Actor::Client(*number),
-                Process::Named(name) => Actor::Named(self.names.intern(name)),
+                Process::Client(number) => InternedProcess::Client(*number),
+                Process::Named(name) => InternedProcess::Named(self.names.intern(name)),
             },
             kind: event.kind,
             f: self.names.intern(&event.f),
@@ -77,13 +77,13 @@ impl Tables {
         }
     }
 
-    /// Converts `row` back to an event.
-    pub(super) fn event(&self, row: &Row) -> Event {
+    /// Converts the compact `row` back to a full event.
+    pub(super) fn resolve_event(&self, row: &EventRow) -> Event {
         let present = |id: ValueId| (id != ValueId::NIL).then(|| self.values.get(id));
         Event {
             index: row.index,
             time: row.time,
-            process: self.process(row.actor),
+            process: self.resolve_process(row.actor),
             kind: row.kind,
             f: Arc::clone(self.names.get(row.f)),
             key: present(row.key),
@@ -94,20 +94,20 @@ impl Tables {
         }
     }
 
-    pub(super) fn process(&self, actor: Actor) -> Process {
+    pub(super) fn resolve_process(&self, actor: InternedProcess) -> Process {
         match actor {
-            Actor::Client(number) => Process::Client(number),
-            Actor::Named(name) => Process::Named(Arc::clone(self.names.get(name))),
+            InternedProcess::Client(number) => Process::Client(number),
+            InternedProcess::Named(name) => Process::Named(Arc::clone(self.names.get(name))),
         }
     }
 
     /// Merges `tables` into `self` and rewrites the ids in `rows` accordingly.
-    pub(super) fn merge(&mut self, tables: Tables, rows: &mut [Row]) {
+    pub(super) fn merge(&mut self, tables: InternTables, rows: &mut [EventRow]) {
         let names: Vec<NameId> = tables.names.iter().map(|name| self.names.intern(name)).collect();
         let name = |id: NameId| names[id.0 as usize];
-        let values: Translation = self.values.merge(tables.values);
+        let values: IdTranslation = self.values.merge(tables.values);
         for row in rows {
-            if let Actor::Named(process) = &mut row.actor {
+            if let InternedProcess::Named(process) = &mut row.actor {
                 *process = name(*process);
             }
             row.f = name(row.f);
@@ -121,55 +121,60 @@ impl Tables {
 
 /// The events parsed from one part of a file.
 #[derive(Debug)]
-pub(super) struct Batch {
-    pub(super) rows: Vec<Row>,
-    pub(super) tables: Tables,
+pub(super) struct EventBatch {
+    pub(super) rows: Vec<EventRow>,
+    pub(super) tables: InternTables,
     /// Whether some event has no `index` field.
     pub(super) lacks_index: bool,
-    /// Line of an event that is truncated by the end of the file.
+    /// Line number of the last event, if the file ends in the middle of that event.
     pub(super) cut_off: Option<u32>,
     /// Client names, by process number.
     pub(super) clients: Vec<(u64, Arc<str>)>,
-    /// The positions in `rows` of the events with `:final? true`.
+    /// Positions in `rows` of the events that Jepsen marked as final reads (`:final? true`).
     pub(super) finals: Vec<usize>,
     /// Lines that were skipped because they are not events.
-    pub(super) skipped: Skipped,
-    pub(super) unused: Unused,
-    /// Recorded timestamp that row times are relative to, in nanoseconds.
+    pub(super) skipped: SkippedLines,
+    pub(super) unused: UnusedFields,
+    /// Timestamp in the file that corresponds to event time 0, in nanoseconds.
     pub(super) origin: i128,
 }
 
-impl Batch {
+impl EventBatch {
     pub(super) fn with_capacity(rows: usize) -> Self {
-        Batch {
+        EventBatch {
             rows: Vec::with_capacity(rows),
-            tables: Tables::new(),
+            tables: InternTables::new(),
             lacks_index: false,
             cut_off: None,
             clients: Vec::new(),
             finals: Vec::new(),
-            skipped: Skipped::default(),
-            unused: Unused::default(),
+            skipped: SkippedLines::default(),
+            unused: UnusedFields::default(),
             origin: 0,
         }
     }
 
-    /// Adds `draft` as the event on `line`. Fails if it is not a valid event.
-    pub(super) fn push_draft(&mut self, mut draft: Draft, line: u32) -> Result<(), String> {
+    /// Builds an event from the fields in `draft`, and adds it with the line number `line`. Fails
+    /// if the fields do not form a valid event.
+    pub(super) fn build_and_push(
+        &mut self,
+        mut draft: EventBuilder,
+        line: u32,
+    ) -> Result<(), String> {
         let unused = std::mem::take(&mut draft.unused);
         let is_final = draft.is_final;
         let event = draft.finish(line)?;
         self.finals.extend(is_final.then_some(self.rows.len()));
         if matches!(event.0.process, Process::Client(_)) {
-            unused.iter().for_each(|name| self.unused.add(name, line));
+            unused.iter().for_each(|name| self.unused.record_unused_field(name, line));
         }
         self.push(event);
         Ok(())
     }
 
-    /// Adds an event. `has_index` is whether it had an `index` field.
+    /// Adds an event. `has_index` states whether the recorded event had an `index` field.
     pub(super) fn push(&mut self, (event, has_index): (Event, bool)) {
         self.lacks_index |= !has_index;
-        self.rows.push(self.tables.row(&event));
+        self.rows.push(self.tables.intern_event(&event));
     }
 }

@@ -1,28 +1,29 @@
 //! Parallel parsing of a large file in blocks, with the same result as a sequential read.
 //!
 //! Blocks start at event boundaries, and the earliest error is the one reported, so the result does
-//! not depend on the number of threads. A stream is read in pieces of many blocks. While one piece
-//! is parsed, the batches of the previous piece are merged and the next piece is read.
+//! not depend on the number of threads. A stream is read in chunks of many blocks. While one chunk
+//! is parsed, the events of the previous chunk are merged and the next chunk is read.
 
 use std::io::{self, Read};
 use std::ops::Range;
 
-use super::batch::Batch;
+use super::batch::EventBatch;
 use super::error::{count_newlines, line_of};
-use super::syntax::{ParseError, text};
+use super::syntax::{ParseError, decode_utf8};
 use crate::threads;
 
 /// Target block size: small enough to spread over threads, large enough to amortise scheduling.
 const BLOCK_BYTES: usize = 1 << 18;
-/// Target piece size: large enough to keep all threads busy, small enough for the CPU cache.
-const PIECE_BYTES: usize = 16 * BLOCK_BYTES;
+/// Number of bytes read from a stream at a time: enough to keep all threads busy, few enough for
+/// the CPU cache.
+const CHUNK_BYTES: usize = 16 * BLOCK_BYTES;
 
-/// A part of a file that holds whole events.
+/// A byte range of a file that holds whole events, and is parsed by one thread.
 #[derive(Clone, Debug)]
-pub(super) struct Block {
+pub(super) struct FileBlock {
     /// Byte range in the file.
     pub(super) range: Range<usize>,
-    /// Number of the first line.
+    /// Line number at which the block starts.
     pub(super) line: u32,
     /// Number of newlines in the block.
     pub(super) newlines: u32,
@@ -30,10 +31,10 @@ pub(super) struct Block {
     pub(super) is_last: bool,
 }
 
-impl Block {
+impl FileBlock {
     /// Returns one block that covers `file` from `start` to the end.
-    pub(super) fn rest(file: &[u8], start: usize) -> Self {
-        Block {
+    pub(super) fn rest_of_file(file: &[u8], start: usize) -> Self {
+        FileBlock {
             range: start..file.len(),
             line: line_of(file, start),
             newlines: count_newlines(&file[start..]),
@@ -43,14 +44,18 @@ impl Block {
 
     /// Returns the block's bytes as UTF-8 text.
     pub(super) fn text<'a>(&self, file: &'a [u8]) -> Result<&'a str, ParseError> {
-        text(&file[self.range.clone()], self.is_last)
-            .map_err(|error| error.shifted(self.range.start))
+        decode_utf8(&file[self.range.clone()], self.is_last)
+            .map_err(|error| error.offset_by(self.range.start))
     }
 }
 
 /// Splits `file`, from `start` on, into blocks of about 256 KiB. Each block after the first starts
 /// on a line for which `begins_event` is true.
-pub(super) fn split(file: &[u8], start: usize, begins_event: impl Fn(&[u8]) -> bool) -> Vec<Block> {
+pub(super) fn split_into_blocks(
+    file: &[u8],
+    start: usize,
+    begins_event: impl Fn(&[u8]) -> bool,
+) -> Vec<FileBlock> {
     let mut blocks = Vec::new();
     let mut line = line_of(file, start);
     let mut from = start;
@@ -66,7 +71,7 @@ pub(super) fn split(file: &[u8], start: usize, begins_event: impl Fn(&[u8]) -> b
             to = file.len();
         }
         let newlines = count_newlines(&file[from..to]);
-        blocks.push(Block { range: from..to, line, newlines, is_last: to == file.len() });
+        blocks.push(FileBlock { range: from..to, line, newlines, is_last: to == file.len() });
         line = line.saturating_add(newlines);
         from = to;
     }
@@ -74,51 +79,52 @@ pub(super) fn split(file: &[u8], start: usize, begins_event: impl Fn(&[u8]) -> b
 }
 
 /// Parses all blocks in parallel and returns their batches in block order.
-pub(super) fn read_all<B: Sync, E: Send>(
+pub(super) fn parse_in_parallel<B: Sync, E: Send>(
     blocks: &[B],
-    read: impl Fn(&B) -> Result<Batch, E> + Send + Sync,
-) -> Result<Vec<Batch>, E> {
+    read: impl Fn(&B) -> Result<EventBatch, E> + Send + Sync,
+) -> Result<Vec<EventBatch>, E> {
     // If several blocks fail, the first one's error is returned.
     threads::map(blocks, read).into_iter().collect()
 }
 
-/// A part of a stream that ends at a line boundary.
+/// A chunk of a stream that ends at a line boundary.
 #[derive(Debug)]
-pub(super) struct Piece {
+pub(super) struct StreamChunk {
     pub(super) bytes: Vec<u8>,
-    /// Number of the first line.
+    /// Line number at which the chunk starts.
     pub(super) line: u32,
-    /// The piece's blocks. Their line numbers are relative to the piece and start at 1.
-    pub(super) blocks: Vec<Block>,
+    /// The blocks into which the chunk is split for parallel parsing. Their line numbers count from
+    /// 1 at the start of the chunk.
+    pub(super) blocks: Vec<FileBlock>,
 }
 
-/// Splits a stream into pieces of about 4 MiB.
+/// Splits a stream into chunks of about 4 MiB.
 #[derive(Debug)]
-pub(super) struct Pieces<R> {
+pub(super) struct ChunkReader<R> {
     reader: R,
-    /// Incomplete line left over from the previous piece.
+    /// Incomplete line left over from the previous chunk.
     rest: Vec<u8>,
     /// Line number at the start of `rest`.
     line: u32,
     has_ended: bool,
 }
 
-impl<R: Read> Pieces<R> {
+impl<R: Read> ChunkReader<R> {
     pub(super) fn new(reader: R) -> Self {
-        Pieces { reader, rest: Vec::new(), line: 1, has_ended: false }
+        ChunkReader { reader, rest: Vec::new(), line: 1, has_ended: false }
     }
 
-    /// Returns the next piece, reusing the buffer of `used`. Only the last piece may end without a
-    /// newline.
-    pub(super) fn next(&mut self, used: Option<Piece>) -> io::Result<Option<Piece>> {
-        let mut bytes = used.map_or_else(Vec::new, |piece| piece.bytes);
+    /// Returns the next chunk of the stream, reusing the buffer of `used`. Only the last chunk may
+    /// end without a newline.
+    pub(super) fn next(&mut self, used: Option<StreamChunk>) -> io::Result<Option<StreamChunk>> {
+        let mut bytes = used.map_or_else(Vec::new, |chunk| chunk.bytes);
         bytes.clear();
-        bytes.reserve(self.rest.len() + PIECE_BYTES);
+        bytes.reserve(self.rest.len() + CHUNK_BYTES);
         bytes.append(&mut self.rest);
         while !self.has_ended {
             let searched = bytes.len();
-            let read = (&mut self.reader).take(PIECE_BYTES as u64).read_to_end(&mut bytes)?;
-            self.has_ended = read < PIECE_BYTES;
+            let read = (&mut self.reader).take(CHUNK_BYTES as u64).read_to_end(&mut bytes)?;
+            self.has_ended = read < CHUNK_BYTES;
             let newline = memchr::memrchr(b'\n', &bytes[searched..]);
             if let (Some(newline), false) = (newline, self.has_ended) {
                 self.rest = bytes.split_off(searched + newline + 1);
@@ -128,32 +134,34 @@ impl<R: Read> Pieces<R> {
         if bytes.is_empty() {
             return Ok(None);
         }
-        let blocks = split(&bytes, 0, |_| true);
+        let blocks = split_into_blocks(&bytes, 0, |_| true);
         let line = self.line;
         let newlines = blocks.iter().map(|block| block.newlines);
         self.line = newlines.fold(line, u32::saturating_add);
-        Ok(Some(Piece { bytes, line, blocks }))
+        Ok(Some(StreamChunk { bytes, line, blocks }))
     }
 }
 
-/// Parses pieces in sequence, each one in parallel, and passes their batches to `take` in order.
+/// Parses the chunks of a stream in sequence, each on several threads, and passes the resulting
+/// batches to `take` in order.
 ///
-/// `next` returns the next piece. It receives an already parsed piece, whose buffer it may reuse.
-pub(super) fn read_pieces<P: Send + Sync, E: Send>(
+/// `next` returns the next chunk. Its argument is an already parsed chunk, whose buffer it may
+/// reuse.
+pub(super) fn parse_chunks<P: Send + Sync, E: Send>(
     mut next: impl FnMut(Option<P>) -> Result<Option<P>, E> + Send,
-    parse: impl Fn(&P) -> Result<Vec<Batch>, E> + Sync,
-    mut take: impl FnMut(Batch) + Send,
+    parse: impl Fn(&P) -> Result<Vec<EventBatch>, E> + Sync,
+    mut take: impl FnMut(EventBatch) + Send,
 ) -> Result<(), E> {
-    let mut ready: Vec<Batch> = Vec::new();
-    let (mut piece, mut used) = (next(None)?, None);
-    while let Some(current) = piece {
+    let mut ready: Vec<EventBatch> = Vec::new();
+    let (mut chunk, mut used) = (next(None)?, None);
+    while let Some(current) = chunk {
         let advance = || {
             ready.drain(..).for_each(&mut take);
             next(used.take())
         };
         let (parsed, following) = threads::join(|| parse(&current), advance);
         ready = parsed?;
-        piece = following?;
+        chunk = following?;
         used = Some(current);
     }
     ready.into_iter().for_each(take);

@@ -7,13 +7,13 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use super::expansion;
+use super::decompression_limits;
 
-const GZIP: [u8; 2] = [0x1F, 0x8B];
-const ZSTD: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
+const GZIP_MAGIC: [u8; 2] = [0x1F, 0x8B];
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
 
 /// Returns whether `magic` starts a skippable frame of zstd, which holds no content.
-fn is_skippable(magic: &[u8]) -> bool {
+fn is_skippable_frame(magic: &[u8]) -> bool {
     matches!(magic, [0x50..=0x5F, 0x2A, 0x4D, 0x18])
 }
 
@@ -23,13 +23,16 @@ pub(super) fn decompress<'a>(
     mut stream: impl Read + Send + 'a,
     is_truncated: &'a AtomicBool,
 ) -> io::Result<Box<dyn Read + Send + 'a>> {
-    let mut head = Vec::with_capacity(ZSTD.len());
-    stream.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head)?;
-    let (is_gzip, is_zstd) = (head.starts_with(&GZIP), head == ZSTD || is_skippable(&head));
+    let mut head = Vec::with_capacity(ZSTD_MAGIC.len());
+    stream.by_ref().take(ZSTD_MAGIC.len() as u64).read_to_end(&mut head)?;
+    let (is_gzip, is_zstd) =
+        (head.starts_with(&GZIP_MAGIC), head == ZSTD_MAGIC || is_skippable_frame(&head));
     let whole = io::Cursor::new(head).chain(stream);
     match (is_gzip, is_zstd) {
-        (true, _) => expansion::limit(whole, |whole| decoders::gzip(whole, is_truncated)),
-        (_, true) => expansion::limit(whole, decoders::zstd),
+        (true, _) => decompression_limits::decompress_with_limits(whole, |whole| {
+            decoders::gzip(whole, is_truncated)
+        }),
+        (_, true) => decompression_limits::decompress_with_limits(whole, decoders::zstd),
         _ => Ok(Box::new(whole)),
     }
 }
@@ -46,17 +49,20 @@ pub(super) fn decompressed_name(path: &Path) -> &Path {
 mod decoders {
     use std::io::{self, Read};
 
-    type Decompressed<'a> = io::Result<Box<dyn Read + Send + 'a>>;
+    type DecompressedStream<'a> = io::Result<Box<dyn Read + Send + 'a>>;
 
-    pub(super) fn gzip<'a>(_: impl Read + Send + 'a, _: &super::AtomicBool) -> Decompressed<'a> {
+    pub(super) fn gzip<'a>(
+        _: impl Read + Send + 'a,
+        _: &super::AtomicBool,
+    ) -> DecompressedStream<'a> {
         Err(io::Error::other(
-            "it is compressed with gzip; decompress it, or build with the feature `packed`",
+            "the file is compressed with gzip; decompress it, or build with the feature `packed`",
         ))
     }
 
-    pub(super) fn zstd<'a>(_: impl Read + Send + 'a) -> Decompressed<'a> {
+    pub(super) fn zstd<'a>(_: impl Read + Send + 'a) -> DecompressedStream<'a> {
         Err(io::Error::other(
-            "it is compressed with zstd; decompress it, or build with the feature `packed`",
+            "the file is compressed with zstd; decompress it, or build with the feature `packed`",
         ))
     }
 }
@@ -69,14 +75,14 @@ mod decoders {
     use flate2::bufread::GzDecoder;
     use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
-    type Decompressed<'a> = io::Result<Box<dyn Read + Send + 'a>>;
+    type DecompressedStream<'a> = io::Result<Box<dyn Read + Send + 'a>>;
 
     #[allow(clippy::unnecessary_wraps)]
     pub(super) fn gzip<'a>(
         stream: impl Read + Send + 'a,
         is_truncated: &'a AtomicBool,
-    ) -> Decompressed<'a> {
-        Ok(Box::new(Members {
+    ) -> DecompressedStream<'a> {
+        Ok(Box::new(GzipMemberReader {
             current: Some(GzDecoder::new(BufReader::new(stream))),
             is_truncated,
         }))
@@ -84,12 +90,12 @@ mod decoders {
 
     /// Reader for concatenated gzip members. If the last one is incomplete, as after a killed
     /// writer, it is read as far as possible.
-    struct Members<'a, R: Read> {
+    struct GzipMemberReader<'a, R: Read> {
         current: Option<GzDecoder<BufReader<R>>>,
         is_truncated: &'a AtomicBool,
     }
 
-    impl<R: Read> Read for Members<'_, R> {
+    impl<R: Read> Read for GzipMemberReader<'_, R> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             while let Some(member) = &mut self.current {
                 match member.read(buffer) {
@@ -121,23 +127,24 @@ mod decoders {
         }
     }
 
-    pub(super) fn zstd<'a>(stream: impl Read + Send + 'a) -> Decompressed<'a> {
-        Ok(Box::new(Frames(next_frame(BufReader::new(stream))?)))
+    pub(super) fn zstd<'a>(stream: impl Read + Send + 'a) -> DecompressedStream<'a> {
+        Ok(Box::new(ZstdFrameReader(next_frame(BufReader::new(stream))?)))
     }
 
-    /// Decoder for one frame. Its input is the magic number, which was read ahead, followed by the
-    /// stream.
-    type Frame<R> = StreamingDecoder<io::Chain<io::Cursor<[u8; 4]>, BufReader<R>>, FrameDecoder>;
+    /// Decoder for one zstd frame. Its input is the frame's magic number, which has already been
+    /// read, followed by the rest of the stream.
+    type ZstdFrameDecoder<R> =
+        StreamingDecoder<io::Chain<io::Cursor<[u8; 4]>, BufReader<R>>, FrameDecoder>;
 
     /// Reader for concatenated zstd frames.
-    struct Frames<R: Read>(Option<Frame<R>>);
+    struct ZstdFrameReader<R: Read>(Option<ZstdFrameDecoder<R>>);
 
     /// Starts the next frame that has content, if there is one.
-    fn next_frame<R: Read>(mut stream: BufReader<R>) -> io::Result<Option<Frame<R>>> {
+    fn next_frame<R: Read>(mut stream: BufReader<R>) -> io::Result<Option<ZstdFrameDecoder<R>>> {
         while skip_zeros(&mut stream)? {
             let mut word = [0; 4];
             stream.read_exact(&mut word)?;
-            if !super::is_skippable(&word) {
+            if !super::is_skippable_frame(&word) {
                 let frame = StreamingDecoder::new(io::Cursor::new(word).chain(stream));
                 return frame.map(Some).map_err(io::Error::other);
             }
@@ -150,7 +157,7 @@ mod decoders {
         Ok(None)
     }
 
-    impl<R: Read> Read for Frames<R> {
+    impl<R: Read> Read for ZstdFrameReader<R> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             while let Some(frame) = &mut self.0 {
                 let read = frame.read(buffer)?;
@@ -203,7 +210,7 @@ mod tests {
         for compressed in [parts.each_ref().map(gzip), parts.each_ref().map(zstd)] {
             assert_eq!(decompressed(&compressed.concat()).expect("valid data"), parts.concat());
             let cut = &compressed[1][..compressed[1].len() / 2];
-            if compressed[0].starts_with(&GZIP) {
+            if compressed[0].starts_with(&GZIP_MAGIC) {
                 let read = decompressed(&[&compressed[0], cut].concat())
                     .expect("a truncated gzip member is accepted");
                 assert!(read.len() >= parts[0].len() && parts.concat().starts_with(&read));

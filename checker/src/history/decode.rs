@@ -1,4 +1,5 @@
-//! The first stage of reading: from the bytes of a file to UTF-8 text within the reader's limits.
+//! First stage of reading a history: decompresses the file, converts it to UTF-8, and enforces size
+//! limits.
 
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,30 +9,31 @@ use super::error::{count_newlines, line_of};
 use super::format::HEAD_BYTES;
 use super::rash;
 
-/// The longest line, in bytes.
+/// Maximum length of a line, in bytes.
 pub(crate) const MAX_LINE: usize = 256 << 20;
 /// Maximum line length, in bytes, for a file that starts with a list, which may hold all events on
 /// one line.
-const MAX_LIST_LINE: usize = 1 << 30;
-/// The longest run of white space, in bytes.
-const MAX_BLANK: usize = 16 << 20;
-/// The largest file that is held in memory as a whole, in bytes.
-const MAX_IN_MEMORY: u64 = 4 << 30;
-/// The largest file that [`read_text`] reads, in bytes.
-const MAX_TEXT: u64 = 256 << 20;
-/// Number of bytes read at a time. The limits are much larger, so checking them between reads is
-/// enough.
-const CHUNK: usize = 256 << 10;
+const MAX_LIST_LINE_BYTES: usize = 1 << 30;
+/// Maximum length of consecutive white space, in bytes.
+const MAX_WHITE_SPACE_BYTES: usize = 16 << 20;
+/// Maximum size of a history file that must be held in memory as a whole, in bytes.
+const MAX_IN_MEMORY_BYTES: u64 = 4 << 30;
+/// Maximum size of a file that [`read_text`] accepts, in bytes.
+const MAX_TEXT_BYTES: u64 = 256 << 20;
+/// Number of bytes read at a time. The size limits are much larger, so it is enough to check them
+/// between reads.
+const READ_CHUNK_BYTES: usize = 256 << 10;
 
 /// Flags that indicate a truncated file.
 #[derive(Debug, Default)]
-pub(super) struct Damage {
+pub(super) struct TruncationFlags {
     is_truncated: AtomicBool,
     ends_in_zeros: AtomicBool,
 }
 
-impl Damage {
-    /// Returns a warning for each flag that is set. Call it after the stream has been read.
+impl TruncationFlags {
+    /// Returns a warning for each sign of truncation that was found. Call this after the stream has
+    /// been read.
     pub(super) fn warnings(self) -> Vec<String> {
         let truncated = self.is_truncated.into_inner().then_some(
             "the gzip file is truncated: its last member is incomplete, so events may be missing \
@@ -46,9 +48,9 @@ impl Damage {
 }
 
 /// Decompresses `stream` and, unless it is in the binary format, converts it to UTF-8.
-pub(super) fn decode<'a>(
+pub(super) fn decode_stream<'a>(
     stream: impl Read + Send + 'a,
-    damage: &'a Damage,
+    damage: &'a TruncationFlags,
 ) -> io::Result<Box<dyn Read + Send + 'a>> {
     let mut stream = decompress(stream, &damage.is_truncated)?;
     let mut head = Vec::new();
@@ -56,10 +58,15 @@ pub(super) fn decode<'a>(
     if head.starts_with(&rash::MAGIC) {
         return Ok(Box::new(io::Cursor::new(head).chain(stream)));
     }
-    let (text, is_list) = transcode(io::Cursor::new(head).chain(stream))?;
-    let max_line = if is_list { MAX_LIST_LINE } else { MAX_LINE };
-    let text = Limited { stream: text, max_line, line: 1, length: 0, blank: 0 };
-    Ok(Box::new(Unpadded { stream: text, zeros: 0, buffered: io::Cursor::default(), damage }))
+    let (text, is_list) = transcode_to_utf8(io::Cursor::new(head).chain(stream))?;
+    let max_line = if is_list { MAX_LIST_LINE_BYTES } else { MAX_LINE };
+    let text = LengthLimitedReader { stream: text, max_line, line: 1, length: 0, blank: 0 };
+    Ok(Box::new(TrailingZeroStripper {
+        stream: text,
+        zeros: 0,
+        buffered: io::Cursor::default(),
+        damage,
+    }))
 }
 
 /// Reads a text file in any encoding that a history may have: UTF-8 or UTF-16, with or without a
@@ -69,7 +76,11 @@ pub(super) fn decode<'a>(
 ///
 /// When `stream` cannot be read, has another encoding, or exceeds 256 MiB.
 pub fn read_text(stream: impl Read + Send) -> io::Result<String> {
-    let bytes = read_at_most(transcode(stream)?.0, MAX_TEXT, "check that it is the right file")?;
+    let bytes = read_at_most(
+        transcode_to_utf8(stream)?.0,
+        MAX_TEXT_BYTES,
+        "check that it is the right file",
+    )?;
     String::from_utf8(bytes).map_err(|error| {
         let line = line_of(error.as_bytes(), error.utf8_error().valid_up_to());
         let message = format!("line {line} is neither UTF-8 nor UTF-16; save it as UTF-8");
@@ -78,27 +89,28 @@ pub fn read_text(stream: impl Read + Send) -> io::Result<String> {
 }
 
 /// Reads a whole history into memory, for formats that cannot be parsed incrementally.
-pub(super) fn read_whole(stream: impl Read) -> io::Result<Vec<u8>> {
-    read_at_most(stream, MAX_IN_MEMORY, "write it as JSON lines with times in nanoseconds")
+pub(super) fn read_into_memory(stream: impl Read) -> io::Result<Vec<u8>> {
+    read_at_most(stream, MAX_IN_MEMORY_BYTES, "write it as JSON lines with times in nanoseconds")
 }
 
 fn read_at_most(stream: impl Read, limit: u64, remedy: &str) -> io::Result<Vec<u8>> {
     let (mut stream, mut bytes) = (stream.take(limit), Vec::new());
     stream.read_to_end(&mut bytes)?;
     if stream.limit() == 0 && stream.into_inner().read(&mut [0])? > 0 {
-        let message = format!("it exceeds the limit of {} MiB; {remedy}", limit >> 20);
+        let message = format!("the file exceeds the limit of {} MiB; {remedy}", limit >> 20);
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
     Ok(bytes)
 }
 
-/// Converts text to UTF-8 with LF or CRLF line ends. Also returns whether it starts as a list.
-fn transcode<'a>(
+/// Converts text to UTF-8 with LF or CRLF line endings. Also returns whether the text starts with
+/// `[` or `(`.
+fn transcode_to_utf8<'a>(
     mut stream: impl Read + Send + 'a,
 ) -> io::Result<(Box<dyn Read + Send + 'a>, bool)> {
     let mut head = Vec::new();
     stream.by_ref().take(4).read_to_end(&mut head)?;
-    let (mark, unit): (usize, Option<UnitDecoder>) = match head[..] {
+    let (mark, unit): (usize, Option<CodeUnitDecoder>) = match head[..] {
         [0xEF, 0xBB, 0xBF, ..] => (3, None),
         [0xFF, 0xFE, ..] => (2, Some(u16::from_le_bytes)),
         [0xFE, 0xFF, ..] => (2, Some(u16::from_be_bytes)),
@@ -110,12 +122,13 @@ fn transcode<'a>(
     let mut text: Box<dyn Read + Send> = Box::new(io::Cursor::new(head).chain(stream));
     if let Some(unit) = unit {
         let ready = io::Cursor::default();
-        text = Box::new(Utf16 { stream: text, unit, pending: Vec::new(), ready });
+        text = Box::new(Utf16Reader { stream: text, unit, pending: Vec::new(), ready });
     }
     let mut head = Vec::new();
     text.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
     let is_list = matches!(head.trim_ascii_start(), [b'[' | b'(', ..]);
-    // Ignore the last line ending: it may be half of a CRLF, or an LF that an editor added.
+    // Ignore the last line ending when detecting CR-only files: it may be half of a CRLF, or an LF
+    // that an editor added.
     let lines = head.trim_ascii_end();
     let ends_in_cr = !lines.contains(&b'\n') && lines.contains(&b'\r');
     let text = io::Cursor::new(head).chain(text);
@@ -133,24 +146,29 @@ impl<R: Read> Read for CrToLf<R> {
     }
 }
 
-type UnitDecoder = fn([u8; 2]) -> u16;
+type CodeUnitDecoder = fn([u8; 2]) -> u16;
 
 /// Converts UTF-16 to UTF-8. Half a character at the very end is dropped.
-struct Utf16<R> {
+struct Utf16Reader<R> {
     stream: R,
-    unit: UnitDecoder,
+    unit: CodeUnitDecoder,
     /// Input bytes of an incomplete character.
     pending: Vec<u8>,
     ready: io::Cursor<Vec<u8>>,
 }
 
-impl<R: Read> Read for Utf16<R> {
+impl<R: Read> Read for Utf16Reader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let read = self.ready.read(buffer)?;
             if read > 0
                 || buffer.is_empty()
-                || self.stream.by_ref().take(CHUNK as u64).read_to_end(&mut self.pending)? == 0
+                || self
+                    .stream
+                    .by_ref()
+                    .take(READ_CHUNK_BYTES as u64)
+                    .read_to_end(&mut self.pending)?
+                    == 0
             {
                 return Ok(read);
             }
@@ -171,31 +189,31 @@ impl<R: Read> Read for Utf16<R> {
     }
 }
 
-/// Fails as soon as a line or a run of white space exceeds its limit.
-struct Limited<R> {
+/// Reader that fails as soon as a line, or a stretch of white space, exceeds its length limit.
+struct LengthLimitedReader<R> {
     stream: R,
     max_line: usize,
     line: u32,
-    /// The length of the current line so far.
+    /// Length of the current line so far, in bytes.
     length: usize,
-    /// The length of the current run of white space so far.
+    /// Number of consecutive white-space bytes at the end of the input so far.
     blank: usize,
 }
 
-impl<R: Read> Read for Limited<R> {
+impl<R: Read> Read for LengthLimitedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let max_read = buffer.len().min(CHUNK);
+        let max_read = buffer.len().min(READ_CHUNK_BYTES);
         let read = self.stream.read(&mut buffer[..max_read])?;
         let bytes = &buffer[..read];
         self.line = self.line.saturating_add(count_newlines(bytes));
         self.length = memchr::memrchr(b'\n', bytes).map_or(self.length + read, |at| read - at - 1);
         let blank = read - bytes.trim_ascii_end().len();
         self.blank = if blank == read { self.blank + read } else { blank };
-        let message = if self.blank > MAX_BLANK {
+        let message = if self.blank > MAX_WHITE_SPACE_BYTES {
             format!(
                 "the white space before line {} exceeds the limit of {} MiB; remove the empty lines",
                 self.line,
-                MAX_BLANK >> 20
+                MAX_WHITE_SPACE_BYTES >> 20
             )
         } else if self.length > self.max_line {
             format!(
@@ -211,16 +229,17 @@ impl<R: Read> Read for Limited<R> {
 }
 
 /// Drops the zero bytes at the end of a stream. Zeros followed by other bytes are kept.
-struct Unpadded<'a, R> {
+struct TrailingZeroStripper<'a, R> {
     stream: R,
     /// Number of zero bytes that were read but not yet returned.
     zeros: usize,
-    /// Pending output: withheld zeros and the bytes that followed them.
+    /// Bytes still to be returned: zeros that turned out not to be trailing padding, and the data
+    /// after them.
     buffered: io::Cursor<Vec<u8>>,
-    damage: &'a Damage,
+    damage: &'a TruncationFlags,
 }
 
-impl<R: Read> Read for Unpadded<'_, R> {
+impl<R: Read> Read for TrailingZeroStripper<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let buffered = self.buffered.read(buffer)?;

@@ -45,13 +45,14 @@ pub(super) fn count_newlines(bytes: &[u8]) -> u32 {
 
 /// Error from reading a history file.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: {problem}", Location { file, position: *position })]
+#[error("{}: {problem}", FileLocation { file, position: *position })]
 pub struct ReadError {
     /// The file's name, as it was given.
     pub file: String,
     /// Position of the problem, or `None` if it concerns the whole file.
     pub position: Option<Position>,
-    /// The problem. It is included in this error's message, so it is not exposed as `source`.
+    /// The reason why reading failed. The error's message already includes it, so `source` does not
+    /// return it.
     pub problem: Problem,
 }
 
@@ -68,7 +69,7 @@ pub enum Problem {
     )]
     Binary,
     /// The file contains no complete event.
-    #[error("there is no complete event in it; was anything recorded?")]
+    #[error("the file has no complete event; was anything recorded?")]
     Empty,
     /// The format could not be detected from the content or the file name.
     #[error(
@@ -101,26 +102,27 @@ pub enum Problem {
         what: &'static str,
     },
     /// The file uses a newer version of the binary format.
-    #[error("version {version} of the format, which only a newer rashomon can read")]
+    #[error("the file uses version {version} of the format, which only a newer rashomon can read")]
     Version {
         /// The file's format version.
         version: u32,
     },
-    /// Values were declared to be `[key value]` pairs, but an operation does not match.
+    /// The caller declared all values to be Jepsen's `[key value]` pairs, but some operation has
+    /// another form.
     #[error("independent keys were requested: {0}; read the file without them")]
     Keys(String),
 }
 
-/// A problem and its position, before the file name is attached.
+/// A read error and its position in the file, before the file name is attached.
 pub(super) type LocatedProblem = (Option<Position>, Problem);
 
 /// Displays a location as `file`, `file:line` or `file:line:column`.
-struct Location<'a> {
+struct FileLocation<'a> {
     file: &'a str,
     position: Option<Position>,
 }
 
-impl fmt::Display for Location<'_> {
+impl fmt::Display for FileLocation<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.file)?;
         if let Some(Position { line, column }) = self.position {
@@ -133,9 +135,9 @@ impl fmt::Display for Location<'_> {
     }
 }
 
-/// A count of lines that are not events.
+/// Summary of the lines that were skipped because they are not events.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Skipped {
+pub(super) struct SkippedLines {
     lines: u32,
     first: u32,
     /// Excerpt of the first skipped line.
@@ -152,9 +154,10 @@ pub(super) fn excerpt(text: &str) -> String {
     }
 }
 
-impl Skipped {
-    /// Records that line number `line` was skipped. `text` starts with that line.
-    pub(super) fn add(&mut self, line: u32, text: &str) {
+impl SkippedLines {
+    /// Records that line number `line` was skipped. `text` is the input from the start of that line
+    /// on.
+    pub(super) fn record_line(&mut self, line: u32, text: &str) {
         if self.lines == 0 {
             (self.first, self.text) = (line, excerpt(text));
         }
@@ -162,7 +165,7 @@ impl Skipped {
     }
 
     /// Merges the skipped lines of a later part of the file.
-    pub(super) fn merge(&mut self, later: Skipped) {
+    pub(super) fn merge(&mut self, later: SkippedLines) {
         if self.lines == 0 {
             (self.first, self.text) = (later.first, later.text);
         }
@@ -170,7 +173,7 @@ impl Skipped {
     }
 
     pub(super) fn warning(&self) -> Option<Warning> {
-        let Skipped { lines, first, .. } = *self;
+        let SkippedLines { lines, first, .. } = *self;
         (lines > 0).then_some(Warning::Skipped { lines, first })
     }
 }
@@ -205,18 +208,19 @@ pub enum Warning {
     },
     /// No event has a `process` field.
     Anonymous,
-    /// Operations are invoked or completed, but only by named processes, so there are no clients.
+    /// The file has operations, but all of them belong to processes with names instead of numbers,
+    /// so none counts as a client operation.
     NoClients {
-        /// The line of the first such event.
+        /// Line number of the first operation event by a non-client process.
         line: u32,
-        /// The process of that event.
+        /// The non-client process that appears on `line`.
         process: Process,
     },
 }
 
 impl Warning {
-    /// Returns the warning's message. For skipped lines it also quotes `first_skipped`, the first
-    /// such line.
+    /// Returns the warning's message. A warning about skipped lines also quotes `first_skipped`,
+    /// the text of the first skipped line.
     pub(crate) fn message_with_excerpt(&self, first_skipped: &str) -> String {
         match self {
             Warning::Skipped { .. } if !first_skipped.is_empty() => {
@@ -232,17 +236,17 @@ impl fmt::Display for Warning {
         match self {
             Warning::CutOff { line } => write!(
                 f,
-                "line {line} is cut off and was left out; its recorder was probably killed"
+                "line {line} is cut off and was left out; the recorder was probably killed"
             ),
             Warning::Torn { offset, bytes } => write!(
                 f,
                 "the last block, {bytes} bytes from byte {offset} on, is cut off and was left out; \
-                 its recorder was probably killed"
+                 the recorder was probably killed"
             ),
             Warning::Unterminated { line } => write!(
                 f,
-                "line {line} is the last and has no newline; it was taken as complete, delete it \
-                 if its recorder was killed"
+                "line {line} is the last and has no newline; it was taken as complete, but may be \
+                 cut off, so delete it if the recorder was killed"
             ),
             Warning::Anonymous => f.write_str(
                 "no event has a `process` field, so each operation is treated as a separate client",

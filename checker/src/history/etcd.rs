@@ -5,38 +5,40 @@
 //! `tests/robustness/model/watch.go`: the request and all responses in order. Each watch becomes
 //! one operation of a separate client, in the form that the `watch` collection checks.
 
-use super::batch::Batch;
+use super::batch::EventBatch;
 use super::error::Warning;
 use super::event::{Event, EventType, Process};
-use super::mapped::read_records;
-use super::mapping::{Mapping, member};
-use super::records::{Notation, Record, split};
+use super::mapped_reader::read_records;
+use super::mapping::{Mapping, find_member};
+use super::records::{ParsedRecord, RecordSyntax, split_records};
 use super::syntax::{Cursor, ParseError};
 use super::value::Value;
 
-/// Returns whether `head` looks like the start of a `watch.json`.
-pub(super) fn is_watch(head: &str) -> bool {
+/// Returns whether `head`, the start of a file, looks like a `watch.json` from etcd's robustness
+/// tests.
+pub(super) fn is_watch_file(head: &str) -> bool {
     [r#""Request""#, r#""Responses""#, r#""WithPrefix""#].iter().all(|name| head.contains(name))
 }
 
-/// Returns whether `head` looks like the start of an `operations.json`.
-pub(super) fn is_operation(head: &str) -> bool {
+/// Returns whether `head`, the start of a file, looks like an `operations.json` from etcd's
+/// robustness tests.
+pub(super) fn is_operations_file(head: &str) -> bool {
     [r#""LeaseGrant""#, r#""Defragment""#].iter().all(|name| head.contains(name))
 }
 
 /// Reads the operations of one or more clients. Empty fields are dropped, because Go writes every
 /// field of every request type.
-pub(super) fn read_operations(text: &str) -> Result<(Batch, Vec<Warning>), ParseError> {
+pub(super) fn read_operations(text: &str) -> Result<(EventBatch, Vec<Warning>), ParseError> {
     let mut records = parse_records(text)?;
     records.iter_mut().for_each(|record| record.value = without_empty_fields(&record.value));
     read_records(&records, &Mapping::of_etcd())
 }
 
 /// Parses all records. etcd writes each file in one go, so truncation is an error.
-fn parse_records(text: &str) -> Result<Vec<Record>, ParseError> {
-    let records = split(text, Notation::Json, None)?;
+fn parse_records(text: &str) -> Result<Vec<ParsedRecord>, ParseError> {
+    let records = split_records(text, RecordSyntax::Json, None)?;
     match records.cut_off {
-        Some(_) => Err(Cursor { text, at: text.len() }.expected("the rest of a record")),
+        Some(_) => Err(Cursor { text, at: text.len() }.expected_error("the rest of a record")),
         None => Ok(records.all),
     }
 }
@@ -63,16 +65,25 @@ fn without_empty_fields(value: &Value) -> Value {
 }
 
 /// Reads the watches of one or several clients.
-pub(super) fn read(text: &str) -> Result<Batch, ParseError> {
+pub(super) fn read_watches(text: &str) -> Result<EventBatch, ParseError> {
     let records = parse_records(text)?;
-    let mut batch = Batch::with_capacity(2 * records.len());
-    for (process, Record { value, at, line }) in (0..).zip(&records) {
-        let responses = member(value, "Responses").unwrap_or(&Value::Nil);
-        let messages: Option<Vec<Value>> =
-            responses.as_list().unwrap_or_default().iter().filter_map(message).collect();
-        let (request, messages) =
-            member(value, "Request").map(request).zip(messages).ok_or_else(|| {
-                ParseError::event(*at, "it is not a watch from etcd's robustness tests".into())
+    let mut batch = EventBatch::with_capacity(2 * records.len());
+    for (process, ParsedRecord { value, at, line }) in (0..).zip(&records) {
+        let responses = find_member(value, "Responses").unwrap_or(&Value::Nil);
+        let messages: Option<Vec<Value>> = responses
+            .as_list()
+            .unwrap_or_default()
+            .iter()
+            .filter_map(convert_watch_response)
+            .collect();
+        let (request, messages) = find_member(value, "Request")
+            .map(convert_watch_request)
+            .zip(messages)
+            .ok_or_else(|| {
+                ParseError::invalid_event(
+                    *at,
+                    "the record is not a watch from etcd's robustness tests".into(),
+                )
             })?;
         for (kind, value) in [(EventType::Invoke, request), (EventType::Ok, Value::list(messages))]
         {
@@ -94,38 +105,38 @@ pub(super) fn read(text: &str) -> Result<Batch, ParseError> {
     Ok(batch)
 }
 
-fn pair(name: &str, value: Value) -> (Value, Value) {
+fn map_entry(name: &str, value: Value) -> (Value, Value) {
     (Value::text(name), value)
 }
 
 /// Converts a watch request to its key or prefix and its start revision.
-fn request(value: &Value) -> Value {
-    let get = |name| member(value, name).cloned().unwrap_or_default();
+fn convert_watch_request(value: &Value) -> Value {
+    let get = |name| find_member(value, name).cloned().unwrap_or_default();
     let name = if get("WithPrefix") == Value::Bool(true) { "prefix" } else { "key" };
-    Value::map([pair(name, get("Key")), pair("revision", get("Revision"))])
+    Value::map([map_entry(name, get("Key")), map_entry("revision", get("Revision"))])
 }
 
 /// Converts a watch response. Returns `None` if it only confirms that the watch started, and
 /// `Some(None)` if it is malformed.
-fn message(response: &Value) -> Option<Option<Value>> {
-    let events = member(response, "Events").and_then(Value::as_list).unwrap_or_default();
+fn convert_watch_response(response: &Value) -> Option<Option<Value>> {
+    let events = find_member(response, "Events").and_then(Value::as_list).unwrap_or_default();
     if events.is_empty() {
-        let is_progress = member(response, "IsProgressNotify") == Some(&Value::Bool(true));
-        let revision = member(response, "Revision").cloned();
-        return is_progress.then(|| Some(Value::map([pair("revision", revision?)])));
+        let is_progress = find_member(response, "IsProgressNotify") == Some(&Value::Bool(true));
+        let revision = find_member(response, "Revision").cloned();
+        return is_progress.then(|| Some(Value::map([map_entry("revision", revision?)])));
     }
     let event = |event: &Value| {
-        let (revision, key) = (member(event, "Revision")?, member(event, "Key")?);
-        let is_deleted = member(event, "Type")?.as_text() == Some("delete-operation");
-        let value = member(event, "Value").filter(|_| !is_deleted).map(|value| {
+        let (revision, key) = (find_member(event, "Revision")?, find_member(event, "Key")?);
+        let is_deleted = find_member(event, "Type")?.as_text() == Some("delete-operation");
+        let value = find_member(event, "Value").filter(|_| !is_deleted).map(|value| {
             // etcd's tests record long values as hashes.
-            let text = member(value, "Value").filter(|text| text.as_text() != Some(""));
-            text.or_else(|| member(value, "Hash")).cloned().unwrap_or_default()
+            let text = find_member(value, "Value").filter(|text| text.as_text() != Some(""));
+            text.or_else(|| find_member(value, "Hash")).cloned().unwrap_or_default()
         });
         Some(Value::list([revision.clone(), key.clone(), value.unwrap_or_default()]))
     };
     let events: Option<Vec<Value>> = events.iter().map(event).collect();
-    Some(events.map(|events| Value::map([pair("events", Value::list(events))])))
+    Some(events.map(|events| Value::map([map_entry("events", Value::list(events))])))
 }
 
 #[cfg(test)]
@@ -134,7 +145,7 @@ mod tests {
     use crate::collections::Collection;
     use crate::consistency::Finding;
 
-    fn watch(revisions: &[u32]) -> String {
+    fn watch_json(revisions: &[u32]) -> String {
         let event = |revision: &u32| {
             format!(
                 r#"{{"Type":"put-operation","Key":"k{revision}","Value":{{"Value":"v","Hash":0}},"Revision":{revision},"IsCreate":true}}"#
@@ -157,8 +168,8 @@ mod tests {
             let violated = rows.iter().filter(|row| matches!(row.finding, Finding::Violated(_)));
             violated.map(|row| row.name).collect()
         };
-        assert_eq!(violated(watch(&[2, 3, 5])), [""; 0]);
-        assert_eq!(violated(watch(&[2, 3, 5]) + &watch(&[2, 5])), ["nothing-skipped"]);
-        assert_eq!(violated(watch(&[3, 2])), ["in-order"]);
+        assert_eq!(violated(watch_json(&[2, 3, 5])), [""; 0]);
+        assert_eq!(violated(watch_json(&[2, 3, 5]) + &watch_json(&[2, 5])), ["nothing-skipped"]);
+        assert_eq!(violated(watch_json(&[3, 2])), ["in-order"]);
     }
 }

@@ -7,18 +7,18 @@ use std::path::Path;
 use std::str::FromStr;
 
 use super::compression::decompressed_name;
+use super::csv_table::CsvLayout;
 use super::error::{LocatedProblem, Position, Problem, excerpt};
-use super::mapping::{Field, Mapping};
-use super::records::{self, Notation};
-use super::table::Table;
-use super::{etcd, jepsen, log, rash};
+use super::mapping::{Mapping, RecordField};
+use super::records::{self, RecordSyntax};
+use super::{etcd, jepsen, jepsen_log, rash};
 
 /// A history file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
     /// Rashomon's native format: one JSON object per line.
     Jsonl,
-    /// The same objects in one JSON array, as accepted by elle-cli.
+    /// One JSON array of event objects, as accepted by elle-cli.
     Json,
     /// EDN maps, as written by Jepsen and Knossos, in a stream, a vector or a list.
     Edn,
@@ -71,18 +71,23 @@ impl Format {
     }
 
     /// Detects the format from the first bytes of a file, falling back to its `name`.
-    pub(super) fn find(head: &[u8], name: &str, mapping: &Mapping) -> Result<Self, LocatedProblem> {
+    pub(super) fn detect(
+        head: &[u8],
+        name: &str,
+        mapping: &Mapping,
+    ) -> Result<Self, LocatedProblem> {
         let path = decompressed_name(Path::new(name));
-        let found = Self::of_content(head, mapping).or_else(|| Self::of_path(path));
+        let found = Self::detect_from_content(head, mapping).or_else(|| Self::of_path(path));
         let has_extension =
             |table| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(table));
-        found.ok_or_else(|| match undetected_problem(head) {
+        found.ok_or_else(|| match unknown_format_problem(head) {
             Problem::UnknownFormat if has_extension("csv") || has_extension("tsv") => {
-                let [kind, call, f, process] = [Field::Type, Field::Call, Field::F, Field::Process]
-                    .map(|field| mapping.field_name(field));
+                let [kind, call, f, process] =
+                    [RecordField::Type, RecordField::Call, RecordField::F, RecordField::Process]
+                        .map(|field| mapping.field_name(field));
                 let message = format!(
                     "a table needs a header with the columns `{kind}` (or `{call}`) and `{f}` (or \
-                     `{process}`), and this one begins with {:?}",
+                     `{process}`), but this file begins with {:?}",
                     excerpt(&String::from_utf8_lossy(head))
                 );
                 (Some(Position { line: 1, column: None }), Problem::Event(message))
@@ -100,40 +105,40 @@ impl Format {
         }
     }
 
-    fn of_content(head: &[u8], mapping: &Mapping) -> Option<Self> {
+    fn detect_from_content(head: &[u8], mapping: &Mapping) -> Option<Self> {
         if head.starts_with(&rash::MAGIC) {
             return Some(Format::Rash);
         }
         let head = String::from_utf8_lossy(head);
         // CSV and TSV have the same fields and semantics as JSON Lines.
-        if Table::find(&head, mapping).is_some() {
+        if CsvLayout::detect(&head, mapping).is_some() {
             return Some(Format::Jsonl);
         }
         if !head.starts_with("{\"")
-            && let Some(is_porcupine) = log::recognise(&head)
+            && let Some(is_porcupine) = jepsen_log::detect_log(&head)
         {
             return Some(if is_porcupine { Format::PorcupineEtcd } else { Format::JepsenLog });
         }
-        let opening: String = jepsen::significant(&head).take(3).collect();
+        let opening: String = jepsen::significant_chars(&head).take(3).collect();
         let has_events = |notation| {
-            let sample = records::sample(&head, notation, mapping);
+            let sample = records::sample_records(&head, notation, mapping);
             sample.all.iter().any(|record| records::is_event(&record.value, mapping))
         };
         match opening.as_bytes() {
-            [b'{', b'"', ..] | [b'[', b'{', b'"'] if is_operation(&head) => {
+            [b'{', b'"', ..] | [b'[', b'{', b'"'] if has_porcupine_fields(&head) => {
                 Some(Format::Operations)
             }
-            [b'{', b'"', ..] if etcd::is_watch(&head) => Some(Format::EtcdWatch),
+            [b'{', b'"', ..] if etcd::is_watch_file(&head) => Some(Format::EtcdWatch),
             [b'{', b'"', ..] => Some(Format::Jsonl),
             [b'[', b'{', b'"'] => Some(Format::Json),
             [b'{', b':', ..] | [b'(' | b'[', b'{', b':'] => Some(Format::Edn),
             // Detect a JSON array even if a comment precedes it.
-            _ if has_events(Notation::Json) => {
-                let is_list = records::sample(&head, Notation::Json, mapping).has_list;
+            _ if has_events(RecordSyntax::Json) => {
+                let is_list = records::sample_records(&head, RecordSyntax::Json, mapping).has_list;
                 Some(if is_list { Format::Json } else { Format::Jsonl })
             }
-            _ if has_events(Notation::Edn) => Some(Format::Edn),
-            _ if is_operation(&head) => Some(Format::Operations),
+            _ if has_events(RecordSyntax::Edn) => Some(Format::Edn),
+            _ if has_porcupine_fields(&head) => Some(Format::Operations),
             [b'{' | b'(' | b'[' | b'#', ..] => Some(Format::Edn),
             _ => None,
         }
@@ -143,7 +148,7 @@ impl Format {
     pub fn of_file(path: &Path) -> Option<Self> {
         let mut head = Vec::new();
         File::open(path).ok()?.take(HEAD_BYTES as u64).read_to_end(&mut head).ok()?;
-        Self::find(&head, path.to_str()?, &Mapping::default()).ok()
+        Self::detect(&head, path.to_str()?, &Mapping::default()).ok()
     }
 
     /// Returns the format that the file extension suggests.
@@ -158,8 +163,9 @@ impl Format {
     }
 }
 
-/// Returns whether `head` contains the field names of Porcupine's operations.
-fn is_operation(head: &str) -> bool {
+/// Returns whether `head`, the start of a file, contains the field names of Porcupine's `Operation`
+/// struct.
+fn has_porcupine_fields(head: &str) -> bool {
     [r#""ClientId""#, r#""Call""#, r#""Return""#].iter().all(|name| head.contains(name))
 }
 
@@ -188,8 +194,9 @@ impl FromStr for Format {
     }
 }
 
-/// Classifies a file whose first bytes match no format.
-fn undetected_problem(head: &[u8]) -> Problem {
+/// Returns the error for a file whose first bytes match no format: it is binary, empty, or
+/// unrecognised text.
+fn unknown_format_problem(head: &[u8]) -> Problem {
     let is_text = match std::str::from_utf8(head) {
         Ok(_) => true,
         Err(error) => error.error_len().is_none(),

@@ -12,7 +12,7 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::Value;
-use super::number::canonical;
+use super::number::with_canonical_numbers;
 
 /// Id of an interned value. Within one [`History`](super::History), ids are equal exactly when the
 /// values are.
@@ -26,19 +26,21 @@ impl ValueId {
     pub const NIL: ValueId = ValueId(0);
     /// Placeholder for a value that does not occur in the history, such as a model's initial value.
     pub(crate) const NOT_INTERNED: ValueId = ValueId(u32::MAX);
-    /// Id of the integer 0. Positive integers follow, up to [`ValueId::NOT_INTERNED`].
+    /// Id of the integer 0. Positive integers take the following ids, up to
+    /// [`ValueId::NOT_INTERNED`].
     const ZERO: u32 = 1 << 31;
 
-    /// Returns the inline id of `int`, or `None` if it is out of range.
+    /// Returns the id that encodes `int` directly, without a table entry, or `None` if `int` is out
+    /// of range.
     #[inline]
-    pub(super) fn of_int(int: i64) -> Option<Self> {
+    pub(super) fn from_inline_int(int: i64) -> Option<Self> {
         let small = u32::try_from(int).ok().filter(|small| *small < u32::MAX - Self::ZERO);
         small.map(|small| ValueId(Self::ZERO + small))
     }
 
-    /// Returns the integer that this id encodes inline, if any.
+    /// Returns the integer that this id encodes directly, if any.
     #[inline]
-    fn int(self) -> Option<i64> {
+    fn inline_int(self) -> Option<i64> {
         let is_int = self.0 >= Self::ZERO && self != Self::NOT_INTERNED;
         is_int.then(|| i64::from(self.0 - Self::ZERO))
     }
@@ -46,7 +48,7 @@ impl ValueId {
 
 /// An entry of a [`ValueTable`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Datum {
+enum TableEntry {
     Atom(Value),
     List(Box<[ValueId]>),
 }
@@ -54,7 +56,7 @@ enum Datum {
 /// Interning table for the values of a history.
 #[derive(Clone, Debug)]
 pub(crate) struct ValueTable {
-    data: IndexSet<Datum, FxBuildHasher>,
+    data: IndexSet<TableEntry, FxBuildHasher>,
 }
 
 impl Default for ValueTable {
@@ -66,7 +68,7 @@ impl Default for ValueTable {
 impl ValueTable {
     pub(crate) fn new() -> Self {
         let mut data = IndexSet::default();
-        data.insert(Datum::Atom(Value::Nil));
+        data.insert(TableEntry::Atom(Value::Nil));
         ValueTable { data }
     }
 
@@ -77,13 +79,13 @@ impl ValueTable {
 
     /// Estimates the table's memory use in bytes: each entry with its hash, index slot and heap
     /// data.
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn heap_bytes(&self) -> usize {
         let index = size_of::<u64>() + 2 * size_of::<usize>();
-        let owned = |datum: &Datum| match datum {
-            Datum::Atom(value) => value.bytes(),
-            Datum::List(items) => size_of_val(&**items),
+        let owned = |entry: &TableEntry| match entry {
+            TableEntry::Atom(value) => value.heap_bytes(),
+            TableEntry::List(items) => size_of_val(&**items),
         };
-        let entries = self.data.capacity() * (size_of::<Datum>() + index);
+        let entries = self.data.capacity() * (size_of::<TableEntry>() + index);
         entries + self.data.iter().map(owned).sum::<usize>()
     }
 
@@ -93,73 +95,75 @@ impl ValueTable {
             Value::Int(int) => self.intern_int(*int),
             Value::List(items) => {
                 let items = items.iter().map(|item| self.intern(item)).collect();
-                self.insert(Datum::List(items))
+                self.insert(TableEntry::List(items))
             }
-            atom => match canonical(atom) {
+            atom => match with_canonical_numbers(atom) {
                 Value::Int(int) => self.intern_int(int),
-                atom => self.insert(Datum::Atom(atom)),
+                atom => self.insert(TableEntry::Atom(atom)),
             },
         }
     }
 
     #[inline]
     pub(super) fn intern_int(&mut self, int: i64) -> ValueId {
-        ValueId::of_int(int).unwrap_or_else(|| self.insert(Datum::Atom(Value::Int(int))))
+        ValueId::from_inline_int(int)
+            .unwrap_or_else(|| self.insert(TableEntry::Atom(Value::Int(int))))
     }
 
     /// Interns a list of already interned items.
     pub(super) fn intern_items(&mut self, items: Vec<ValueId>) -> ValueId {
-        self.insert(Datum::List(items.into()))
+        self.insert(TableEntry::List(items.into()))
     }
 
-    fn insert(&mut self, datum: Datum) -> ValueId {
-        ValueId(self.data.insert_full(datum).0 as u32)
+    fn insert(&mut self, entry: TableEntry) -> ValueId {
+        ValueId(self.data.insert_full(entry).0 as u32)
     }
 
     /// Merges `other` into this table and returns the mapping from its ids to the new ones.
-    pub(super) fn merge(&mut self, other: ValueTable) -> Translation {
-        let mut ids = Translation { ids: Vec::with_capacity(other.len()) };
-        for datum in other.data {
-            let datum = match datum {
-                // The items of a list were interned before it.
-                Datum::List(items) => {
-                    Datum::List(items.iter().map(|item| ids.translate(*item)).collect())
+    pub(super) fn merge(&mut self, other: ValueTable) -> IdTranslation {
+        let mut ids = IdTranslation { ids: Vec::with_capacity(other.len()) };
+        for entry in other.data {
+            let entry = match entry {
+                // A list's items are interned before the list itself, so their ids are already
+                // translated.
+                TableEntry::List(items) => {
+                    TableEntry::List(items.iter().map(|item| ids.translate(*item)).collect())
                 }
                 atom => atom,
             };
-            let id = self.insert(datum);
+            let id = self.insert(entry);
             ids.ids.push(id);
         }
         ids
     }
 
-    /// Returns the id of `value` without interning it, or `None` if it is neither in the table nor
-    /// an inline integer.
+    /// Returns the id of `value` without interning it. Returns `None` if the value is not in the
+    /// table, unless it is a small integer, which needs no entry.
     pub(crate) fn find(&self, value: &Value) -> Option<ValueId> {
-        let datum = match value {
+        let entry = match value {
             Value::List(items) => {
-                Datum::List(items.iter().map(|item| self.find(item)).collect::<Option<_>>()?)
+                TableEntry::List(items.iter().map(|item| self.find(item)).collect::<Option<_>>()?)
             }
-            Value::Int(int) => match ValueId::of_int(*int) {
+            Value::Int(int) => match ValueId::from_inline_int(*int) {
                 Some(id) => return Some(id),
-                None => Datum::Atom(Value::Int(*int)),
+                None => TableEntry::Atom(Value::Int(*int)),
             },
-            atom => match canonical(atom) {
+            atom => match with_canonical_numbers(atom) {
                 int @ Value::Int(_) => return self.find(&int),
-                atom => Datum::Atom(atom),
+                atom => TableEntry::Atom(atom),
             },
         };
-        self.data.get_index_of(&datum).map(|index| ValueId(index as u32))
+        self.data.get_index_of(&entry).map(|index| ValueId(index as u32))
     }
 
     /// Returns the value of `id`, or [`Value::Nil`] for [`ValueId::NOT_INTERNED`].
     pub(crate) fn get(&self, id: ValueId) -> Value {
-        if let Some(int) = id.int() {
+        if let Some(int) = id.inline_int() {
             return Value::Int(int);
         }
         match self.data.get_index(id.0 as usize) {
-            Some(Datum::Atom(value)) => value.clone(),
-            Some(Datum::List(items)) => Value::list(items.iter().map(|&item| self.get(item))),
+            Some(TableEntry::Atom(value)) => value.clone(),
+            Some(TableEntry::List(items)) => Value::list(items.iter().map(|&item| self.get(item))),
             None => Value::Nil,
         }
     }
@@ -167,15 +171,16 @@ impl ValueTable {
     /// Returns the item ids of a list, or `None` if `id` is not a list.
     pub(crate) fn items(&self, id: ValueId) -> Option<&[ValueId]> {
         match self.data.get_index(id.0 as usize) {
-            Some(Datum::List(items)) => Some(items),
+            Some(TableEntry::List(items)) => Some(items),
             _ => None,
         }
     }
 
-    /// Borrows the value of `id`. Returns `None` for lists and inline integers.
+    /// Borrows the value of `id`. Returns `None` for lists and for small integers that are encoded
+    /// in the id.
     pub(crate) fn atom(&self, id: ValueId) -> Option<&Value> {
         match self.data.get_index(id.0 as usize) {
-            Some(Datum::Atom(value)) => Some(value),
+            Some(TableEntry::Atom(value)) => Some(value),
             _ => None,
         }
     }
@@ -183,14 +188,14 @@ impl ValueTable {
 
 /// Mapping from the ids of one table to those of another.
 #[derive(Debug)]
-pub(super) struct Translation {
+pub(super) struct IdTranslation {
     ids: Vec<ValueId>,
 }
 
-impl Translation {
+impl IdTranslation {
     #[inline]
     pub(super) fn translate(&self, id: ValueId) -> ValueId {
-        // Inline integers have the same id in every table.
+        // Small integers are encoded in the id, so they have the same id in every table.
         self.ids.get(id.0 as usize).copied().unwrap_or(id)
     }
 }
@@ -256,7 +261,7 @@ mod tests {
             assert_eq!(ids.iter().filter(|other| **other == id).count(), 1);
             assert_ne!(id, ValueId::NOT_INTERNED);
         }
-        // The first three integers are inline. The table holds the others, plus nil.
+        // The first three integers are encoded in their ids. The table holds the others, plus nil.
         assert_eq!(table.len(), ints.len() - 3 + 1);
     }
 

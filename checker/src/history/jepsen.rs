@@ -3,22 +3,22 @@
 //! Jepsen prints a stream with one map per line, and Knossos's examples are one vector or list.
 //! Large files are parsed in parallel blocks when that gives the same result as a sequential read.
 
-use super::batch::Batch;
-use super::blocks::{self, Block};
-use super::edn::{Edn, is_space};
+use super::batch::EventBatch;
+use super::blocks::{self, FileBlock};
+use super::edn::{EdnParser, is_space};
 use super::error::count_newlines;
-use super::syntax::{Cursor, ParseError, Scratch};
+use super::syntax::{Cursor, ParseError, ParserBuffers};
 
 /// Returns the characters of `text` without white space and comments, for format detection.
-pub(super) fn significant(text: &str) -> impl Iterator<Item = char> + '_ {
+pub(super) fn significant_chars(text: &str) -> impl Iterator<Item = char> + '_ {
     let lines = text.lines().map(|line| line.trim_start().split(';').next().unwrap_or_default());
     lines.flat_map(str::chars).filter(|character| !character.is_whitespace() && *character != ',')
 }
 
-/// Reads a whole file.
-pub(super) fn read(bytes: &[u8]) -> Result<Vec<Batch>, ParseError> {
-    let (start, close) = head(bytes);
-    let blocks = blocks::split(bytes, start, |rest| {
+/// Parses a whole EDN history.
+pub(super) fn read_history(bytes: &[u8]) -> Result<Vec<EventBatch>, ParseError> {
+    let (start, close) = find_events_start(bytes);
+    let blocks = blocks::split_into_blocks(bytes, start, |rest| {
         let rest = rest.strip_prefix(b" ").unwrap_or(rest);
         matches!(rest.first(), Some(b'{' | b'#'))
     });
@@ -27,15 +27,16 @@ pub(super) fn read(bytes: &[u8]) -> Result<Vec<Batch>, ParseError> {
     // example), fall back to a sequential read.
     if blocks.len() > 1
         && let Ok(batches) =
-            blocks::read_all(&blocks, |block| read_block(bytes, block, start, close))
+            blocks::parse_in_parallel(&blocks, |block| read_block(bytes, block, start, close))
     {
         return Ok(batches);
     }
-    Ok(vec![read_block(bytes, &Block::rest(bytes, start), start, close)?])
+    Ok(vec![read_block(bytes, &FileBlock::rest_of_file(bytes, start), start, close)?])
 }
 
-/// Returns the offset of the events, and the closing bracket if they are in a vector or list.
-fn head(bytes: &[u8]) -> (usize, Option<u8>) {
+/// Returns the byte offset at which the events start, and the expected closing bracket if they are
+/// in a vector or list.
+fn find_events_start(bytes: &[u8]) -> (usize, Option<u8>) {
     let mut at = 0;
     loop {
         match bytes.get(at) {
@@ -52,18 +53,18 @@ fn head(bytes: &[u8]) -> (usize, Option<u8>) {
 /// is the offset after the opening bracket.
 fn read_block(
     file: &[u8],
-    block: &Block,
+    block: &FileBlock,
     start: usize,
     close: Option<u8>,
-) -> Result<Batch, ParseError> {
+) -> Result<EventBatch, ParseError> {
     let text = block.text(file)?;
-    let shifted = |error: ParseError| error.shifted(block.range.start);
-    let mut batch = Batch::with_capacity(block.newlines as usize + 1);
-    let mut scratch = Scratch::new();
-    let mut edn = Edn::new(text, &mut scratch);
+    let shifted = |error: ParseError| error.offset_by(block.range.start);
+    let mut batch = EventBatch::with_capacity(block.newlines as usize + 1);
+    let mut scratch = ParserBuffers::new();
+    let mut edn = EdnParser::new(text, &mut scratch);
     let (mut line, mut counted) = (block.line, 0);
     loop {
-        edn.skip(0).map_err(shifted)?;
+        edn.skip_ignored(0).map_err(shifted)?;
         let at = edn.cursor.at;
         line = line.saturating_add(count_newlines(&text.as_bytes()[counted..at]));
         counted = at;
@@ -78,21 +79,24 @@ fn read_block(
             None => return Ok(batch),
             Some(byte) if block.is_last && close == Some(byte) => {
                 edn.cursor.at += 1;
-                edn.skip(0).map_err(shifted)?;
+                edn.skip_ignored(0).map_err(shifted)?;
                 return match edn.cursor.peek() {
                     None => Ok(batch),
-                    Some(_) => Err(shifted(edn.cursor.expected("nothing after the last bracket"))),
+                    Some(_) => {
+                        Err(shifted(edn.cursor.expected_error("nothing after the last bracket")))
+                    }
                 };
             }
             Some(_) => {}
         }
-        match edn.event() {
+        match edn.parse_event() {
             Ok(draft) => batch
-                .push_draft(draft, line)
-                .map_err(|message| shifted(ParseError::event(at, message)))?,
-            // An invalid token at the end of the file may be a truncated valid one.
+                .build_and_push(draft, line)
+                .map_err(|message| shifted(ParseError::invalid_event(at, message)))?,
+            // An invalid token at the very end of the file may be the start of a valid token that
+            // was truncated.
             Err(_) if edn.cursor.at == text.len() && block.is_last && close.is_none() => {
-                return cut_off(batch, line, &text[at..], block.range.start + at);
+                return on_unclosed_event(batch, line, &text[at..], block.range.start + at);
             }
             Err(error) => return Err(shifted(error)),
         }
@@ -101,7 +105,12 @@ fn read_block(
 
 /// Handles an event that is still open at the end of the file. If a later line starts another
 /// event, a bracket is missing; otherwise the file is truncated.
-fn cut_off(mut batch: Batch, line: u32, rest: &str, at: usize) -> Result<Batch, ParseError> {
+fn on_unclosed_event(
+    mut batch: EventBatch,
+    line: u32,
+    rest: &str,
+    at: usize,
+) -> Result<EventBatch, ParseError> {
     if rest.contains("\n{") || rest.contains("\n#") {
         return Err(Cursor::syntax_error(at, "a map that is never closed begins here"));
     }

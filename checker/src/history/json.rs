@@ -5,21 +5,21 @@
 
 use std::borrow::Cow;
 
-use super::draft::Draft;
-use super::serial::untagged;
-use super::syntax::{Cursor, ParseError, Scratch};
+use super::event_builder::EventBuilder;
+use super::syntax::{Cursor, ParseError, ParserBuffers};
 use super::value::Value;
+use super::value_serde::decode_tagged_object;
 
 /// A parser of JSON text.
 #[derive(Debug)]
-pub(super) struct Json<'a, 's> {
+pub(super) struct JsonParser<'a, 's> {
     pub(super) cursor: Cursor<'a>,
-    scratch: &'s mut Scratch,
+    scratch: &'s mut ParserBuffers,
 }
 
-impl<'a, 's> Json<'a, 's> {
-    pub(super) fn new(text: &'a str, scratch: &'s mut Scratch) -> Self {
-        Json { cursor: Cursor::new(text), scratch }
+impl<'a, 's> JsonParser<'a, 's> {
+    pub(super) fn new(text: &'a str, scratch: &'s mut ParserBuffers) -> Self {
+        JsonParser { cursor: Cursor::new(text), scratch }
     }
 
     #[inline]
@@ -32,18 +32,20 @@ impl<'a, 's> Json<'a, 's> {
     }
 
     /// Parses an object as the fields of an event.
-    pub(super) fn event(&mut self) -> Result<Draft, ParseError> {
-        let mut draft = Draft::default();
-        self.object(|json, name| {
+    pub(super) fn parse_event(&mut self) -> Result<EventBuilder, ParseError> {
+        let mut draft = EventBuilder::default();
+        self.parse_object(|json, name| {
             let start = json.cursor.at;
-            let value = json.value(1)?;
-            draft.set(name, value).map_err(|message| ParseError::event(start, message))
+            let value = json.parse_value(1)?;
+            draft
+                .set_field(name, value)
+                .map_err(|message| ParseError::invalid_event(start, message))
         })?;
         Ok(draft)
     }
 
     /// Fails unless only white space remains.
-    pub(super) fn end(&mut self) -> Result<(), ParseError> {
+    pub(super) fn expect_end(&mut self) -> Result<(), ParseError> {
         self.skip_space();
         match self.cursor.peek() {
             None => Ok(()),
@@ -52,40 +54,40 @@ impl<'a, 's> Json<'a, 's> {
     }
 
     /// Parses any value. `depth` is the current nesting depth.
-    pub(super) fn value(&mut self, depth: usize) -> Result<Value, ParseError> {
+    pub(super) fn parse_value(&mut self, depth: usize) -> Result<Value, ParseError> {
         self.cursor.check_depth(depth)?;
         match self.cursor.peek() {
             Some(b'"') => {
-                let text = self.string()?;
-                Ok(Value::Text(self.scratch.text(&text)))
+                let text = self.parse_string()?;
+                Ok(Value::Text(self.scratch.cached_string(&text)))
             }
-            Some(b'-' | b'0'..=b'9') => self.number(),
-            Some(b'[') => self.list(depth),
-            Some(b'{') => self.map(depth),
-            Some(b'n') => self.word("null", Value::Nil),
-            Some(b't') => self.word("true", Value::Bool(true)),
-            Some(b'f') => self.word("false", Value::Bool(false)),
-            _ => Err(self.cursor.expected("a value")),
+            Some(b'-' | b'0'..=b'9') => self.parse_number(),
+            Some(b'[') => self.parse_list(depth),
+            Some(b'{') => self.parse_map(depth),
+            Some(b'n') => self.parse_literal("null", Value::Nil),
+            Some(b't') => self.parse_literal("true", Value::Bool(true)),
+            Some(b'f') => self.parse_literal("false", Value::Bool(false)),
+            _ => Err(self.cursor.expected_error("a value")),
         }
     }
 
-    fn word(&mut self, word: &str, value: Value) -> Result<Value, ParseError> {
+    fn parse_literal(&mut self, word: &str, value: Value) -> Result<Value, ParseError> {
         for byte in word.bytes() {
             if !self.cursor.eat(byte) {
-                return Err(self.cursor.expected(word));
+                return Err(self.cursor.expected_error(word));
             }
         }
         Ok(value)
     }
 
-    fn number(&mut self) -> Result<Value, ParseError> {
+    fn parse_number(&mut self) -> Result<Value, ParseError> {
         let start = self.cursor.at;
         let is_integer = self.scan_number()?;
         let spelling = &self.cursor.text[start..self.cursor.at];
         if is_integer && let Ok(int) = spelling.parse() {
             return Ok(Value::Int(int));
         }
-        Ok(Value::Number(self.scratch.text(spelling)))
+        Ok(Value::Number(self.scratch.cached_string(spelling)))
     }
 
     /// Consumes a number and returns whether it has neither a fraction nor an exponent.
@@ -94,25 +96,25 @@ impl<'a, 's> Json<'a, 's> {
         cursor.eat(b'-');
         // A leading zero ends the integer part, so 01 fails at the next token.
         if !cursor.eat(b'0') {
-            digits(cursor)?;
+            consume_digits(cursor)?;
         }
         let mut is_integer = true;
         if cursor.eat(b'.') {
             is_integer = false;
-            digits(cursor)?;
+            consume_digits(cursor)?;
         }
         if cursor.eat(b'e') || cursor.eat(b'E') {
             is_integer = false;
             let _sign = cursor.eat(b'+') || cursor.eat(b'-');
-            digits(cursor)?;
+            consume_digits(cursor)?;
         }
         Ok(is_integer)
     }
 
-    fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
+    fn parse_string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.cursor.at;
         if !self.cursor.eat(b'"') {
-            return Err(self.cursor.expected("a string"));
+            return Err(self.cursor.expected_error("a string"));
         }
         let mut is_plain = true;
         loop {
@@ -125,9 +127,9 @@ impl<'a, 's> Json<'a, 's> {
                 }
                 Some(b'\\') => {
                     self.cursor.at += 1;
-                    return Err(self.cursor.expected("an escape"));
+                    return Err(self.cursor.expected_error("an escape"));
                 }
-                _ => return Err(self.cursor.expected("the rest of a string")),
+                _ => return Err(self.cursor.expected_error("the rest of a string")),
             }
         }
         self.cursor.at += 1;
@@ -141,23 +143,23 @@ impl<'a, 's> Json<'a, 's> {
             .map_err(|_| Cursor::syntax_error(start, "a string with a bad escape"))
     }
 
-    fn list(&mut self, depth: usize) -> Result<Value, ParseError> {
+    fn parse_list(&mut self, depth: usize) -> Result<Value, ParseError> {
         let base = self.scratch.items.len();
-        self.items(|json| {
-            let item = json.value(depth + 1)?;
-            json.scratch.push(item, json.cursor.at)
+        self.parse_array(|json| {
+            let item = json.parse_value(depth + 1)?;
+            json.scratch.push_item(item, json.cursor.at)
         })?;
-        Ok(self.scratch.list(base))
+        Ok(self.scratch.pop_list(base))
     }
 
     /// Parses an array, calling `item` to consume each element.
-    pub(super) fn items(
+    pub(super) fn parse_array(
         &mut self,
         mut item: impl FnMut(&mut Self) -> Result<(), ParseError>,
     ) -> Result<(), ParseError> {
         self.skip_space();
         if !self.cursor.eat(b'[') {
-            return Err(self.cursor.expected("`[`"));
+            return Err(self.cursor.expected_error("`[`"));
         }
         self.skip_space();
         if self.cursor.eat(b']') {
@@ -171,29 +173,29 @@ impl<'a, 's> Json<'a, 's> {
                 return Ok(());
             }
             if !self.cursor.eat(b',') {
-                return Err(self.cursor.expected("`,` or `]`"));
+                return Err(self.cursor.expected_error("`,` or `]`"));
             }
         }
     }
 
-    fn map(&mut self, depth: usize) -> Result<Value, ParseError> {
+    fn parse_map(&mut self, depth: usize) -> Result<Value, ParseError> {
         let base = self.scratch.items.len();
-        self.object(|json, name| {
-            let key = Value::Text(json.scratch.text(name));
-            let value = json.value(depth + 1)?;
+        self.parse_object(|json, name| {
+            let key = Value::Text(json.scratch.cached_string(name));
+            let value = json.parse_value(depth + 1)?;
             json.scratch.items.push(key);
-            json.scratch.push(value, json.cursor.at)
+            json.scratch.push_item(value, json.cursor.at)
         })?;
-        Ok(untagged(self.scratch.map(base)))
+        Ok(decode_tagged_object(self.scratch.pop_map(base)))
     }
 
     /// Parses an object, calling `field` with each name to consume its value.
-    fn object(
+    fn parse_object(
         &mut self,
         mut field: impl FnMut(&mut Self, &str) -> Result<(), ParseError>,
     ) -> Result<(), ParseError> {
         if !self.cursor.eat(b'{') {
-            return Err(self.cursor.expected("`{`"));
+            return Err(self.cursor.expected_error("`{`"));
         }
         self.skip_space();
         if self.cursor.eat(b'}') {
@@ -201,10 +203,10 @@ impl<'a, 's> Json<'a, 's> {
         }
         loop {
             self.skip_space();
-            let name = self.string()?;
+            let name = self.parse_string()?;
             self.skip_space();
             if !self.cursor.eat(b':') {
-                return Err(self.cursor.expected("`:`"));
+                return Err(self.cursor.expected_error("`:`"));
             }
             self.skip_space();
             field(self, &name)?;
@@ -213,15 +215,15 @@ impl<'a, 's> Json<'a, 's> {
                 return Ok(());
             }
             if !self.cursor.eat(b',') {
-                return Err(self.cursor.expected("`,` or `}`"));
+                return Err(self.cursor.expected_error("`,` or `}`"));
             }
         }
     }
 }
 
-fn digits(cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
+fn consume_digits(cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
     match cursor.take_while(|byte| byte.is_ascii_digit()) {
-        "" => Err(cursor.expected("a digit")),
+        "" => Err(cursor.expected_error("a digit")),
         _ => Ok(()),
     }
 }

@@ -9,18 +9,18 @@
 
 use std::io::{self, Read, Write};
 
-use super::batch::Batch;
-use super::blocks::{self, Block, Piece, Pieces};
+use super::batch::EventBatch;
+use super::blocks::{self, ChunkReader, FileBlock, StreamChunk};
+use super::edn_writer::too_deep_error;
 use super::error::{LocatedProblem, Position, Problem, count_newlines};
 use super::event::Event;
 use super::format::Format;
-use super::json::Json;
+use super::json::JsonParser;
+use super::jsonl_fast_path::FastLineParser;
 use super::mapping::Mapping;
-use super::plain::PlainLines;
-use super::printing::too_deep;
-use super::records::{self, Notation};
-use super::serial;
-use super::syntax::{MAX_DEPTH, ParseError, ParseErrorKind, Scratch, text};
+use super::records::{self, RecordSyntax};
+use super::syntax::{MAX_DEPTH, ParseError, ParseErrorKind, ParserBuffers, decode_utf8};
+use super::value_serde;
 
 /// Writes an event as one line, in a single write.
 ///
@@ -34,8 +34,8 @@ use super::syntax::{MAX_DEPTH, ParseError, ParseErrorKind, Scratch, text};
 pub fn write_event(out: &mut (impl Write + ?Sized), event: &Event) -> io::Result<()> {
     let values = [Some(&event.value), event.key.as_ref(), event.error.as_ref()];
     // The event's own object counts as one nesting level.
-    if values.into_iter().flatten().any(|value| 1 + serial::depth(value) > MAX_DEPTH) {
-        return Err(too_deep());
+    if values.into_iter().flatten().any(|value| 1 + value_serde::json_depth(value) > MAX_DEPTH) {
+        return Err(too_deep_error());
     }
     let mut line = Vec::with_capacity(160);
     serde_json::to_writer(&mut line, event)?;
@@ -44,32 +44,34 @@ pub fn write_event(out: &mut (impl Write + ?Sized), event: &Event) -> io::Result
 }
 
 /// Reads `stream` to its end and passes its batches to `take` in order.
-pub(super) fn read(
+pub(super) fn read_stream(
     stream: impl Read + Send,
-    take: impl FnMut(Batch) + Send,
+    take: impl FnMut(EventBatch) + Send,
 ) -> Result<(), LocatedProblem> {
-    let mut pieces = Pieces::new(stream);
-    let next = |used| pieces.next(used).map_err(|error| (None, Problem::Io(error)));
-    let parse = |piece: &Piece| {
-        blocks::read_all(&piece.blocks, |block| read_block(piece, block)).map_err(|error| {
-            let mut position = Position::of(&piece.bytes, error.at);
-            position.line = position.line.saturating_add(piece.line - 1);
-            (Some(position), error.problem(Format::Jsonl))
-        })
+    let mut chunks = ChunkReader::new(stream);
+    let next = |used| chunks.next(used).map_err(|error| (None, Problem::Io(error)));
+    let parse = |chunk: &StreamChunk| {
+        blocks::parse_in_parallel(&chunk.blocks, |block| read_block(chunk, block)).map_err(
+            |error| {
+                let mut position = Position::of(&chunk.bytes, error.at);
+                position.line = position.line.saturating_add(chunk.line - 1);
+                (Some(position), error.into_problem(Format::Jsonl))
+            },
+        )
     };
-    blocks::read_pieces(next, parse, take)
+    blocks::parse_chunks(next, parse, take)
 }
 
 /// Reads a block of whole lines.
-fn read_block(piece: &Piece, block: &Block) -> Result<Batch, ParseError> {
-    let bytes = &piece.bytes[block.range.clone()];
-    let mut batch = Batch::with_capacity(block.newlines as usize + 1);
-    let mut scratch = Scratch::new();
-    let mut plain = PlainLines::new();
-    let mut number = block.line.saturating_add(piece.line - 1);
+fn read_block(chunk: &StreamChunk, block: &FileBlock) -> Result<EventBatch, ParseError> {
+    let bytes = &chunk.bytes[block.range.clone()];
+    let mut batch = EventBatch::with_capacity(block.newlines as usize + 1);
+    let mut scratch = ParserBuffers::new();
+    let mut fast_parser = FastLineParser::new();
+    let mut number = block.line.saturating_add(chunk.line - 1);
     let mut start = 0;
     while start < bytes.len() {
-        if let Some(length) = plain.read(&bytes[start..], number, &mut batch) {
+        if let Some(length) = fast_parser.try_parse_line(&bytes[start..], number, &mut batch) {
             number = number.saturating_add(1);
             start += length;
             continue;
@@ -77,7 +79,7 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, ParseError> {
         let newline = memchr::memchr(b'\n', &bytes[start..]);
         let end = newline.map_or(bytes.len(), |length| start + length);
         let line = &bytes[start..end];
-        // Only a line without a newline can be truncated.
+        // Only the last line of a file can lack a newline, so only such a line can be truncated.
         let may_be_truncated = newline.is_none();
         if !line.trim_ascii_start().is_empty() {
             match read_line(line, may_be_truncated, number, &mut scratch, &mut batch) {
@@ -85,7 +87,7 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, ParseError> {
                 Err(error) if may_be_truncated && error.kind == ParseErrorKind::End => {
                     batch.cut_off = Some(number);
                 }
-                Err(error) => return Err(error.shifted(block.range.start + start)),
+                Err(error) => return Err(error.offset_by(block.range.start + start)),
             }
         }
         number = number.saturating_add(1);
@@ -99,45 +101,49 @@ fn read_line(
     line: &[u8],
     may_be_truncated: bool,
     number: u32,
-    scratch: &mut Scratch,
-    batch: &mut Batch,
+    scratch: &mut ParserBuffers,
+    batch: &mut EventBatch,
 ) -> Result<(), ParseError> {
-    let line = text(line, may_be_truncated)?;
-    let mut read = |at: usize, must_end_line: bool, batch: &mut Batch| {
-        let mut json = Json::new(line, scratch);
+    let line = decode_utf8(line, may_be_truncated)?;
+    let mut read = |at: usize, must_end_line: bool, batch: &mut EventBatch| {
+        let mut json = JsonParser::new(line, scratch);
         json.cursor.at = at;
-        let draft = json.event()?;
+        let draft = json.parse_event()?;
         if must_end_line {
-            json.end()?;
+            json.expect_end()?;
         }
-        batch.push_draft(draft, number).map_err(|message| ParseError::event(at, message))
+        batch
+            .build_and_push(draft, number)
+            .map_err(|message| ParseError::invalid_event(at, message))
     };
     let start = line.len() - line.trim_ascii_start().len();
     let Err(error) = read(start, true, batch) else { return Ok(()) };
-    let records = records::split(line, Notation::Json, Some(&Mapping::default()))?;
+    let records = records::split_records(line, RecordSyntax::Json, Some(&Mapping::default()))?;
     if records.cut_off.is_some() {
         let kind = if may_be_truncated { ParseErrorKind::End } else { error.kind };
         return Err(ParseError { kind, ..error });
     }
     if records.skipped.warning().is_some() {
-        batch.skipped.add(number, line);
+        batch.skipped.record_line(number, line);
     }
     records.all.iter().try_for_each(|record| read(record.at, false, batch))
 }
 
-/// Reads a file that is one array of events, of any layout.
-pub(super) fn read_array(text: &str) -> Result<Batch, ParseError> {
-    let mut batch = Batch::with_capacity(0);
-    let mut scratch = Scratch::new();
-    let mut json = Json::new(text, &mut scratch);
+/// Parses a file that is one JSON array of events, however it is split into lines.
+pub(super) fn read_array(text: &str) -> Result<EventBatch, ParseError> {
+    let mut batch = EventBatch::with_capacity(0);
+    let mut scratch = ParserBuffers::new();
+    let mut json = JsonParser::new(text, &mut scratch);
     let (mut line, mut counted) = (1u32, 0);
-    json.items(|json| {
+    json.parse_array(|json| {
         let at = json.cursor.at;
         line = line.saturating_add(count_newlines(&text.as_bytes()[counted..at]));
         counted = at;
-        batch.push_draft(json.event()?, line).map_err(|message| ParseError::event(at, message))
+        batch
+            .build_and_push(json.parse_event()?, line)
+            .map_err(|message| ParseError::invalid_event(at, message))
     })?;
-    json.end()?;
+    json.expect_end()?;
     Ok(batch)
 }
 
@@ -150,7 +156,7 @@ mod tests {
     use super::*;
     use crate::thorough::cases;
 
-    const WORDS: [&str; 10] = [
+    const STRING_VALUES: [&str; 10] = [
         r#""read""#,
         r#""Write""#,
         r#""""#,
@@ -162,7 +168,7 @@ mod tests {
         r#""a\"b""#,
         r#""é""#,
     ];
-    const OTHERS: [&str; 10] = [
+    const NON_STRING_VALUES: [&str; 10] = [
         "null",
         "true",
         "-1",
@@ -174,25 +180,27 @@ mod tests {
         "{}",
         "9223372036854775808",
     ];
-    const NAMES: [&str; 8] =
+    const OPTIONAL_FIELDS: [&str; 8] =
         ["index", "time", "key", "value", "node", "error", "extra", "a_very_long_name_1"];
-    const RARE_NAMES: [&str; 5] = ["a_very_long_name_2", "Value", "f", "final?", "final"];
+    const RARE_FIELDS: [&str; 5] = ["a_very_long_name_2", "Value", "f", "final?", "final"];
 
     /// Returns a line with its fields in a random order, which is sometimes damaged.
     fn random_line(rng: &mut ChaCha8Rng) -> Vec<u8> {
         let mut names = vec!["type", "f", "process"];
-        names.extend(NAMES.into_iter().filter(|_| rng.random_bool(0.5)));
-        names.extend(RARE_NAMES.into_iter().filter(|_| rng.random_bool(0.05)));
+        names.extend(OPTIONAL_FIELDS.into_iter().filter(|_| rng.random_bool(0.5)));
+        names.extend(RARE_FIELDS.into_iter().filter(|_| rng.random_bool(0.05)));
         names.shuffle(rng);
         let blank = if rng.random() { " " } else { "" };
         let field = |name: &str| {
             let number = (rng.random::<u64>() >> rng.random_range(0..64)).to_string();
             let value = match name {
-                _ if rng.random_bool(0.03) => OTHERS.choose(rng),
+                _ if rng.random_bool(0.03) => NON_STRING_VALUES.choose(rng),
                 "type" => [r#""invoke""#, r#""ok""#, r#""fail""#, r#""info""#].choose(rng),
                 "index" | "time" | "process" => None,
-                "f" | "node" => WORDS.choose(rng),
-                _ => [&WORDS[..], &OTHERS, &[]].choose(rng).and_then(|it| it.choose(rng)),
+                "f" | "node" => STRING_VALUES.choose(rng),
+                _ => [&STRING_VALUES[..], &NON_STRING_VALUES, &[]]
+                    .choose(rng)
+                    .and_then(|it| it.choose(rng)),
             };
             format!("\"{name}\":{blank}{}", value.copied().unwrap_or(&number))
         };
@@ -214,18 +222,19 @@ mod tests {
         for seed in 0..blocks {
             let rng = &mut ChaCha8Rng::seed_from_u64(seed);
             let lines: Vec<Vec<u8>> = (0..12).map(|_| random_line(rng)).collect();
-            let (mut plain, mut scratch) = (PlainLines::new(), Scratch::new());
-            let (mut fast, mut general) = (Batch::with_capacity(0), Batch::with_capacity(0));
+            let (mut fast_parser, mut scratch) = (FastLineParser::new(), ParserBuffers::new());
+            let (mut fast, mut general) =
+                (EventBatch::with_capacity(0), EventBatch::with_capacity(0));
             let mut rest = &lines.concat()[..];
             for (number, line) in (1..).zip(&lines) {
-                if let Some(length) = plain.read(rest, number, &mut fast) {
+                if let Some(length) = fast_parser.try_parse_line(rest, number, &mut fast) {
                     let shown = String::from_utf8_lossy(line);
                     assert_eq!(length, line.len(), "{shown}");
                     let read =
                         read_line(&line[..length - 1], false, number, &mut scratch, &mut general);
                     assert!(read.is_ok(), "{shown}");
-                    let summary = |batch: &Batch| {
-                        let event = batch.rows.last().map(|row| batch.tables.event(row));
+                    let summary = |batch: &EventBatch| {
+                        let event = batch.rows.last().map(|row| batch.tables.resolve_event(row));
                         (
                             event,
                             batch.lacks_index,
@@ -239,6 +248,6 @@ mod tests {
                 rest = &rest[line.len()..];
             }
         }
-        assert!(accepted > blocks, "only {accepted} lines were plain");
+        assert!(accepted > blocks, "only {accepted} lines took the fast path");
     }
 }

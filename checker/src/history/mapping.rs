@@ -9,12 +9,12 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::event::EventType;
-use super::time::Unit;
+use super::time::TimeUnit;
 use super::value::Value;
 
 /// A field of an event or operation record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Field {
+pub(super) enum RecordField {
     Index,
     Time,
     Process,
@@ -28,24 +28,24 @@ pub(super) enum Field {
     Call,
     /// Completion time, in records that hold a whole operation.
     Return,
-    /// The result, in records whose `value` is only the argument.
+    /// The operation's result, in records whose `value` field holds only the argument.
     Output,
 }
 
-impl Field {
-    const ALL: [(Field, &'static str); 12] = [
-        (Field::Index, "index"),
-        (Field::Time, "time"),
-        (Field::Process, "process"),
-        (Field::Type, "type"),
-        (Field::F, "f"),
-        (Field::Key, "key"),
-        (Field::Value, "value"),
-        (Field::Node, "node"),
-        (Field::Error, "error"),
-        (Field::Call, "call"),
-        (Field::Return, "return"),
-        (Field::Output, "output"),
+impl RecordField {
+    const ALL: [(RecordField, &'static str); 12] = [
+        (RecordField::Index, "index"),
+        (RecordField::Time, "time"),
+        (RecordField::Process, "process"),
+        (RecordField::Type, "type"),
+        (RecordField::F, "f"),
+        (RecordField::Key, "key"),
+        (RecordField::Value, "value"),
+        (RecordField::Node, "node"),
+        (RecordField::Error, "error"),
+        (RecordField::Call, "call"),
+        (RecordField::Return, "return"),
+        (RecordField::Output, "output"),
     ];
 
     pub(super) fn name(self) -> &'static str {
@@ -53,8 +53,8 @@ impl Field {
     }
 
     /// Returns the event field called `name`, ignoring case.
-    pub(super) fn of_event(name: &str) -> Option<Self> {
-        let mut fields = Self::ALL[..Field::Call as usize].iter();
+    pub(super) fn from_event_field_name(name: &str) -> Option<Self> {
+        let mut fields = Self::ALL[..RecordField::Call as usize].iter();
         fields.find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(field, _)| *field)
     }
 }
@@ -74,16 +74,17 @@ impl Field {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mapping {
     text: String,
-    fields: Vec<(Field, Vec<Source>)>,
+    fields: Vec<(RecordField, Vec<FieldSource>)>,
     /// Aliases of functions and types, as pairs of standard name and recorded name.
     aliases: Vec<(Arc<str>, String)>,
     /// The unit of numeric times, if it is given.
-    pub(super) unit: Option<Unit>,
+    pub(super) unit: Option<TimeUnit>,
 }
 
-/// Source of a field's value: one path, or several whose values form a list.
-type Source = Vec<Path>;
-type Path = Vec<String>;
+/// Location of a field's value in a record: one field path, or several paths whose values form a
+/// list.
+type FieldSource = Vec<FieldPath>;
+type FieldPath = Vec<String>;
 
 /// Error from parsing an invalid [`Mapping`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -104,10 +105,10 @@ impl FromStr for Mapping {
             if standard.is_empty() || recorded.is_empty() {
                 return Err(invalid());
             }
-            match Field::ALL.iter().find(|(_, name)| *name == standard) {
-                Some((field, _)) => mapping.fields.push((*field, sources(recorded))),
+            match RecordField::ALL.iter().find(|(_, name)| *name == standard) {
+                Some((field, _)) => mapping.fields.push((*field, parse_sources(recorded))),
                 None if standard == "time-unit" => {
-                    mapping.unit = Some(Unit::named(recorded).ok_or_else(invalid)?);
+                    mapping.unit = Some(TimeUnit::from_name(recorded).ok_or_else(invalid)?);
                 }
                 None => mapping.aliases.push((Arc::from(standard), recorded.to_owned())),
             }
@@ -116,7 +117,7 @@ impl FromStr for Mapping {
     }
 }
 
-fn sources(text: &str) -> Vec<Source> {
+fn parse_sources(text: &str) -> Vec<FieldSource> {
     let path = |path: &str| path.split('.').map(|step| step.trim().to_owned()).collect();
     text.split('|').map(|source| source.split('+').map(path).collect()).collect()
 }
@@ -147,13 +148,13 @@ impl Mapping {
         text.parse().expect("the built-in mapping is valid")
     }
 
-    fn sources(&self, field: Field) -> Option<&[Source]> {
+    fn field_sources(&self, field: RecordField) -> Option<&[FieldSource]> {
         self.fields.iter().find(|(mapped, _)| *mapped == field).map(|(_, sources)| &sources[..])
     }
 
-    /// Returns whether `field` is mapped, either to a path or to `none`.
-    pub(super) fn maps(&self, field: Field) -> bool {
-        self.sources(field).is_some()
+    /// Returns whether the mapping mentions `field`, either with a path or as `none`.
+    pub(super) fn has_entry_for(&self, field: RecordField) -> bool {
+        self.field_sources(field).is_some()
     }
 
     /// Returns whether the mapping gives the unit of times.
@@ -161,9 +162,10 @@ impl Mapping {
         self.unit.is_some()
     }
 
-    /// Returns whether the name of `field` is used for the function, as `type` is after `f=type`.
-    fn is_used_for_function(&self, field: Field) -> bool {
-        let mut paths = self.sources(Field::F).into_iter().flatten().flatten();
+    /// Returns whether the mapping takes the operation name from the field called `field`, as
+    /// `--map f=type` does for `type`.
+    fn is_used_for_function(&self, field: RecordField) -> bool {
+        let mut paths = self.field_sources(RecordField::F).into_iter().flatten().flatten();
         paths.any(|path| matches!(&path[..], [name] if name.eq_ignore_ascii_case(field.name())))
     }
 
@@ -172,10 +174,10 @@ impl Mapping {
         self.fields.is_empty() && self.aliases.is_empty()
     }
 
-    /// Returns the last component of the first path for `field`, or its standard name if it is not
-    /// mapped.
-    pub(super) fn field_name(&self, field: Field) -> &str {
-        let step = self.sources(field).and_then(|sources| sources.first()?.first()?.last());
+    /// Returns the name under which `field` is recorded: the last component of its first mapped
+    /// path, or else its standard name.
+    pub(super) fn field_name(&self, field: RecordField) -> &str {
+        let step = self.field_sources(field).and_then(|sources| sources.first()?.first()?.last());
         step.map_or(field.name(), String::as_str)
     }
 
@@ -185,8 +187,9 @@ impl Mapping {
         &self,
         records: &(impl Iterator<Item = &'v Value> + Clone),
     ) -> Result<(), String> {
-        let exists = |path: &Path| {
-            let has = |record| path.iter().try_fold(record, |it, step| member(it, step)).is_some();
+        let exists = |path: &FieldPath| {
+            let has =
+                |record| path.iter().try_fold(record, |it, step| find_member(it, step)).is_some();
             path == &["none"] || records.clone().any(has)
         };
         for (field, sources) in &self.fields {
@@ -205,44 +208,52 @@ impl Mapping {
 
     /// Calls `visit` with the path of each non-nil field of `value` that the mapping does not use.
     /// `outer` is the path of `value` in its record.
-    pub(super) fn unused(&self, value: &Value, outer: &[&str], visit: &mut dyn FnMut(&str)) {
+    pub(super) fn visit_unused_fields(
+        &self,
+        value: &Value,
+        outer: &[&str],
+        visit: &mut dyn FnMut(&str),
+    ) {
         let Value::Map(pairs) = value else { return };
         for (name, value) in pairs.iter().filter(|(_, value)| !value.is_nil()) {
             let Some(name) = name.as_text() else { continue };
-            let is_standard = |(_, standard): &(Field, &str)| standard.eq_ignore_ascii_case(name);
-            if outer.is_empty() && Field::ALL.iter().any(is_standard) {
+            let is_standard =
+                |(_, standard): &(RecordField, &str)| standard.eq_ignore_ascii_case(name);
+            if outer.is_empty() && RecordField::ALL.iter().any(is_standard) {
                 continue;
             }
             let here = [outer, &[name]].concat();
             let paths = self.fields.iter().flat_map(|(_, sources)| sources.iter().flatten());
             let leads_here =
-                |path: &&Path| path.iter().zip(&here).all(|(a, b)| a.eq_ignore_ascii_case(b));
+                |path: &&FieldPath| path.iter().zip(&here).all(|(a, b)| a.eq_ignore_ascii_case(b));
             match paths.filter(leads_here).map(Vec::len).min() {
                 None => visit(&here.join(".")),
-                Some(length) if length > here.len() => self.unused(value, &here, visit),
+                Some(length) if length > here.len() => {
+                    self.visit_unused_fields(value, &here, visit)
+                }
                 Some(_) => {}
             }
         }
     }
 
-    /// Returns the event type that `recorded` maps to.
-    pub(super) fn kind(&self, recorded: Value) -> Option<EventType> {
-        self.translate(recorded).as_text().and_then(EventType::from_any_case)
+    /// Returns the event type that the value `recorded` denotes, after resolving aliases.
+    pub(super) fn event_type(&self, recorded: Value) -> Option<EventType> {
+        self.resolve_alias(recorded).as_text().and_then(EventType::from_any_case)
     }
 
     /// Returns the value of `field` in `record`, or `None` if it is missing or nil.
-    pub(super) fn get(&self, record: &Value, field: Field) -> Option<Value> {
-        match self.sources(field) {
+    pub(super) fn get(&self, record: &Value, field: RecordField) -> Option<Value> {
+        match self.field_sources(field) {
             Some(sources) => sources.iter().find_map(|source| value_at(record, source)),
             None if self.is_used_for_function(field) => None,
-            None => member(record, field.name()).cloned(),
+            None => find_member(record, field.name()).cloned(),
         }
         .filter(|value| !value.is_nil())
     }
 
     /// Translates a recorded function or type to its standard name. Values without an alias are
     /// unchanged.
-    pub(super) fn translate(&self, recorded: Value) -> Value {
+    pub(super) fn resolve_alias(&self, recorded: Value) -> Value {
         if self.aliases.is_empty() {
             return recorded;
         }
@@ -254,9 +265,9 @@ impl Mapping {
     }
 }
 
-fn value_at(record: &Value, source: &Source) -> Option<Value> {
-    let at = |path: &Path| {
-        let found = path.iter().try_fold(record, |value, step| member(value, step));
+fn value_at(record: &Value, source: &FieldSource) -> Option<Value> {
+    let at = |path: &FieldPath| {
+        let found = path.iter().try_fold(record, |value, step| find_member(value, step));
         found.filter(|value| !value.is_nil()).cloned()
     };
     match source.as_slice() {
@@ -267,7 +278,7 @@ fn value_at(record: &Value, source: &Source) -> Option<Value> {
 
 /// Looks up a map field by name, preferring an exact match to a case-insensitive one, or a list
 /// item by index.
-pub(super) fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
+pub(super) fn find_member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     match value {
         Value::Map(pairs) => {
             let is_variant =
@@ -284,7 +295,7 @@ pub(super) fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
 mod tests {
     use super::*;
 
-    fn record() -> Value {
+    fn sample_record() -> Value {
         let pair = |name: &str, value: Value| (Value::text(name), value);
         let input =
             Value::map([pair("old", 1.into()), pair("new", 2.into()), pair("op", 3.into())]);
@@ -295,14 +306,14 @@ mod tests {
     fn mapping_resolves_paths_and_aliases() {
         let mapping: Mapping =
             "process=client, value=Input.old+Input.new, key=name|Input.op,cas=3".parse().unwrap();
-        let get = |field| mapping.get(&record(), field);
-        assert_eq!(get(Field::Process), Some(7.into()));
-        assert_eq!(get(Field::Value), Some(Value::list([1.into(), 2.into()])));
-        assert_eq!(get(Field::Key), Some(3.into()));
-        assert_eq!(get(Field::F), Some("read".into()));
-        assert_eq!(get(Field::Node), None);
-        assert_eq!(mapping.translate(3.into()), Value::text("cas"));
-        assert_eq!(mapping.translate("put".into()), Value::text("put"));
+        let get = |field| mapping.get(&sample_record(), field);
+        assert_eq!(get(RecordField::Process), Some(7.into()));
+        assert_eq!(get(RecordField::Value), Some(Value::list([1.into(), 2.into()])));
+        assert_eq!(get(RecordField::Key), Some(3.into()));
+        assert_eq!(get(RecordField::F), Some("read".into()));
+        assert_eq!(get(RecordField::Node), None);
+        assert_eq!(mapping.resolve_alias(3.into()), Value::text("cas"));
+        assert_eq!(mapping.resolve_alias("put".into()), Value::text("put"));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use super::value::Value;
 
 /// Maximum number of trailing zeros before an integer is written with an exponent.
-const MAX_ZEROS: i64 = 40;
+const MAX_TRAILING_ZEROS: i64 = 40;
 
 /// A decimal number: `digits` times ten to the power of `exponent`.
 pub(super) struct Decimal {
@@ -38,23 +38,26 @@ impl Decimal {
         self.exponent >= 0
     }
 
-    /// Multiplies by ten to the power of `power` and drops the fraction. `None` on overflow.
-    pub(super) fn scaled(&self, power: i64) -> Option<i128> {
+    /// Returns the number multiplied by ten to the power of `power`, without its fraction, or
+    /// `None` on overflow.
+    pub(super) fn scaled_by_power_of_ten(&self, power: i64) -> Option<i128> {
         let exponent = self.exponent + power;
         let kept = (self.digits.len() as i64 + exponent.min(0)).max(0) as usize;
         let whole: i128 = format!("{}0{}", self.sign, &self.digits[..kept]).parse().ok()?;
         whole.checked_mul(10i128.checked_pow(u32::try_from(exponent.max(0)).ok()?)?)
     }
 
-    fn value(&self) -> Value {
-        let int = self.scaled(0).filter(|_| self.is_integer());
+    fn to_canonical_value(&self) -> Value {
+        let int = self.scaled_by_power_of_ten(0).filter(|_| self.is_integer());
         if let Some(int) = int.and_then(|int| i64::try_from(int).ok()) {
             return Value::Int(int);
         }
         let Decimal { sign, digits, exponent } = self;
         let point = digits.len() as i64 + exponent;
         let spelling = match (*exponent, point) {
-            (0..=MAX_ZEROS, _) => format!("{sign}{digits}{}", "0".repeat(*exponent as usize)),
+            (0..=MAX_TRAILING_ZEROS, _) => {
+                format!("{sign}{digits}{}", "0".repeat(*exponent as usize))
+            }
             (..0, 1..) => {
                 let (whole, fraction) = digits.split_at(point as usize);
                 format!("{sign}{whole}.{fraction}")
@@ -71,24 +74,29 @@ impl Decimal {
 }
 
 /// Returns `value` with every number in its canonical form.
-pub(super) fn canonical(value: &Value) -> Value {
+pub(super) fn with_canonical_numbers(value: &Value) -> Value {
     match value {
-        Value::Number(spelling) => {
-            Decimal::parse(spelling).map_or_else(|| value.clone(), |number| number.value())
+        Value::Number(spelling) => Decimal::parse(spelling)
+            .map_or_else(|| value.clone(), |number| number.to_canonical_value()),
+        Value::List(items) if contains_number(value) => {
+            Value::list(items.iter().map(with_canonical_numbers))
         }
-        Value::List(items) if has_number(value) => Value::list(items.iter().map(canonical)),
-        Value::Map(pairs) if has_number(value) => {
-            Value::map(pairs.iter().map(|(key, value)| (canonical(key), canonical(value))))
-        }
+        Value::Map(pairs) if contains_number(value) => Value::map(
+            pairs
+                .iter()
+                .map(|(key, value)| (with_canonical_numbers(key), with_canonical_numbers(value))),
+        ),
         _ => value.clone(),
     }
 }
 
-fn has_number(value: &Value) -> bool {
+fn contains_number(value: &Value) -> bool {
     match value {
         Value::Number(_) => true,
-        Value::List(items) => items.iter().any(has_number),
-        Value::Map(pairs) => pairs.iter().any(|(key, value)| has_number(key) || has_number(value)),
+        Value::List(items) => items.iter().any(contains_number),
+        Value::Map(pairs) => {
+            pairs.iter().any(|(key, value)| contains_number(key) || contains_number(value))
+        }
         _ => false,
     }
 }

@@ -16,16 +16,17 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::batch::Tables;
+use super::batch::InternTables;
+use super::event_columns::{EventLineNumbers, EventTimestamps, RealTimeOrder};
 use super::intern::{ValueId, ValueTable};
-use super::pairing::{HistoryError, Pairing};
-use super::timeline::{Lines, Ranks, Times};
+use super::pairing::{HistoryBuilder, HistoryError};
 use super::{Event, Value};
 
-/// Completion rank of an indeterminate (`info`) operation, which may take effect at any later time.
+/// Sentinel for the completion position of an indeterminate (`info`) operation, which may take
+/// effect at any later time.
 pub const NEVER: u32 = u32::MAX;
 
-/// Function name of the marker event that starts the final reads.
+/// Name (`f`) of the marker event that ends the workload and starts the final reads.
 pub(crate) const FINAL_READS: &str = "final-reads";
 
 /// Sentinel in the node column for an unknown node.
@@ -60,8 +61,8 @@ pub struct Place {
 }
 
 impl Place {
-    /// Returns the line number. For an event not read from a file, this is the line it would be
-    /// written to.
+    /// Returns the event's line number. For an event that was not read from a file, returns the
+    /// line it would have if the history were saved.
     pub(crate) fn effective_line(self) -> u32 {
         if self.line == 0 { self.event + 1 } else { self.line }
     }
@@ -79,38 +80,41 @@ impl fmt::Display for Place {
 /// A recorded history of operations.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    pub(super) columns: Columns,
+    pub(super) columns: OperationColumns,
     /// Position of the `info` event of each indeterminate operation, by operation id. These events
-    /// have no rank.
+    /// are not part of the real-time order.
     pub(super) info_events: FxHashMap<u32, u32>,
     pub(super) errors: FxHashMap<u32, ValueId>,
     /// The responding node, by operation id, if it differs from the node that received the request.
     pub(super) responders: FxHashMap<u32, u16>,
-    pub(super) lines: Lines,
-    pub(super) times: Times,
-    pub(super) ranks: Ranks,
+    pub(super) lines: EventLineNumbers,
+    pub(super) times: EventTimestamps,
+    pub(super) ranks: RealTimeOrder,
     pub(super) processes: Vec<u64>,
     pub(super) functions: Vec<Arc<str>>,
     pub(super) nodes: Vec<Arc<str>>,
     pub(super) values: ValueTable,
     pub(super) named: Vec<Event>,
-    /// Whether operations on keys outside the requested share were dropped.
+    /// Whether only one shard of the keys was loaded, and operations on other keys were dropped.
     pub(super) is_share: bool,
     /// Client names, by process number, if the recording uses names.
     pub(crate) clients: FxHashMap<u64, Arc<str>>,
-    /// The positions of the events with Jepsen's `:final? true`, ascending.
+    /// Positions of the events that Jepsen marked as final reads (`:final? true`), in ascending
+    /// order.
     pub(super) finals: Vec<usize>,
     /// Whether the file had only completions, so that the order of its transactions is unknown.
     pub(crate) lacks_invocations: bool,
-    /// Warnings about the file that [`Warning`](super::Warning) has no variant for.
+    /// Warnings about the file that no variant of [`Warning`](super::Warning) can express, as plain
+    /// text.
     pub(crate) file_warnings: Vec<String>,
-    /// The beginning of the first line of the file that was skipped; empty if there is none.
+    /// Excerpt of the first line that was skipped because it is not an event. Empty if no line was
+    /// skipped.
     pub(crate) first_skipped: String,
 }
 
 /// Column storage with one row per operation.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Columns {
+pub(super) struct OperationColumns {
     /// Index into [`History::processes`].
     pub(super) process: Vec<u32>,
     /// Index into [`History::functions`].
@@ -126,9 +130,9 @@ pub(super) struct Columns {
     pub(super) ret: Vec<u32>,
 }
 
-impl Columns {
+impl OperationColumns {
     /// Releases unused capacity.
-    pub(super) fn shrink(&mut self) {
+    pub(super) fn shrink_to_fit(&mut self) {
         self.process.shrink_to_fit();
         self.function.shrink_to_fit();
         self.outcome.shrink_to_fit();
@@ -140,7 +144,7 @@ impl Columns {
         self.ret.shrink_to_fit();
     }
 
-    fn bytes(&self) -> usize {
+    fn heap_bytes(&self) -> usize {
         let values = self.key.capacity() + self.input.capacity() + self.output.capacity();
         let numbers = self.process.capacity() + self.call.capacity() + self.ret.capacity();
         let short = self.function.capacity() + self.node.capacity();
@@ -166,15 +170,16 @@ impl History {
         History::from_stream(&mut events.iter())
     }
 
-    /// Pairs events as [`from_events`](Self::from_events) does, without holding all of them.
+    /// Like [`from_events`](Self::from_events), but reads from an iterator, so that the events need
+    /// not all be in memory.
     pub(crate) fn from_stream<E: Borrow<Event>>(
         events: &mut dyn Iterator<Item = E>,
     ) -> Result<Self, HistoryError> {
-        let mut tables = Tables::new();
-        let mut pairing = Pairing::default();
+        let mut tables = InternTables::new();
+        let mut pairing = HistoryBuilder::default();
         for event in events {
-            let row = tables.row(event.borrow());
-            pairing.row(&row, &tables)?;
+            let row = tables.intern_event(event.borrow());
+            pairing.add_event(&row, &tables)?;
         }
         Ok(pairing.finish(tables))
     }
@@ -221,7 +226,7 @@ impl History {
         self.clients.get(&process).map(|name| &**name)
     }
 
-    /// Returns the events of named processes, such as the nemesis, in line order.
+    /// Returns the events of non-client processes, such as the nemesis, in file order.
     pub fn named_events(&self) -> &[Event] {
         &self.named
     }
@@ -233,26 +238,29 @@ impl History {
         self.operations().filter(move |operation| !end.is_some_and(|end| operation.follows(end)))
     }
 
-    /// Returns whether operations on keys outside the requested share were dropped.
+    /// Returns whether only one shard of the keys was loaded, and operations on other keys were
+    /// dropped.
     pub fn is_share(&self) -> bool {
         self.is_share
     }
 
-    /// Returns the number of ranks. They are dense from 0 if all keys were read.
+    /// Returns the number of positions in the real-time order, which has one for each invocation
+    /// and each `ok` or `fail` completion. If all keys were read, every position belongs to an
+    /// operation.
     pub fn ranks(&self) -> u32 {
         self.ranks.len()
     }
 
-    /// Returns the memory use in bytes, excluding the events of named processes. The size of hash
-    /// tables is estimated.
+    /// Returns the memory use in bytes, excluding the events of non-client processes. The size of
+    /// hash tables is estimated.
     pub fn bytes(&self) -> usize {
         let info_bytes = self.info_events.capacity() * size_of::<(u32, u32)>();
         let errors = self.errors.capacity() * size_of::<(u32, ValueId)>();
         let responders = self.responders.capacity() * size_of::<(u32, u16)>();
-        let timeline = self.lines.bytes() + self.times.bytes() + self.ranks.bytes();
+        let timeline = self.lines.heap_bytes() + self.times.heap_bytes() + self.ranks.heap_bytes();
         let processes = self.processes.capacity() * size_of::<u64>();
-        self.columns.bytes()
-            + self.values.bytes()
+        self.columns.heap_bytes()
+            + self.values.heap_bytes()
             + timeline
             + processes
             + info_bytes
@@ -265,7 +273,7 @@ impl History {
     }
 
     /// Returns the location of the event at position `event`.
-    pub(super) fn place(&self, event: u32) -> Place {
+    pub(super) fn event_location(&self, event: u32) -> Place {
         Place { line: self.lines.get(event), event }
     }
 }
@@ -278,7 +286,7 @@ pub struct Operation<'a> {
 }
 
 impl<'a> Operation<'a> {
-    fn row(self) -> usize {
+    fn row_index(self) -> usize {
         self.id.0 as usize
     }
 
@@ -289,7 +297,7 @@ impl<'a> Operation<'a> {
 
     /// Returns the client process number.
     pub fn process(self) -> u64 {
-        self.history.processes[self.history.columns.process[self.row()] as usize]
+        self.history.processes[self.history.columns.process[self.row_index()] as usize]
     }
 
     /// Returns the client's display name; see [`History::client`].
@@ -304,13 +312,13 @@ impl<'a> Operation<'a> {
 
     /// Returns the function name, such as `read`, `write` or `cas`.
     pub fn f(self) -> &'a str {
-        &self.history.functions[usize::from(self.history.columns.function[self.row()])]
+        &self.history.functions[usize::from(self.history.columns.function[self.row_index()])]
     }
 
     /// Returns the function's index in [`History::functions`].
     #[inline]
     pub(crate) fn function_id(self) -> usize {
-        usize::from(self.history.columns.function[self.row()])
+        usize::from(self.history.columns.function[self.row_index()])
     }
 
     /// Returns the key, if the operation has one.
@@ -331,22 +339,23 @@ impl<'a> Operation<'a> {
 
     /// Returns whether the operation succeeded, failed or is indeterminate.
     pub fn outcome(self) -> Outcome {
-        self.history.columns.outcome[self.row()]
+        self.history.columns.outcome[self.row_index()]
     }
 
-    /// Returns the rank of the invocation.
+    /// Returns the position of the invocation in the history's real-time order.
     pub fn call(self) -> u32 {
-        self.history.columns.call[self.row()]
+        self.history.columns.call[self.row_index()]
     }
 
-    /// Returns the rank of the completion, or [`NEVER`] for `info`.
+    /// Returns the position of the completion in the history's real-time order, or [`NEVER`] for an
+    /// indeterminate operation.
     pub fn ret(self) -> u32 {
-        self.history.columns.ret[self.row()]
+        self.history.columns.ret[self.row_index()]
     }
 
     /// Returns the invocation time in nanoseconds since the start of the run, if recorded.
     pub fn call_time(self) -> Option<u64> {
-        self.history.times.get(self.history.ranks.event(self.call()))
+        self.history.times.get(self.history.ranks.event_at(self.call()))
     }
 
     /// Returns the time of the completion event (including `info`) in nanoseconds since the start
@@ -357,11 +366,11 @@ impl<'a> Operation<'a> {
 
     /// Returns the location of the invocation.
     pub fn call_place(self) -> Place {
-        self.history.place(self.history.ranks.event(self.call()))
+        self.history.event_location(self.history.ranks.event_at(self.call()))
     }
 
-    /// Returns whether the operation was invoked after `event`, which must be a named event of this
-    /// history.
+    /// Returns whether the operation was invoked after `event`, which must be one of
+    /// [`History::named_events`].
     pub(crate) fn follows(self, event: &Event) -> bool {
         let place = self.call_place();
         match (event.line, place.line) {
@@ -370,7 +379,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns whether the invocation has Jepsen's `:final? true`.
+    /// Returns whether Jepsen marked the invocation as a final read (`:final? true`).
     pub(crate) fn is_flagged_final(self) -> bool {
         let finals = &self.history.finals;
         !finals.is_empty() && finals.binary_search(&(self.call_place().event as usize)).is_ok()
@@ -378,14 +387,14 @@ impl<'a> Operation<'a> {
 
     /// Returns the location of the completion event (including `info`), if there is one.
     pub fn return_place(self) -> Option<Place> {
-        self.return_event().map(|event| self.history.place(event))
+        self.return_event().map(|event| self.history.event_location(event))
     }
 
     /// Returns the node that the request was sent to, if recorded.
     pub fn node(self) -> Option<&'a str> {
         self.history
             .nodes
-            .get(usize::from(self.history.columns.node[self.row()]))
+            .get(usize::from(self.history.columns.node[self.row_index()]))
             .map(|node| &**node)
     }
 
@@ -407,20 +416,20 @@ impl<'a> Operation<'a> {
     fn return_event(self) -> Option<u32> {
         match self.ret() {
             NEVER => self.history.info_events.get(&self.id.0).copied(),
-            rank => Some(self.history.ranks.event(rank)),
+            rank => Some(self.history.ranks.event_at(rank)),
         }
     }
 
     pub(crate) fn key_id(self) -> Option<ValueId> {
-        let key = self.history.columns.key[self.row()];
+        let key = self.history.columns.key[self.row_index()];
         (key != ValueId::NIL).then_some(key)
     }
 
     pub(crate) fn input_id(self) -> ValueId {
-        self.history.columns.input[self.row()]
+        self.history.columns.input[self.row_index()]
     }
 
     pub(crate) fn output_id(self) -> ValueId {
-        self.history.columns.output[self.row()]
+        self.history.columns.output[self.row_index()]
     }
 }

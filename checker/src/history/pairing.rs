@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::batch::{Row, Tables};
+use super::batch::{EventRow, InternTables};
 use super::event::EventType;
 use super::intern::{NameId, ValueId};
+use super::key_shard::KeyAssigner;
 use super::operation::{History, NEVER, NO_NODE, OpId, Outcome, Place};
-use super::share::KeyAssigner;
 use super::value::Value;
 
 /// Error for events that do not form a well-formed history.
@@ -60,7 +60,7 @@ pub enum HistoryError {
         /// Location of the `info` event.
         since: Place,
     },
-    /// A completion's function differs from that of its invocation.
+    /// A completion has a different operation name (`f`) from its invocation.
     #[error(
         "{place}: process {process} completes `{completed}`, but it invoked `{invoked}` ({since})"
     )]
@@ -69,9 +69,9 @@ pub enum HistoryError {
         place: Place,
         /// The process number.
         process: u64,
-        /// The function at the completion.
+        /// Operation name recorded in the completion.
         completed: String,
-        /// The function at the invocation.
+        /// Operation name recorded in the invocation.
         invoked: String,
         /// Location of the invocation.
         since: Place,
@@ -86,9 +86,9 @@ pub enum HistoryError {
         place: Place,
         /// The process number.
         process: u64,
-        /// The key at the completion.
+        /// Key recorded in the completion.
         completed: Value,
-        /// The key at the invocation.
+        /// Key recorded in the invocation.
         invoked: Value,
         /// Location of the invocation.
         since: Place,
@@ -113,7 +113,7 @@ pub enum HistoryError {
     TooLong {
         /// The kind of item that exceeds the limit, such as `events`.
         what: &'static str,
-        /// Maximum number of such items.
+        /// Maximum supported number of items of that kind.
         limit: u64,
     },
 }
@@ -123,15 +123,16 @@ pub enum HistoryError {
 enum ProcessState {
     /// No operation is pending. Holds the time of the last completion, if known.
     Idle(Option<u64>),
-    Pending(Pending),
-    /// Retired by the `info` event at this position.
+    Pending(PendingInvocation),
+    /// The process had an indeterminate operation and must not be used again. Holds the position of
+    /// the `info` event.
     Retired(u32),
 }
 
 /// An invocation that awaits its completion.
 #[derive(Clone, Copy, Debug)]
-struct Pending {
-    /// `None` for an operation on a key of another share, which is not kept.
+struct PendingInvocation {
+    /// Id of the operation, or `None` if it is dropped because its key belongs to another shard.
     id: Option<OpId>,
     event: u32,
     time: Option<u64>,
@@ -139,79 +140,84 @@ struct Pending {
     key: ValueId,
 }
 
-/// A history under construction.
+/// Builds a [`History`] by pairing each invocation with its completion.
 #[derive(Debug, Default)]
-pub(super) struct Pairing {
+pub(super) struct HistoryBuilder {
     history: History,
-    processes: Processes,
+    processes: ProcessIds,
     states: Vec<ProcessState>,
-    functions: ShortIds,
-    nodes: ShortIds,
-    /// Positions of the named events.
+    functions: CompactNameIds,
+    nodes: CompactNameIds,
+    /// Positions of the events of non-client processes, such as the nemesis.
     named: Vec<u32>,
-    clock: Clock,
+    timestamps: TimestampTracker,
     assigner: Option<KeyAssigner>,
 }
 
-impl Pairing {
-    /// Creates a pairing that keeps only the operations on the keys that `assigner` selects. All
-    /// events are still recorded, so that locations and ranks match those of the whole history.
-    pub(super) fn of_share(assigner: Option<KeyAssigner>) -> Self {
-        Pairing { assigner, ..Pairing::default() }
+impl HistoryBuilder {
+    /// Creates a builder that keeps only the operations on the keys that `assigner` selects. All
+    /// events are still counted, so that line numbers and positions match those of the whole
+    /// history.
+    pub(super) fn for_shard(assigner: Option<KeyAssigner>) -> Self {
+        HistoryBuilder { assigner, ..HistoryBuilder::default() }
     }
 
     /// Adds the next event. Must not be called again after an error.
     #[inline]
-    pub(super) fn row(&mut self, row: &Row, tables: &Tables) -> Result<(), HistoryError> {
+    pub(super) fn add_event(
+        &mut self,
+        row: &EventRow,
+        tables: &InternTables,
+    ) -> Result<(), HistoryError> {
         let history = &mut self.history;
-        let event = history.ranks.events();
+        let event = history.ranks.event_count();
         if event >= MAX_EVENTS {
-            return Err(too_long("events", MAX_EVENTS));
+            return Err(too_long_error("events", MAX_EVENTS));
         }
         if tables.values.len() as u64 > u64::from(MAX_VALUES) {
-            return Err(too_long("values", MAX_VALUES));
+            return Err(too_long_error("values", MAX_VALUES));
         }
         history.lines.push(row.line);
         history.times.push(row.time);
         let Some(process) = row.client() else {
-            history.ranks.skip();
-            history.named.push(tables.event(row));
+            history.ranks.skip_event();
+            history.named.push(tables.resolve_event(row));
             self.named.push(event);
             return Ok(());
         };
-        let id = self.processes.id(process, &mut history.processes);
+        let id = self.processes.get_or_assign_id(process, &mut history.processes);
         if id as usize == self.states.len() {
             self.states.push(ProcessState::Idle(None));
         }
         match (row.kind, self.states[id as usize]) {
             (EventType::Invoke, ProcessState::Idle(since)) => {
-                self.clock.chain(id, since, row.time);
-                self.invoke(row, id, event, tables)
+                self.timestamps.record_back_to_back(id, since, row.time);
+                self.on_invocation(row, id, event, tables)
             }
-            (EventType::Invoke, ProcessState::Pending(Pending { event: since, .. })) => {
+            (EventType::Invoke, ProcessState::Pending(PendingInvocation { event: since, .. })) => {
                 Err(HistoryError::StillPending {
-                    place: self.history.place(event),
+                    place: self.history.event_location(event),
                     process,
                     f: tables.names.get(row.f).to_string(),
-                    since: self.history.place(since),
+                    since: self.history.event_location(since),
                 })
             }
             (EventType::Invoke, ProcessState::Retired(since)) => Err(HistoryError::UsedAfterInfo {
-                place: self.history.place(event),
+                place: self.history.event_location(event),
                 process,
-                since: self.history.place(since),
+                since: self.history.event_location(since),
             }),
             (_, ProcessState::Pending(pending)) => {
                 self.check_completion(row, event, (process, &pending), tables)?;
-                self.end(row, id, event);
+                self.update_process_on_completion(row, id, event);
                 match pending.id {
-                    Some(operation) => self.complete(row, event, operation, tables),
+                    Some(operation) => self.store_completion(row, event, operation, tables),
                     None => Ok(()),
                 }
             }
             (kind, ProcessState::Idle(_) | ProcessState::Retired(_)) => {
                 Err(HistoryError::NotInvoked {
-                    place: self.history.place(event),
+                    place: self.history.event_location(event),
                     process,
                     kind: kind.as_str(),
                     f: tables.names.get(row.f).to_string(),
@@ -220,24 +226,26 @@ impl Pairing {
         }
     }
 
-    fn invoke(
+    fn on_invocation(
         &mut self,
-        row: &Row,
+        row: &EventRow,
         process: u32,
         event: u32,
-        tables: &Tables,
+        tables: &InternTables,
     ) -> Result<(), HistoryError> {
         let history = &mut self.history;
-        let function = self.functions.id(row.f, tables, &mut history.functions, "functions")?;
+        let function =
+            self.functions.get_or_assign_id(row.f, tables, &mut history.functions, "functions")?;
         let node = match row.node {
-            Some(node) => self.nodes.id(node, tables, &mut history.nodes, "nodes")?,
+            Some(node) => self.nodes.get_or_assign_id(node, tables, &mut history.nodes, "nodes")?,
             None => NO_NODE,
         };
-        let is_in_share = self.assigner.as_mut().is_none_or(|assigner| assigner.has(row.key));
+        let is_in_share =
+            self.assigner.as_mut().is_none_or(|assigner| assigner.is_in_shard(row.key));
         let id = is_in_share.then_some(OpId(history.len() as u32));
-        let pending = Pending { id, event, time: row.time, function, key: row.key };
+        let pending = PendingInvocation { id, event, time: row.time, function, key: row.key };
         self.states[process as usize] = ProcessState::Pending(pending);
-        self.clock.tick(row.time, false);
+        self.timestamps.record_timestamp(row.time, false);
         let rank = history.ranks.push();
         if !is_in_share {
             history.is_share = true;
@@ -256,26 +264,26 @@ impl Pairing {
         Ok(())
     }
 
-    /// Updates the process state, the clock and the ranks for a completion.
-    fn end(&mut self, row: &Row, process: u32, event: u32) {
+    /// Updates the process's state and the real-time order after a completion event.
+    fn update_process_on_completion(&mut self, row: &EventRow, process: u32, event: u32) {
         let history = &mut self.history;
-        self.states[process as usize] = if outcome(row.kind) == Outcome::Info {
-            self.clock.is_complete &= row.time.is_some();
-            history.ranks.skip();
+        self.states[process as usize] = if outcome_of(row.kind) == Outcome::Info {
+            self.timestamps.is_complete &= row.time.is_some();
+            history.ranks.skip_event();
             ProcessState::Retired(event)
         } else {
-            self.clock.tick(row.time, true);
+            self.timestamps.record_timestamp(row.time, true);
             history.ranks.push();
             ProcessState::Idle(row.time)
         };
     }
 
-    fn complete(
+    fn store_completion(
         &mut self,
-        row: &Row,
+        row: &EventRow,
         event: u32,
         id: OpId,
-        tables: &Tables,
+        tables: &InternTables,
     ) -> Result<(), HistoryError> {
         let history = &mut self.history;
         let columns = &mut history.columns;
@@ -284,7 +292,7 @@ impl Pairing {
             history.errors.insert(id.0, row.error);
         }
         if let Some(node) = row.node {
-            let node = self.nodes.id(node, tables, &mut history.nodes, "nodes")?;
+            let node = self.nodes.get_or_assign_id(node, tables, &mut history.nodes, "nodes")?;
             match columns.node[operation] {
                 NO_NODE => columns.node[operation] = node,
                 requested if requested == node => {}
@@ -293,7 +301,7 @@ impl Pairing {
                 }
             }
         }
-        columns.outcome[operation] = outcome(row.kind);
+        columns.outcome[operation] = outcome_of(row.kind);
         if columns.outcome[operation] == Outcome::Info {
             // The value of an `info` is not a result: it may repeat the argument, and some
             // recorders put the error there.
@@ -307,16 +315,16 @@ impl Pairing {
 
     fn check_completion(
         &self,
-        row: &Row,
+        row: &EventRow,
         event: u32,
-        (process, pending): (u64, &Pending),
-        tables: &Tables,
+        (process, pending): (u64, &PendingInvocation),
+        tables: &InternTables,
     ) -> Result<(), HistoryError> {
         let history = &self.history;
-        let place = || history.place(event);
-        let since = || history.place(pending.event);
-        let &Pending { function, key, time: call_time, .. } = pending;
-        if self.functions.known(row.f) != Some(function) {
+        let place = || history.event_location(event);
+        let since = || history.event_location(pending.event);
+        let &PendingInvocation { function, key, time: call_time, .. } = pending;
+        if self.functions.find_id(row.f) != Some(function) {
             return Err(HistoryError::OtherFunction {
                 place: place(),
                 process,
@@ -347,33 +355,36 @@ impl Pairing {
         Ok(())
     }
 
-    /// Returns the finished history. `tables` must be those that the rows refer to.
-    pub(super) fn finish(mut self, tables: Tables) -> History {
-        if self.clock.is_complete && !self.clock.is_in_order {
-            self.rank_by_time();
+    /// Returns the finished history. `tables` must be the tables in which the added events were
+    /// interned.
+    pub(super) fn finish(mut self, tables: InternTables) -> History {
+        if self.timestamps.is_complete && !self.timestamps.is_in_order {
+            self.sort_events_by_time();
         }
         self.history.values = tables.values;
-        self.history.columns.shrink();
-        self.history.times.shrink();
+        self.history.columns.shrink_to_fit();
+        self.history.times.shrink_to_fit();
         self.history
     }
 
-    /// Sets the index of each named event to its position, for files in which some events lack an
-    /// index.
+    /// Sets the index of each non-client event to its position in the file. This is needed if some
+    /// events lack an index.
     pub(super) fn renumber_named_events(&mut self) {
         for (event, position) in self.history.named.iter_mut().zip(&self.named) {
             event.index = u64::from(*position);
         }
     }
 
-    /// Ranks all invocations and all `ok` and `fail` completions by time.
+    /// Sorts all invocations and all `ok` and `fail` completions by timestamp, to get the real-time
+    /// order.
     ///
     /// At equal times invocations come first, so that ties do not order operations. Consecutive
-    /// operations of one process must still be ordered. Ranks can express that for only one process
-    /// per timestamp: doing it for two would also order their operations relative to each other.
-    fn rank_by_time(&mut self) {
+    /// operations of one process must still be ordered. A total order can express that for only one
+    /// process per timestamp: doing it for two would also order their operations relative to each
+    /// other.
+    fn sort_events_by_time(&mut self) {
         let history = &mut self.history;
-        let time = |rank: u32| history.times.get(history.ranks.event(rank));
+        let time = |rank: u32| history.times.get(history.ranks.event_at(rank));
         let times: Vec<_> = (0..history.ranks.len()).map(|rank| time(rank).unwrap_or(0)).collect();
         let mut points = vec![(0, false); times.len()];
         let columns = &history.columns;
@@ -386,7 +397,7 @@ impl Pairing {
         }
         let key = |rank: u32| {
             let (time, (process, is_return)) = (times[rank as usize], points[rank as usize]);
-            let place = match self.clock.chained.get(&time) {
+            let place = match self.timestamps.back_to_back.get(&time) {
                 Some(one) if *one == process => 1,
                 _ => 2 * u8::from(is_return),
             };
@@ -394,54 +405,55 @@ impl Pairing {
         };
         let ranks = history.ranks.sort_by_key(key);
         for rank in history.columns.call.iter_mut().chain(&mut history.columns.ret) {
-            // Indeterminate operations keep `NEVER` as their completion rank.
+            // Indeterminate operations keep `NEVER` as their completion position.
             *rank = ranks.get(*rank as usize).copied().unwrap_or(NEVER);
         }
     }
 }
 
-/// Limits that keep ranks and ids from overflowing. The value limit is checked after a batch is
-/// interned, which is safe because a batch adds far fewer values than the gap up to the inline
-/// integer ids.
+/// Limits that keep event positions and value ids from overflowing. The number of values is checked
+/// only after a whole batch is interned. That is safe because a batch adds far fewer than 2^30
+/// values, and ids below 2^31 are available.
 const MAX_EVENTS: u32 = u32::MAX / 2;
 const MAX_VALUES: u32 = 1 << 30;
 
-fn too_long(what: &'static str, limit: u32) -> HistoryError {
+fn too_long_error(what: &'static str, limit: u32) -> HistoryError {
     HistoryError::TooLong { what, limit: u64::from(limit) }
 }
 
-/// Tracks whether all events have times, and whether those are in event order.
+/// Tracks whether every event has a timestamp, and whether the timestamps are already sorted.
 #[derive(Debug)]
-struct Clock {
+struct TimestampTracker {
     is_complete: bool,
     is_in_order: bool,
     last: (u64, bool),
     /// For each timestamp, the first process that both completed an operation and invoked the next
     /// one at that time.
-    chained: FxHashMap<u64, u32>,
+    back_to_back: FxHashMap<u64, u32>,
 }
 
-impl Default for Clock {
+impl Default for TimestampTracker {
     fn default() -> Self {
-        Clock {
+        TimestampTracker {
             is_complete: true,
             is_in_order: true,
             last: (0, false),
-            chained: FxHashMap::default(),
+            back_to_back: FxHashMap::default(),
         }
     }
 }
 
-impl Clock {
-    /// Records `process` in `chained` if it invokes at the same time as it last returned.
-    fn chain(&mut self, process: u32, returned: Option<u64>, now: Option<u64>) {
+impl TimestampTracker {
+    /// Records that `process` invoked an operation at the same timestamp as it completed the
+    /// previous one, if it did.
+    fn record_back_to_back(&mut self, process: u32, returned: Option<u64>, now: Option<u64>) {
         if let Some(now) = now.filter(|_| now == returned) {
-            self.chained.entry(now).or_insert(process);
+            self.back_to_back.entry(now).or_insert(process);
         }
     }
 
-    /// Records the time of a ranked event.
-    fn tick(&mut self, time: Option<u64>, is_return: bool) {
+    /// Records the timestamp of an invocation, or of an `ok` or `fail` completion.
+    fn record_timestamp(&mut self, time: Option<u64>, is_return: bool) {
         let Some(time) = time else {
             self.is_complete = false;
             return;
@@ -453,7 +465,7 @@ impl Clock {
 }
 
 /// Returns the outcome for a completion of type `kind`.
-fn outcome(kind: EventType) -> Outcome {
+fn outcome_of(kind: EventType) -> Outcome {
     match kind {
         EventType::Ok => Outcome::Ok,
         EventType::Fail => Outcome::Fail,
@@ -463,19 +475,19 @@ fn outcome(kind: EventType) -> Outcome {
 
 /// Maps process numbers to dense ids.
 #[derive(Debug, Default)]
-struct Processes {
-    /// Ids of processes below [`SMALL_PROCESS`], indexed by number. [`NEVER`] marks an unused
-    /// entry.
+struct ProcessIds {
+    /// Dense ids of the process numbers below [`MAX_DIRECTLY_INDEXED_PROCESS`], indexed by process
+    /// number. [`NEVER`] marks an unused entry.
     small: Vec<u32>,
     large: FxHashMap<u64, u32>,
 }
 
 /// Process numbers below this limit are looked up in a vector instead of a hash map.
-const SMALL_PROCESS: u64 = 1 << 20;
+const MAX_DIRECTLY_INDEXED_PROCESS: u64 = 1 << 20;
 
-impl Processes {
-    fn id(&mut self, process: u64, processes: &mut Vec<u64>) -> u32 {
-        let id = if process < SMALL_PROCESS {
+impl ProcessIds {
+    fn get_or_assign_id(&mut self, process: u64, processes: &mut Vec<u64>) -> u32 {
+        let id = if process < MAX_DIRECTLY_INDEXED_PROCESS {
             let process = process as usize;
             if process >= self.small.len() {
                 self.small.resize(process + 1, NEVER);
@@ -492,32 +504,32 @@ impl Processes {
     }
 }
 
-/// Maps the names used in one column to dense 16-bit ids.
+/// Assigns dense 16-bit ids to operation names or node names, to store them compactly.
 #[derive(Debug, Default)]
-struct ShortIds {
-    /// Short ids, indexed by [`NameId`]. [`NO_NODE`] marks an unused entry.
+struct CompactNameIds {
+    /// The 16-bit id of each name, indexed by [`NameId`]. [`NO_NODE`] marks an unused entry.
     ids: Vec<u16>,
 }
 
-impl ShortIds {
-    /// Returns the short id of `name`, if it has one.
-    fn known(&self, name: NameId) -> Option<u16> {
+impl CompactNameIds {
+    /// Returns the 16-bit id of `name`, if it has one.
+    fn find_id(&self, name: NameId) -> Option<u16> {
         self.ids.get(name.0 as usize).copied().filter(|id| *id != NO_NODE)
     }
 
     /// Returns the index of `name` in `names`, appending it if it is new.
-    fn id(
+    fn get_or_assign_id(
         &mut self,
         name: NameId,
-        tables: &Tables,
+        tables: &InternTables,
         names: &mut Vec<Arc<str>>,
         what: &'static str,
     ) -> Result<u16, HistoryError> {
-        if let Some(id) = self.known(name) {
+        if let Some(id) = self.find_id(name) {
             return Ok(id);
         }
         let id = u16::try_from(names.len()).ok().filter(|id| *id != NO_NODE);
-        let id = id.ok_or_else(|| too_long(what, u32::from(NO_NODE)))?;
+        let id = id.ok_or_else(|| too_long_error(what, u32::from(NO_NODE)))?;
         if self.ids.len() <= name.0 as usize {
             self.ids.resize(tables.names.len(), NO_NODE);
         }
@@ -537,7 +549,7 @@ mod tests {
     use crate::history::Value;
 
     /// Builds a history from `(process, invocation time, completion time)` tuples.
-    fn history(operations: &[(u64, u64, u64)]) -> History {
+    fn history_from_intervals(operations: &[(u64, u64, u64)]) -> History {
         let event = |process, kind, time| Event {
             index: 0,
             time: Some(time),
@@ -557,9 +569,9 @@ mod tests {
     }
 
     #[test]
-    fn equal_times_order_only_operations_of_one_process() {
+    fn operations_with_equal_times_are_ordered_only_within_a_process() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let mut chained = 0;
+        let mut back_to_back = 0;
         for _ in 0..2_000 {
             let mut operations = Vec::new();
             for process in 0..rng.random_range(1..4) {
@@ -570,7 +582,7 @@ mod tests {
                     operations.push((process, begin, now));
                 }
             }
-            let history = history(&operations);
+            let history = history_from_intervals(&operations);
             let mut instants: FxHashMap<u64, Vec<u64>> = FxHashMap::default();
             for pair in operations.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
                 if pair[0].2 == pair[1].1 {
@@ -588,11 +600,11 @@ mod tests {
                             .values()
                             .all(|processes| processes.iter().all(|it| *it == one.0));
                         assert!(is_before || !alone, "{operations:?}");
-                        chained += u32::from(is_before && one.2 == other.1);
+                        back_to_back += u32::from(is_before && one.2 == other.1);
                     }
                 }
             }
         }
-        assert!(chained > 1_000, "{chained} pairs had equal times");
+        assert!(back_to_back > 1_000, "{back_to_back} pairs had equal times");
     }
 }

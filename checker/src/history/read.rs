@@ -4,27 +4,29 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::assembly::{Assembled, Assembly, IndexProbe, PairingSink, Sink, VisitSink};
-use super::batch::Batch;
-use super::blocks::Block;
-use super::completions::Completions;
-use super::decode::{Damage, decode, read_whole};
+use super::batch::EventBatch;
+use super::batch_assembler::{
+    AssembledFile, BatchAssembler, CallbackSink, EventSink, MissingIndexDetector, PairingSink,
+};
+use super::blocks::FileBlock;
+use super::completion_only::CompletionOnlyFilter;
+use super::csv_table::CsvLayout;
+use super::decode::{TruncationFlags, decode_stream, read_into_memory};
 use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
 use super::event::Event;
 use super::format::{Format, HEAD_BYTES};
-use super::keys::Keys;
-use super::mapping::{Field, Mapping};
+use super::independent_keys::KeyAndErrorFilter;
+use super::key_shard::Share;
+use super::mapping::{Mapping, RecordField};
 use super::operation::History;
 use super::pairing::HistoryError;
-use super::records::{self, Notation, Record};
+use super::records::{self, ParsedRecord, RecordSyntax};
 use super::rotated::Rotated;
-use super::share::Share;
 use super::syntax::{Cursor, ParseError, ParseErrorKind};
-use super::table::Table;
 use super::value::Value;
-use super::{etcd, jepsen, jsonl, log, mapped, rash};
+use super::{etcd, jepsen, jepsen_log, jsonl, mapped_reader, rash};
 
-/// The events read from a history file.
+/// The raw events that were read from a history file, with the file's format and any warnings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recording {
     /// All events, in the order of the file.
@@ -35,10 +37,10 @@ pub struct Recording {
     pub warnings: Vec<Warning>,
 }
 
-/// The operations read from a history file.
+/// A history of operations that was loaded from a file, with the file's format and any warnings.
 #[derive(Clone, Debug)]
 pub struct Loaded {
-    /// The operations.
+    /// The history, with invocations and completions paired into operations.
     pub history: History,
     /// The format of the file.
     pub format: Format,
@@ -57,7 +59,8 @@ pub enum LoadError {
     History {
         /// The file's name, as it was given.
         file: String,
-        /// The cause. It is included in this error's message, so it is not exposed as `source`.
+        /// The reason why the events are ill-formed. The error's message already includes it, so
+        /// `source` does not return it.
         error: HistoryError,
     },
 }
@@ -67,18 +70,21 @@ pub enum LoadError {
 pub struct ReadOptions {
     /// The file format. `None` detects it from the content.
     pub format: Option<Format>,
-    /// Whether client values are Jepsen's independent `[key value]` pairs. With `None`, they are
-    /// treated as such if every invocation is a pair, every result has its invocation's key, each
-    /// `cas` holds a nested pair, and some read is invoked with `[key nil]`, which never happens
-    /// with a single object.
+    /// Whether the values of client events are `[key value]` pairs, as in Jepsen's `independent`
+    /// tests.
+    ///
+    /// `None` detects this. Values then count as pairs if every invocation is a pair, every result
+    /// has its invocation's key, each `cas` holds a nested pair, and some read is invoked with
+    /// `[key nil]`, which never happens with a single object.
     pub keyed: Option<bool>,
-    /// The share of keys whose operations are kept, or `None` for all keys. Ignored when reading
-    /// events.
+    /// The shard of keys whose operations are loaded, or `None` for all keys. It is ignored when
+    /// reading raw events.
     pub share: Option<Share>,
 }
 
 impl ReadOptions {
-    /// Returns whether these are the options used to read a growing file incrementally.
+    /// Returns whether these options match those that are used to read a history while it is still
+    /// being written.
     fn is_incremental(self) -> bool {
         (self.format, self.keyed) == (Some(Format::Jsonl), Some(false))
     }
@@ -96,7 +102,7 @@ impl ReadOptions {
 /// [`History::from_events`].
 pub fn load_file(path: &Path, options: ReadOptions) -> Result<Loaded, LoadError> {
     let name = path.display().to_string();
-    load_reader(open(path, &name)?, &name, options)
+    load_reader(open_history_file(path, &name)?, &name, options)
 }
 
 /// Reads the operations of a stream. `name` is used in messages, and its extension is a fallback
@@ -110,7 +116,7 @@ pub fn load_reader(
     name: &str,
     options: ReadOptions,
 ) -> Result<Loaded, LoadError> {
-    load(stream, name, options, None)
+    load_with_optional_mapping(stream, name, options, None)
 }
 
 /// Reads the operations of a stream, translating its field names with `map`.
@@ -124,18 +130,18 @@ pub fn load_mapped(
     options: ReadOptions,
     map: &Mapping,
 ) -> Result<Loaded, LoadError> {
-    load(stream, name, options, Some(map))
+    load_with_optional_mapping(stream, name, options, Some(map))
 }
 
-fn load(
+fn load_with_optional_mapping(
     stream: impl Read + Send,
     name: &str,
     options: ReadOptions,
     map: Option<&Mapping>,
 ) -> Result<Loaded, LoadError> {
-    let operations = PairingSink::of_share(options.share);
-    let (assembled, format) = assemble(stream, name, options, map, operations)?;
-    assembled.unused.check().map_err(|problem| with_file_name(name, problem))?;
+    let operations = PairingSink::for_shard(options.share);
+    let (assembled, format) = read_into_sink(stream, name, options, map, operations)?;
+    assembled.unused.reject_misnamed_fields().map_err(|problem| with_file_name(name, problem))?;
     let history = assembled.output;
     let mut history =
         history.map_err(|error| LoadError::History { file: name.to_owned(), error })?;
@@ -147,7 +153,8 @@ fn load(
     Ok(Loaded { history, format, warnings: assembled.warnings })
 }
 
-/// Information about a file that was read by [`visit_file`].
+/// Result of streaming a history file's events with [`visit_file`]: the file's format and any
+/// warnings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Visited {
     /// The format of the file.
@@ -170,11 +177,18 @@ pub fn visit_file<E: From<ReadError> + Send>(
     take: impl FnMut(&[Event]) -> Result<(), E> + Send,
 ) -> Result<Visited, E> {
     let name = path.display().to_string();
-    let (probed, _) = assemble(open(path, &name)?, &name, options, None, IndexProbe)?;
-    probed.unused.check().map_err(|problem| with_file_name(&name, problem))?;
+    let (probed, _) = read_into_sink(
+        open_history_file(path, &name)?,
+        &name,
+        options,
+        None,
+        MissingIndexDetector,
+    )?;
+    probed.unused.reject_misnamed_fields().map_err(|problem| with_file_name(&name, problem))?;
     let renumber = probed.output;
-    let visit = VisitSink { take, renumber, events: 0, error: None };
-    let (assembled, format) = assemble(open(path, &name)?, &name, options, None, visit)?;
+    let visit = CallbackSink { take, renumber, events: 0, error: None };
+    let (assembled, format) =
+        read_into_sink(open_history_file(path, &name)?, &name, options, None, visit)?;
     let warnings = assembled.all_warnings();
     assembled.output?;
     Ok(Visited { format, warnings })
@@ -197,7 +211,7 @@ pub fn read_file(path: &Path) -> Result<Recording, ReadError> {
 /// no keys.
 pub fn read_file_with(path: &Path, options: ReadOptions) -> Result<Recording, ReadError> {
     let name = path.display().to_string();
-    record(open(path, &name)?, &name, options)
+    read_recording(open_history_file(path, &name)?, &name, options)
 }
 
 /// Reads a history from memory. `name` is used in messages, and its extension is a fallback for
@@ -224,37 +238,39 @@ pub fn read_bytes_with(
     name: &str,
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
-    record(bytes, name, options)
+    read_recording(bytes, name, options)
 }
 
-/// One of several files that are merged into a history.
+/// The contents of one file, for a history that is merged from several files.
 pub(crate) struct Part {
     pub(crate) events: Vec<Event>,
     pub(crate) format: Format,
     pub(crate) warnings: Vec<String>,
     /// Client names, by process number.
     pub(crate) clients: Vec<(u64, Arc<str>)>,
-    /// Recorded timestamp that the times of `events` are relative to, in nanoseconds.
+    /// Timestamp in the file that corresponds to time 0 in `events`, in nanoseconds.
     pub(crate) origin: i128,
 }
 
-/// Reads the events of a file, with what is needed to merge them with those of other files.
+/// Reads the events of a file, with the client names and time origin that are needed to merge it
+/// with other files.
 pub(crate) fn read_part(
     path: &Path,
     options: ReadOptions,
     map: Option<&Mapping>,
 ) -> Result<Part, ReadError> {
     let name = path.display().to_string();
-    let (assembled, format) = assemble(open(path, &name)?, &name, options, map, Vec::new())?;
-    assembled.unused.check().map_err(|problem| with_file_name(&name, problem))?;
-    let Assembled { output, warnings, damage, notes, first_skipped, clients, origin, .. } =
+    let (assembled, format) =
+        read_into_sink(open_history_file(path, &name)?, &name, options, map, Vec::new())?;
+    assembled.unused.reject_misnamed_fields().map_err(|problem| with_file_name(&name, problem))?;
+    let AssembledFile { output, warnings, damage, notes, first_skipped, clients, origin, .. } =
         assembled;
     let warnings = warnings.iter().map(|warning| warning.message_with_excerpt(&first_skipped));
     let warnings = warnings.chain(damage).chain(notes).collect();
     Ok(Part { events: output, format, warnings, clients, origin })
 }
 
-fn open(path: &Path, name: &str) -> Result<Rotated, ReadError> {
+fn open_history_file(path: &Path, name: &str) -> Result<Rotated, ReadError> {
     Rotated::open(path).map_err(|error| ReadError {
         file: name.to_owned(),
         position: None,
@@ -262,15 +278,19 @@ fn open(path: &Path, name: &str) -> Result<Rotated, ReadError> {
     })
 }
 
-fn record(
+fn read_recording(
     stream: impl Read + Send,
     name: &str,
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
-    let (assembled, format) = assemble(stream, name, options, None, Vec::new())?;
-    // A single piece of a growing file may legitimately have no values.
+    let (assembled, format) = read_into_sink(stream, name, options, None, Vec::new())?;
+    // A file that is still being written is read in chunks, and one chunk may legitimately have no
+    // values.
     if !options.is_incremental() {
-        assembled.unused.check().map_err(|problem| with_file_name(name, problem))?;
+        assembled
+            .unused
+            .reject_misnamed_fields()
+            .map_err(|problem| with_file_name(name, problem))?;
     }
     Ok(Recording { warnings: assembled.all_warnings(), events: assembled.output, format })
 }
@@ -280,33 +300,34 @@ fn with_file_name(name: &str, (position, problem): LocatedProblem) -> ReadError 
 }
 
 /// Reads `stream` into `sink`, and returns the result and the format.
-fn assemble<S: Sink>(
+fn read_into_sink<S: EventSink>(
     stream: impl Read + Send,
     name: &str,
     options: ReadOptions,
     map: Option<&Mapping>,
     sink: S,
-) -> Result<(Assembled<S::Output>, Format), ReadError> {
+) -> Result<(AssembledFile<S::Output>, Format), ReadError> {
     let with_file_name = |problem| with_file_name(name, problem);
-    let damage = Damage::default();
-    let decoded = decode(stream, &damage).and_then(split_head);
+    let damage = TruncationFlags::default();
+    let decoded = decode_stream(stream, &damage).and_then(split_head);
     let (head, rest) = decoded.map_err(|error| with_file_name((None, Problem::Io(error))))?;
     let default_mapping = Mapping::default();
     let mapping = map.unwrap_or(&default_mapping);
     let format = match options.format {
         Some(format) => format,
-        None => Format::find(&head, name, mapping).map_err(with_file_name)?,
+        None => Format::detect(&head, name, mapping).map_err(with_file_name)?,
     };
     let is_streamed = format == Format::Jsonl
         && map.is_none()
-        && is_line_by_line(&String::from_utf8_lossy(&head));
+        && can_stream_by_line(&String::from_utf8_lossy(&head));
     let stream = head.as_slice().chain(rest);
-    let completions = Completions::new(S::PAIRS_EVENTS && options.keyed != Some(true));
-    let mut assembly = Assembly::new(Keys::new(format, options.keyed), completions, sink);
+    let completions = CompletionOnlyFilter::new(S::PAIRS_EVENTS && options.keyed != Some(true));
+    let mut assembly =
+        BatchAssembler::new(KeyAndErrorFilter::new(format, options.keyed), completions, sink);
     let parsed = if is_streamed {
-        jsonl::read(stream, |batch| assembly.take(batch)).map(|()| Vec::new())
+        jsonl::read_stream(stream, |batch| assembly.add_batch(batch)).map(|()| Vec::new())
     } else {
-        parse(stream, format, map, &mut assembly)
+        parse_stream(stream, format, map, &mut assembly)
     };
     let mut warnings = parsed.map_err(with_file_name)?;
     let mut assembled = assembly.finish().map_err(with_file_name)?;
@@ -326,22 +347,24 @@ fn assemble<S: Sink>(
     Ok((assembled, format))
 }
 
-/// Returns whether JSON that starts with `head` can be streamed line by line. It cannot if records
-/// span lines, or if the time unit or the clients must be inferred from all records.
-fn is_line_by_line(head: &str) -> bool {
+/// Returns whether a JSON file can be streamed line by line, judging by `head`, its first bytes.
+/// Streaming is impossible if records span lines, or if the time unit or the clients must be
+/// inferred from all records.
+fn can_stream_by_line(head: &str) -> bool {
     let mapping = Mapping::default();
-    let sample = records::sample(head, Notation::Json, &mapping);
-    let is_plain = |record: &Record| {
+    let sample = records::sample_records(head, RecordSyntax::Json, &mapping);
+    let is_plain = |record: &ParsedRecord| {
         let get = |field| mapping.get(&record.value, field);
-        let in_nanoseconds = match get(Field::Time) {
+        let in_nanoseconds = match get(RecordField::Time) {
             Some(Value::Number(spelling)) => spelling.parse::<u64>().is_ok(),
             time => !matches!(time, Some(Value::Text(_))),
         };
-        in_nanoseconds && (get(Field::Type).is_some() || get(Field::Call).is_none())
+        in_nanoseconds && (get(RecordField::Type).is_some() || get(RecordField::Call).is_none())
     };
-    let has_process = |record: &Record| mapping.get(&record.value, Field::Process).is_some();
+    let has_process =
+        |record: &ParsedRecord| mapping.get(&record.value, RecordField::Process).is_some();
     !sample.spans_lines
-        && !sample.lack_events(&mapping)
+        && !sample.has_no_events(&mapping)
         && sample.all.iter().all(is_plain)
         && sample.all.iter().any(has_process)
 }
@@ -355,15 +378,15 @@ fn split_head<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
 }
 
 /// Parses `stream` as `format` into `assembly`, and returns any warnings.
-fn parse<S: Sink>(
+fn parse_stream<S: EventSink>(
     stream: impl Read + Send,
     format: Format,
     map: Option<&Mapping>,
-    assembly: &mut Assembly<S>,
+    assembly: &mut BatchAssembler<S>,
 ) -> Result<Vec<Warning>, LocatedProblem> {
-    let take = |batch| assembly.take(batch);
+    let take = |batch| assembly.add_batch(batch);
     match format {
-        Format::Rash => rash::read(stream, take).map(Vec::from_iter),
+        Format::Rash => rash::read_stream(stream, take).map(Vec::from_iter),
         Format::Jsonl
         | Format::Operations
         | Format::EtcdWatch
@@ -372,9 +395,10 @@ fn parse<S: Sink>(
         | Format::PorcupineKv
         | Format::PorcupineEtcd
         | Format::JepsenLog => {
-            let bytes = read_whole(stream).map_err(|error| (None, Problem::Io(error)))?;
-            let (batches, warnings) = parse_whole(&bytes, format, map)
-                .map_err(|error| (Some(Position::of(&bytes, error.at)), error.problem(format)))?;
+            let bytes = read_into_memory(stream).map_err(|error| (None, Problem::Io(error)))?;
+            let (batches, warnings) = parse_in_memory(&bytes, format, map).map_err(|error| {
+                (Some(Position::of(&bytes, error.at)), error.into_problem(format))
+            })?;
             batches.into_iter().for_each(take);
             Ok(warnings)
         }
@@ -382,67 +406,69 @@ fn parse<S: Sink>(
 }
 
 /// Parses a text file that is held in memory as a whole.
-fn parse_whole(
+fn parse_in_memory(
     bytes: &[u8],
     format: Format,
     map: Option<&Mapping>,
-) -> Result<(Vec<Batch>, Vec<Warning>), ParseError> {
-    let text = || Block::rest(bytes, 0).text(bytes);
+) -> Result<(Vec<EventBatch>, Vec<Warning>), ParseError> {
+    let text = || FileBlock::rest_of_file(bytes, 0).text(bytes);
     let single_batch = |(batch, warnings)| (vec![batch], warnings);
     let general =
         |mapping: &Mapping| read_records(text()?, format, mapping, map.is_some()).map(single_batch);
     let fast = match (format, map) {
         (Format::PorcupineEtcd | Format::JepsenLog, None) => {
-            return log::read(text()?).map(single_batch);
+            return jepsen_log::read_log(text()?).map(single_batch);
         }
         (Format::PorcupineEtcd | Format::JepsenLog, Some(map)) => {
-            return log::read_mapped(text()?, map).map(single_batch);
+            return jepsen_log::read_mapped(text()?, map).map(single_batch);
         }
         (_, Some(map)) => return general(map),
-        (Format::Operations, _) if etcd::is_operation(text()?) => {
+        (Format::Operations, _) if etcd::is_operations_file(text()?) => {
             return etcd::read_operations(text()?).map(single_batch);
         }
         (Format::Operations, _) => return general(&Mapping::of_porcupine()),
-        (Format::EtcdWatch, _) => return Ok((vec![etcd::read(text()?)?], Vec::new())),
+        (Format::EtcdWatch, _) => return Ok((vec![etcd::read_watches(text()?)?], Vec::new())),
         (Format::Jsonl, _) => return general(&Mapping::default()),
         (Format::Json, _) => jsonl::read_array(text()?).map(|batch| vec![batch]),
-        _ => jepsen::read(bytes),
+        _ => jepsen::read_history(bytes),
     };
-    // The fast parsers accept only clean files, so fall back to the general one. If both fail,
-    // report the error of the one that got further.
+    // The fast parsers accept only files without irregularities, so fall back to the general
+    // parser. If both fail, report the error of the parser that got further.
     fast.map(|batches| (batches, Vec::new())).or_else(|error| {
         general(&Mapping::default()).map_err(|later| {
             let is_further = bytes.get(error.at..later.at).is_some_and(|it| it.contains(&b'\n'));
-            // Both hit the same syntax error, and the fast parser locates it better.
+            // Both parsers hit the same syntax error, and the fast parser locates it better.
             let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
             if is_further && !is_same { later } else { error }
         })
     })
 }
 
-/// The general reader: splits `text` into records, and maps their fields.
+/// Splits `text` into records, and converts them to events with `mapping`. This is slower than the
+/// format-specific parsers, but accepts more.
 fn read_records(
     text: &str,
     format: Format,
     mapping: &Mapping,
     is_user_mapping: bool,
-) -> Result<(Batch, Vec<Warning>), ParseError> {
+) -> Result<(EventBatch, Vec<Warning>), ParseError> {
     let is_edn = matches!(format, Format::Edn | Format::PorcupineKv);
-    let table = Table::find(text, mapping).filter(|_| format == Format::Jsonl);
+    let table = CsvLayout::detect(text, mapping).filter(|_| format == Format::Jsonl);
     let records = match table {
-        Some(table) => table.split(text, mapping)?,
-        None if is_edn => records::split(text, Notation::Edn, Some(mapping))?,
-        None => records::split(text, Notation::Json, Some(mapping))?,
+        Some(table) => table.parse_records(text, mapping)?,
+        None if is_edn => records::split_records(text, RecordSyntax::Edn, Some(mapping))?,
+        None => records::split_records(text, RecordSyntax::Json, Some(mapping))?,
     };
     let has_none = records.all.is_empty() && records.first_skipped_record.is_none();
     if has_none && records.skipped.warning().is_some() {
         let at = text.len() - text.trim_ascii_start().len();
-        return Err(Cursor { text, at }.expected("`{`"));
+        return Err(Cursor { text, at }.expected_error("`{`"));
     }
     // Without its newline, the last cell of a table may have lost characters.
     let is_unterminated = table.is_some() && !text.ends_with('\n') && records.cut_off.is_none();
     let last = records.all.last().filter(|_| is_unterminated).map(|record| record.line);
-    let (batch, mut warnings) = mapped::read(records, mapping, is_user_mapping)?;
+    let (batch, mut warnings) =
+        mapped_reader::convert_with_mapping(records, mapping, is_user_mapping)?;
     warnings.extend(last.map(|line| Warning::Unterminated { line }));
     Ok((batch, warnings))
 }

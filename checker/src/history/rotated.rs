@@ -7,8 +7,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Reads a file and its rotated parts as one stream. Reading again after the end returns any data
-/// written since.
+/// Reads a history file and the files that continue it after rotation as one stream. Reading again
+/// after the end returns any data written since.
 #[derive(Debug)]
 pub struct Rotated {
     first: PathBuf,
@@ -17,8 +17,8 @@ pub struct Rotated {
 }
 
 impl Rotated {
-    /// Name of the first file. Only this name is treated as rotated, because other tools use
-    /// numbers for older files.
+    /// Name of the first file of a rotated history. Only files with this name are followed to
+    /// `.001` and so on, because other tools use such suffixes for older files.
     pub const FIRST: &str = "history.jsonl.gz";
 
     /// Opens a history file, whether or not it is rotated.
@@ -27,12 +27,12 @@ impl Rotated {
     /// If the file cannot be opened or is itself a later part, or if [`Self::parts`] fails.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        // Resolve symbolic links, because the parts are next to the real file. That fails for a
-        // pipe.
+        // Resolve symbolic links, because the rotated files are next to the real file. Resolving
+        // fails for a pipe, which keeps its path.
         let first = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        if Self::number(&first).is_some() {
+        if Self::rotation_number(&first).is_some() {
             return Err(io::Error::other(format!(
-                "it is a part of {0}; pass only {0}",
+                "the file is a part of {0}; pass only {0}",
                 Self::FIRST
             )));
         }
@@ -40,13 +40,15 @@ impl Rotated {
         Ok(Rotated { first, number: 0, file })
     }
 
-    /// Returns the path of part `number` of `first`. Parts are numbered from 1.
+    /// Returns the path of the rotated file `number` that continues the file `first`. Numbers start
+    /// at 1.
     pub fn part(first: &Path, number: usize) -> PathBuf {
         first.with_file_name(format!("{}.{number:03}", Self::FIRST))
     }
 
-    /// Returns the part number of `path`, or `None` if it is not a rotated part.
-    fn number(path: &Path) -> Option<usize> {
+    /// Returns the rotation number of `path`, such as 2 for `.002`, or `None` if it is not a
+    /// rotated file.
+    fn rotation_number(path: &Path) -> Option<usize> {
         let number = path.extension()?.to_str()?.parse().ok()?;
         (Self::part(path, number) == path).then_some(number)
     }
@@ -61,12 +63,12 @@ impl Rotated {
         if !first.ends_with(Self::FIRST) {
             return Ok(parts);
         }
-        let number = |entry: fs::DirEntry| Self::number(&entry.path());
+        let number = |entry: fs::DirEntry| Self::rotation_number(&entry.path());
         let last = fs::read_dir(first.with_file_name("."))?.flatten().filter_map(number).max();
         for part in (1..=last.unwrap_or(0)).map(|number| Self::part(first, number)) {
             if !part.is_file() {
                 let missing = format!(
-                    "its part {} is missing; put it back beside the others",
+                    "the rotated history's part {} is missing; put it back beside the others",
                     part.display()
                 );
                 return Err(io::Error::other(missing));

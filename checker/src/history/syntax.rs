@@ -13,8 +13,8 @@ use super::value::Value;
 /// Maximum nesting depth of values. It prevents stack overflows when they are parsed, compared or
 /// dropped.
 pub(super) const MAX_DEPTH: usize = 128;
-/// Maximum number of items in a list or map, including those of enclosing lists and maps. An item
-/// can take twelve times as much memory as its text.
+/// Maximum number of items in a list or map, counting the items of enclosing lists and maps too. It
+/// bounds memory use, because an item can take twelve times as much memory as its text.
 pub(super) const MAX_ITEMS: usize = 1 << 24;
 
 /// An error from parsing history text.
@@ -41,18 +41,18 @@ pub(super) enum ParseErrorKind {
 
 impl ParseError {
     /// Adds `offset` to the error's position.
-    pub(super) fn shifted(mut self, offset: usize) -> Self {
+    pub(super) fn offset_by(mut self, offset: usize) -> Self {
         self.at += offset;
         self
     }
 
     /// Creates an error for a record that is not a valid event.
-    pub(super) fn event(at: usize, message: String) -> Self {
+    pub(super) fn invalid_event(at: usize, message: String) -> Self {
         ParseError { at, kind: ParseErrorKind::Event, message }
     }
 
     /// Converts the error to a [`Problem`] for a file in `format`.
-    pub(super) fn problem(self, format: Format) -> Problem {
+    pub(super) fn into_problem(self, format: Format) -> Problem {
         match self.kind {
             ParseErrorKind::Binary => Problem::Binary,
             ParseErrorKind::Event => Problem::Event(self.message),
@@ -65,7 +65,7 @@ impl ParseError {
 
 /// Decodes `bytes` as UTF-8. If `may_be_truncated` is set, an incomplete character at the end is
 /// dropped, since the event that contains it is incomplete too.
-pub(super) fn text(bytes: &[u8], may_be_truncated: bool) -> Result<&str, ParseError> {
+pub(super) fn decode_utf8(bytes: &[u8], may_be_truncated: bool) -> Result<&str, ParseError> {
     let error = match std::str::from_utf8(bytes) {
         Ok(text) => return Ok(text),
         Err(error) => error,
@@ -123,7 +123,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Returns an "expected …, found …" error at the current position.
-    pub(super) fn expected(&self, expected: &str) -> ParseError {
+    pub(super) fn expected_error(&self, expected: &str) -> ParseError {
         let found = self.text.get(self.at..).and_then(|rest| rest.chars().next());
         let (kind, found) = match found {
             None => (ParseErrorKind::End, "the end".to_owned()),
@@ -151,7 +151,7 @@ impl<'a> Cursor<'a> {
 /// Parser buffers that are reused between events to avoid allocations: a cache of recent short
 /// strings, and a stack for the items of unfinished lists.
 #[derive(Debug)]
-pub(super) struct Scratch {
+pub(super) struct ParserBuffers {
     texts: Box<[Option<Arc<str>>]>,
     pub(super) items: Vec<Value>,
 }
@@ -161,13 +161,13 @@ const MAX_CACHED_LEN: usize = 32;
 /// Number of slots in the string cache. A power of two, large enough that collisions are rare.
 const CACHE_SLOTS: usize = 512;
 
-impl Scratch {
+impl ParserBuffers {
     pub(super) fn new() -> Self {
-        Scratch { texts: vec![None; CACHE_SLOTS].into_boxed_slice(), items: Vec::new() }
+        ParserBuffers { texts: vec![None; CACHE_SLOTS].into_boxed_slice(), items: Vec::new() }
     }
 
     /// Returns `text` as an `Arc`, reusing a cached allocation if possible.
-    pub(super) fn text(&mut self, text: &str) -> Arc<str> {
+    pub(super) fn cached_string(&mut self, text: &str) -> Arc<str> {
         if text.len() > MAX_CACHED_LEN {
             return Arc::from(text);
         }
@@ -186,7 +186,7 @@ impl Scratch {
 
     /// Adds an item, which ends at byte `at`, to the innermost unfinished list or map.
     #[inline]
-    pub(super) fn push(&mut self, item: Value, at: usize) -> Result<(), ParseError> {
+    pub(super) fn push_item(&mut self, item: Value, at: usize) -> Result<(), ParseError> {
         if self.items.len() >= MAX_ITEMS {
             let message = format!("a value exceeds the limit of {MAX_ITEMS} items");
             return Err(Cursor::syntax_error(at, message));
@@ -195,13 +195,14 @@ impl Scratch {
         Ok(())
     }
 
-    /// Pops the items above `base` into a list, with one allocation.
-    pub(super) fn list(&mut self, base: usize) -> Value {
+    /// Pops the items above stack position `base` and returns them as a list, with one allocation.
+    pub(super) fn pop_list(&mut self, base: usize) -> Value {
         Value::List(self.items.drain(base..).collect())
     }
 
-    /// Pops the items above `base`, which are alternating keys and values, into a map.
-    pub(super) fn map(&mut self, base: usize) -> Value {
+    /// Pops the items above stack position `base`, which are alternating keys and values, and
+    /// returns them as a map.
+    pub(super) fn pop_map(&mut self, base: usize) -> Value {
         let mut items = self.items.drain(base..);
         let mut pairs = Vec::with_capacity(items.len() / 2);
         while let (Some(key), Some(value)) = (items.next(), items.next()) {

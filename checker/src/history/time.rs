@@ -3,94 +3,99 @@
 use super::number::Decimal;
 use super::value::Value;
 
-const SECOND: i128 = 1_000_000_000;
+const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
-/// Integers from this value up cannot be seconds, because they would overflow 64 bits as
-/// nanoseconds.
-const TOO_MANY_SECONDS: i128 = 100_000_000_000;
+/// Smallest integer timestamp that is never read as seconds, because it would overflow 64 bits when
+/// converted to nanoseconds.
+const SECONDS_LIMIT: i128 = 100_000_000_000;
 /// Number of significant digits that a spreadsheet keeps in scientific notation.
-const SPREADSHEET_DIGITS: usize = 6;
+const SPREADSHEET_SIGNIFICANT_DIGITS: usize = 6;
 
 /// A unit of time, as the power of ten that converts it to nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Unit(u8);
+pub(super) struct TimeUnit(u8);
 
-impl Unit {
-    pub(super) const NANOSECONDS: Unit = Unit(0);
-    pub(super) const SECONDS: Unit = Unit(9);
+impl TimeUnit {
+    pub(super) const NANOSECONDS: TimeUnit = TimeUnit(0);
+    pub(super) const SECONDS: TimeUnit = TimeUnit(9);
 
-    pub(super) fn named(name: &str) -> Option<Self> {
+    pub(super) fn from_name(name: &str) -> Option<Self> {
         match name {
-            "ns" => Some(Unit::NANOSECONDS),
-            "us" | "µs" => Some(Unit(3)),
-            "ms" => Some(Unit(6)),
-            "s" => Some(Unit::SECONDS),
+            "ns" => Some(TimeUnit::NANOSECONDS),
+            "us" | "µs" => Some(TimeUnit(3)),
+            "ms" => Some(TimeUnit(6)),
+            "s" => Some(TimeUnit::SECONDS),
             _ => None,
         }
     }
 }
 
 /// Returns whether `number` is an integer that is too large to be seconds.
-fn is_large(number: &Decimal) -> bool {
-    number.is_integer() && number.scaled(0).is_none_or(|whole| whole >= TOO_MANY_SECONDS)
+fn is_too_large_for_seconds(number: &Decimal) -> bool {
+    number.is_integer()
+        && number.scaled_by_power_of_ten(0).is_none_or(|whole| whole >= SECONDS_LIMIT)
 }
 
 /// Returns whether `time` has a fractional part, in which case all times in its file are read as
 /// seconds.
 pub(super) fn has_fraction(time: &Value) -> bool {
     let (Value::Number(spelling) | Value::Text(spelling)) = time else { return false };
-    Decimal::parse(spelling.trim())
-        .is_some_and(|it| !it.is_integer() || spelling.contains('.') && !is_large(&it))
+    Decimal::parse(spelling.trim()).is_some_and(|it| {
+        !it.is_integer() || spelling.contains('.') && !is_too_large_for_seconds(&it)
+    })
 }
 
 /// Converts a time, which may be written as text, to nanoseconds.
-pub(super) fn nanoseconds(time: &Value, Unit(power): Unit) -> Result<i128, String> {
+pub(super) fn to_nanoseconds(time: &Value, TimeUnit(power): TimeUnit) -> Result<i128, String> {
     let parsed = match time {
         Value::Int(number) => Some(i128::from(*number) * 10i128.pow(power.into())),
         Value::Number(spelling) | Value::Text(spelling) => {
             let spelling = spelling.trim();
-            reject_formatted(spelling)?;
-            match Decimal::parse(spelling).or_else(|| parse_grouped(spelling)) {
-                Some(number) => number.scaled(power.into()),
+            reject_spreadsheet_formatting(spelling)?;
+            match Decimal::parse(spelling).or_else(|| parse_space_separated_number(spelling)) {
+                Some(number) => number.scaled_by_power_of_ten(power.into()),
                 None => parse_date(spelling),
             }
         }
         _ => None,
     };
-    // Differences of two times must not overflow.
+    // Limit the magnitude, so that subtracting one time from another cannot overflow.
     parsed.filter(|time| time.unsigned_abs() < 1 << 126).ok_or_else(|| {
         format!(
-            "its time is {time}, which is not nanoseconds, seconds such as 1.5, or an ISO 8601 \
+            "the time is {time}, which is not nanoseconds, seconds such as 1.5, or an ISO 8601 \
              date; to use the order of the lines instead: --map time=none"
         )
     })
 }
 
-/// Fails for a time that a spreadsheet has rounded, or written with a comma.
-fn reject_formatted(spelling: &str) -> Result<(), String> {
+/// Rejects a timestamp that was damaged by number formatting: rounded to scientific notation by a
+/// spreadsheet, or written with an ambiguous comma.
+fn reject_spreadsheet_formatting(spelling: &str) -> Result<(), String> {
     let is_numeric =
         |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
     let is_short = |(digits, _): (&str, &str)| {
         is_numeric(digits)
-            && digits.bytes().filter(u8::is_ascii_digit).count() <= SPREADSHEET_DIGITS
+            && digits.bytes().filter(u8::is_ascii_digit).count() <= SPREADSHEET_SIGNIFICANT_DIGITS
     };
     let problem = if spelling.split_once("E+").is_some_and(is_short)
-        && Decimal::parse(&spelling.replace(',', ".")).is_some_and(|it| is_large(&it))
+        && Decimal::parse(&spelling.replace(',', "."))
+            .is_some_and(|it| is_too_large_for_seconds(&it))
     {
         "which has lost its last digits, probably in a spreadsheet; use the original file"
     } else if spelling.contains(',') && is_numeric(spelling) {
-        "whose comma may separate thousands or decimals; save the times as plain numbers, such as \
-         1500 or 1.5"
+        "where the comma may separate thousands or decimals; save the times as plain numbers, such \
+         as 1500 or 1.5"
     } else {
         return Ok(());
     };
     Err(format!(
-        "its time is {spelling}, {problem}, or use the order of the lines: --map time=none"
+        "the time is {spelling}, {problem}, or ignore timestamps and use the order of the lines: \
+         --map time=none"
     ))
 }
 
 /// Parses a whole number whose thousands are separated by spaces, such as `1 500 000`.
-fn parse_grouped(spelling: &str) -> Option<Decimal> {
+fn parse_space_separated_number(spelling: &str) -> Option<Decimal> {
     let groups = || spelling.split([' ', '\u{A0}', '\u{202F}']);
     let is_grouped = groups().skip(1).all(|group| group.len() == 3) && !spelling.contains('.');
     is_grouped.then(|| Decimal::parse(&groups().collect::<String>()))?
@@ -102,24 +107,26 @@ fn parse_date(text: &str) -> Option<i128> {
     let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-', ' ']).unwrap_or(rest.len()));
     let (clock, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, "0"));
     // Go's logger writes `2026/12/25`.
-    let [year, month, day] = parse_triple(day, '-').or_else(|| parse_triple(day, '/'))?;
-    let [hour, minute, second] = parse_triple(clock, ':')?;
+    let [year, month, day] =
+        parse_three_numbers(day, '-').or_else(|| parse_three_numbers(day, '/'))?;
+    let [hour, minute, second] = parse_three_numbers(clock, ':')?;
     let is_valid = (1..=12).contains(&month) && (1..=31).contains(&day) && year >= 1970;
     if !is_valid || hour > 24 || minute > 59 || second > 60 {
         return None;
     }
-    // Years start in March here, so that the leap day is the last one.
+    // Count years from March, so that the leap day is the last day of its year.
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
     let seconds =
         (((days - 719_469) * 24 + hour) * 60 + minute - parse_utc_offset(zone.trim())?) * 60;
-    ((seconds + second) * SECOND).checked_add(Decimal::parse(&format!("0.{fraction}"))?.scaled(9)?)
+    ((seconds + second) * NANOS_PER_SECOND)
+        .checked_add(Decimal::parse(&format!("0.{fraction}"))?.scaled_by_power_of_ten(9)?)
 }
 
-fn parse_triple(text: &str, separator: char) -> Option<[i128; 3]> {
+fn parse_three_numbers(text: &str, separator: char) -> Option<[i128; 3]> {
     let mut parts = text.split(separator).map(|part| part.parse::<u16>().ok().map(i128::from));
-    let parse_triple = [parts.next()??, parts.next()??, parts.next()??];
-    parts.next().is_none().then_some(parse_triple)
+    let numbers = [parts.next()??, parts.next()??, parts.next()??];
+    parts.next().is_none().then_some(numbers)
 }
 
 /// Parses `Z`, `+01`, `+0100` or `+01:00` as minutes east of UTC.
@@ -144,14 +151,18 @@ mod tests {
     #[test]
     fn times_are_nanoseconds_seconds_or_dates() {
         let time = |time: Value, in_seconds| {
-            nanoseconds(&time, if in_seconds { Unit::SECONDS } else { Unit::NANOSECONDS }).ok()
+            to_nanoseconds(
+                &time,
+                if in_seconds { TimeUnit::SECONDS } else { TimeUnit::NANOSECONDS },
+            )
+            .ok()
         };
         for text in ["1.5", " 1.5 ", "1.50000000099", "15e-1"] {
             assert_eq!(time(text.into(), true), Some(1_500_000_000), "{text}");
         }
         assert_eq!(time("-0.25".into(), true), Some(-250_000_000));
         assert_eq!([time(7.into(), false), time("7".into(), false)], [Some(7); 2]);
-        assert_eq!([time(7.into(), true), time("7".into(), true)], [Some(7 * SECOND); 2]);
+        assert_eq!([time(7.into(), true), time("7".into(), true)], [Some(7 * NANOS_PER_SECOND); 2]);
         for text in ["", ".", ".5", "noon", "1.5s", "2026-13-17T17:53:00.5Z", "1.-5", "+1"] {
             assert_eq!(time(text.into(), true), None, "{text}");
         }

@@ -24,10 +24,10 @@ pub enum Value {
     Number(Arc<str>),
     /// Text. EDN keywords and symbols are text without the leading colon.
     Text(Arc<str>),
-    /// An ordered sequence: JSON arrays, EDN vectors and lists; and EDN sets, sorted.
+    /// A JSON array, or an EDN vector, list or set. The items of a set are sorted.
     List(Arc<[Value]>),
-    /// Pairs sorted by key, so that equal maps are equal values: JSON objects, EDN maps. Build it
-    /// with [`Value::map`].
+    /// A JSON object or EDN map. Its pairs are sorted by key, so that equal maps compare equal.
+    /// Build it with [`Value::map`].
     Map(Arc<[(Value, Value)]>),
 }
 
@@ -56,15 +56,15 @@ impl Value {
     }
 
     /// Returns the heap memory that the value owns, in bytes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn heap_bytes(&self) -> usize {
         match self {
             Value::Nil | Value::Bool(_) | Value::Int(_) => 0,
             Value::Number(text) | Value::Text(text) => text.len(),
             Value::List(items) => {
-                size_of_val(&**items) + items.iter().map(Value::bytes).sum::<usize>()
+                size_of_val(&**items) + items.iter().map(Value::heap_bytes).sum::<usize>()
             }
             Value::Map(pairs) => {
-                let owned = pairs.iter().map(|(key, value)| key.bytes() + value.bytes());
+                let owned = pairs.iter().map(|(key, value)| key.heap_bytes() + value.heap_bytes());
                 size_of_val(&**pairs) + owned.sum::<usize>()
             }
         }

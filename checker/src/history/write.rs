@@ -4,22 +4,22 @@ use std::io::{self, Write};
 
 use super::event::Event;
 use super::format::Format;
-use super::{jsonl, printing, rash};
+use super::{edn_writer, jsonl, rash};
 
 impl Format {
-    /// The formats that can be written. The others lack times and keys, or are special uses of one
-    /// of these.
+    /// The formats that histories can be written in. The other formats cannot store times and keys,
+    /// or are special cases of these.
     pub const WRITABLE: [Format; 4] = [Format::Jsonl, Format::Json, Format::Edn, Format::Rash];
 }
 
 /// Writes events in a chosen [`Format`].
 #[derive(Debug)]
 pub struct Writer<W> {
-    kind: Kind<W>,
+    kind: FormatWriter<W>,
 }
 
 #[derive(Debug)]
-enum Kind<W> {
+enum FormatWriter<W> {
     Jsonl(W),
     Json { out: W, is_empty: bool },
     Edn(W),
@@ -35,10 +35,10 @@ impl<W: Write> Writer<W> {
     /// [`Format::WRITABLE`].
     pub fn new(out: W, format: Format) -> io::Result<Self> {
         let kind = match format {
-            Format::Jsonl => Kind::Jsonl(out),
-            Format::Json => Kind::Json { out, is_empty: true },
-            Format::Edn => Kind::Edn(out),
-            Format::Rash => Kind::Rash(Box::new(rash::Writer::new(out)?)),
+            Format::Jsonl => FormatWriter::Jsonl(out),
+            Format::Json => FormatWriter::Json { out, is_empty: true },
+            Format::Edn => FormatWriter::Edn(out),
+            Format::Rash => FormatWriter::Rash(Box::new(rash::Writer::new(out)?)),
             Format::PorcupineKv
             | Format::PorcupineEtcd
             | Format::JepsenLog
@@ -65,15 +65,15 @@ impl<W: Write> Writer<W> {
     /// nested too deeply to be read back.
     pub fn write_event(&mut self, event: &Event) -> io::Result<()> {
         match &mut self.kind {
-            Kind::Jsonl(out) => jsonl::write_event(out, event),
-            Kind::Json { out, is_empty } => {
+            FormatWriter::Jsonl(out) => jsonl::write_event(out, event),
+            FormatWriter::Json { out, is_empty } => {
                 let mut line = vec![if *is_empty { b'[' } else { b',' }];
                 jsonl::write_event(&mut line, event)?;
                 *is_empty = false;
                 out.write_all(&line)
             }
-            Kind::Edn(out) => printing::write_edn(out, event),
-            Kind::Rash(writer) => writer.write_event(event),
+            FormatWriter::Edn(out) => edn_writer::write_edn(out, event),
+            FormatWriter::Rash(writer) => writer.write_event(event),
         }
     }
 
@@ -84,12 +84,12 @@ impl<W: Write> Writer<W> {
     /// Any error from the underlying writer.
     pub fn finish(self) -> io::Result<W> {
         match self.kind {
-            Kind::Jsonl(out) | Kind::Edn(out) => Ok(out),
-            Kind::Json { mut out, is_empty } => {
+            FormatWriter::Jsonl(out) | FormatWriter::Edn(out) => Ok(out),
+            FormatWriter::Json { mut out, is_empty } => {
                 out.write_all(if is_empty { b"[]\n" } else { b"]\n" })?;
                 Ok(out)
             }
-            Kind::Rash(writer) => writer.finish(),
+            FormatWriter::Rash(writer) => writer.finish(),
         }
     }
 }

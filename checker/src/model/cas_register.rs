@@ -5,7 +5,8 @@ use std::hint::select_unpredictable;
 use rustc_hash::FxHashSet;
 
 use super::{
-    Call, Model, ModelError, NilRead, Part, Specification, bad_input, bad_output, split, unknown,
+    Call, Model, ModelError, NilRead, Part, Specification, malformed_argument_error,
+    malformed_result_error, split_by_key, unknown_function_error,
 };
 use crate::explain::{self, Case, Finding};
 use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
@@ -27,7 +28,7 @@ pub enum RegisterOperation {
     Read(ValueId),
     /// A write of this value.
     Write(ValueId),
-    /// A compare-and-set that found the first value and wrote the second.
+    /// A successful compare-and-set, with the expected value and the new value.
     Cas(ValueId, ValueId),
     /// A compare-and-set that expected this value but found another.
     CasMismatch(ValueId),
@@ -66,8 +67,8 @@ impl CasRegister {
         }
     }
 
-    /// Returns a compare-and-set register whose initial value is `nil`, with the id
-    /// [`ValueId::NOT_INTERNED`].
+    /// Returns a compare-and-set register that is independent of any history. Its initial value is
+    /// `nil`, with the id [`ValueId::NOT_INTERNED`].
     pub(crate) fn plain() -> Self {
         let (initial, initial_value) = (ValueId::NOT_INTERNED, Value::Nil);
         CasRegister { initial, initial_value, nil: NilRead::Absent, has_cas: true }
@@ -81,7 +82,7 @@ impl CasRegister {
 
 /// The register operation that a function name denotes.
 #[derive(Clone, Copy, Debug)]
-enum Function {
+enum RegisterFunction {
     Read,
     Write,
     Cas,
@@ -90,21 +91,25 @@ enum Function {
 
 /// Decodes a history's operations as register operations.
 #[derive(Debug)]
-pub(crate) struct Decoder<'a> {
+pub(crate) struct RegisterDecoder<'a> {
     history: &'a History,
     register: &'a CasRegister,
-    functions: Vec<Function>,
+    functions: Vec<RegisterFunction>,
 }
 
-impl<'a> Decoder<'a> {
+impl<'a> RegisterDecoder<'a> {
     pub(crate) fn new(history: &'a History, register: &'a CasRegister) -> Self {
         let function = |name| match name {
-            "read" | "r" => Function::Read,
-            "write" | "w" => Function::Write,
-            "cas" if register.has_cas => Function::Cas,
-            _ => Function::Unknown,
+            "read" | "r" => RegisterFunction::Read,
+            "write" | "w" => RegisterFunction::Write,
+            "cas" if register.has_cas => RegisterFunction::Cas,
+            _ => RegisterFunction::Unknown,
         };
-        Decoder { history, register, functions: history.functions().map(function).collect() }
+        RegisterDecoder {
+            history,
+            register,
+            functions: history.functions().map(function).collect(),
+        }
     }
 
     /// Fast path: decodes a successful read or write of a non-nil value. Returns `None` for
@@ -113,9 +118,9 @@ impl<'a> Decoder<'a> {
     pub(crate) fn decode_plain(&self, operation: Operation<'_>) -> Option<RegisterOperation> {
         let function = self.functions[operation.function_id()];
         // Reads and writes alternate unpredictably, so avoid branching on the function.
-        let wrote = matches!(function, Function::Write);
+        let wrote = matches!(function, RegisterFunction::Write);
         let value = select_unpredictable(wrote, operation.input_id(), operation.output_id());
-        let is_plain = matches!(function, Function::Read | Function::Write)
+        let is_plain = matches!(function, RegisterFunction::Read | RegisterFunction::Write)
             & (operation.outcome() == Outcome::Ok)
             & (value != ValueId::NIL);
         is_plain.then_some(if wrote { Write(value) } else { Read(value) })
@@ -128,31 +133,36 @@ impl<'a> Decoder<'a> {
         operation: Operation<'_>,
     ) -> Result<Option<RegisterOperation>, ModelError> {
         Ok(match (self.functions[operation.function_id()], operation.outcome()) {
-            (Function::Read, Outcome::Info) => None,
-            (Function::Read, _) => Some(match (operation.output_id(), self.register.nil) {
+            (RegisterFunction::Read, Outcome::Info) => None,
+            (RegisterFunction::Read, _) => Some(match (operation.output_id(), self.register.nil) {
                 (ValueId::NIL, NilRead::Unknown) => ReadUnknown,
                 (value, _) => Read(value),
             }),
-            (Function::Write, _) => Some(Write(operation.input_id())),
-            (Function::Cas, _) => Some(cas(self.history, operation)?),
-            (Function::Unknown, _) => return Err(self.unknown(operation)),
+            (RegisterFunction::Write, _) => Some(Write(operation.input_id())),
+            (RegisterFunction::Cas, _) => Some(decode_cas(self.history, operation)?),
+            (RegisterFunction::Unknown, _) => {
+                return Err(self.unsupported_function_error(operation));
+            }
         })
     }
 
     #[cold]
-    fn unknown(&self, operation: Operation<'_>) -> ModelError {
+    fn unsupported_function_error(&self, operation: Operation<'_>) -> ModelError {
         match self.register.has_cas {
-            true => unknown(operation, "cas-register"),
-            false => unknown(operation, "register"),
+            true => unknown_function_error(operation, "cas-register"),
+            false => unknown_function_error(operation, "register"),
         }
     }
 }
 
 /// Decodes a `cas`, whose argument is `[expected new]`. A result of the same pair, `true` or `nil`
 /// means that it succeeded, and `false` that the comparison failed.
-fn cas(history: &History, operation: Operation<'_>) -> Result<RegisterOperation, ModelError> {
+fn decode_cas(
+    history: &History,
+    operation: Operation<'_>,
+) -> Result<RegisterOperation, ModelError> {
     let Some(&[expected, new]) = history.values().items(operation.input_id()) else {
-        return Err(bad_input(operation, "a pair [expected new]"));
+        return Err(malformed_argument_error(operation, "a pair [expected new]"));
     };
     let output = operation.output_id();
     match history.values().atom(output) {
@@ -161,16 +171,16 @@ fn cas(history: &History, operation: Operation<'_>) -> Result<RegisterOperation,
         }
         Some(Value::Nil | Value::Bool(true)) => Ok(Cas(expected, new)),
         Some(Value::Bool(false)) => Ok(CasMismatch(expected)),
-        _ => Err(bad_output(operation, "the same pair, true or false")),
+        _ => Err(malformed_result_error(operation, "the same pair, true or false")),
     }
 }
 
-pub(super) fn parts(
+pub(super) fn decode_parts(
     history: &History,
     model: &CasRegister,
 ) -> Result<Vec<Part<CasRegister>>, ModelError> {
-    let decoder = Decoder::new(history, model);
-    split(history, model, |operation| match decoder.decode_plain(operation) {
+    let decoder = RegisterDecoder::new(history, model);
+    split_by_key(history, model, |operation| match decoder.decode_plain(operation) {
         None => decoder.decode(operation),
         plain => Ok(plain),
     })
@@ -212,10 +222,13 @@ impl Specification for CasRegister {
         }
     }
 
-    /// An indeterminate write or `cas` can be dropped if its value is not needed: only a write
-    /// could follow it, and a write is legal without it. A value is needed if a successful
-    /// operation read or expected it, or if an indeterminate `cas` that is itself needed expected
-    /// it. A mismatched `cas` may need any value but one, so then nothing is dropped.
+    /// Finds indeterminate writes and `cas` operations that can be dropped because no operation
+    /// needs the value that they write. Only another write could follow such an operation, and a
+    /// write is legal without it.
+    ///
+    /// A value is needed if a successful operation read or expected it, or if a needed
+    /// indeterminate `cas` expected it. A `cas` whose comparison failed can depend on any value
+    /// except the expected one, so if there is such a `cas`, nothing is dropped.
     fn unneeded(&self, calls: &[Call<RegisterOperation>]) -> Vec<bool> {
         let mut needed = FxHashSet::default();
         let mut indeterminate_cas: Vec<(ValueId, ValueId)> = Vec::new();

@@ -9,7 +9,10 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashSet;
 
-use super::{Call, ModelError, Part, Specification, bad_input, bad_output, split, unknown};
+use super::{
+    Call, ModelError, Part, Specification, malformed_argument_error, malformed_result_error,
+    split_by_key, unknown_function_error,
+};
 use crate::history::{History, NEVER, Operation, Outcome, ValueId};
 use crate::linearizability::{self, Budget, Engine, Items, Problem, decide_container};
 
@@ -33,16 +36,17 @@ pub trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
     /// Inserts `item` so that the front of `items` is always the next to be removed.
     fn put(&self, items: &mut VecDeque<Self::Item>, item: Self::Item);
 
-    /// Whether an indeterminate removal can be assumed, without loss of generality, to remove the
-    /// next item that no other operation removes, as soon as there is one.
+    /// Whether the search may assume that an indeterminate removal takes the first item that no
+    /// other operation removes, as soon as there is such an item. This must not rule out any
+    /// linearizable history.
     const TAKES_IN_ORDER: bool;
 
-    /// Finds a linearization for distinct items that are each inserted once, and passes its
-    /// operations to `emit` in order. Returns `false` if there is none.
+    /// Finds a linearization for a history in which every item is inserted at most once, and passes
+    /// its operations to `emit` in order. Returns `false` if there is none.
     fn order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool;
 }
 
-/// Specification of a container with the discipline `D`.
+/// Sequential specification of a queue, stack or priority queue, whose removal order is `D`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Container<D>(pub(super) D);
 
@@ -61,52 +65,52 @@ pub enum ContainerOperation<T> {
 
 use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
-pub(super) fn parts<D: Discipline>(
+pub(super) fn decode_parts<D: Discipline>(
     history: &History,
     discipline: &D,
 ) -> Result<Vec<Part<Container<D>>>, ModelError> {
-    let functions: Vec<Option<Function>> =
-        history.functions().map(|name| Function::of::<D>(name)).collect();
-    split(history, &Container(discipline.clone()), |operation| {
-        let function =
-            functions[operation.function_id()].ok_or_else(|| unknown(operation, D::MODEL))?;
-        decode::<D>(history, function, operation).map(Some)
+    let functions: Vec<Option<ContainerFunction>> =
+        history.functions().map(|name| ContainerFunction::of::<D>(name)).collect();
+    split_by_key(history, &Container(discipline.clone()), |operation| {
+        let function = functions[operation.function_id()]
+            .ok_or_else(|| unknown_function_error(operation, D::MODEL))?;
+        decode_operation::<D>(history, function, operation).map(Some)
     })
 }
 
 /// The container operation that a function name denotes.
 #[derive(Clone, Copy, Debug)]
-enum Function {
+enum ContainerFunction {
     Put,
     Take,
 }
 
-impl Function {
+impl ContainerFunction {
     fn of<D: Discipline>(name: &str) -> Option<Self> {
         let [put, take] = D::NAMES;
         match name {
-            name if name == put => Some(Function::Put),
-            name if name == take => Some(Function::Take),
+            name if name == put => Some(ContainerFunction::Put),
+            name if name == take => Some(ContainerFunction::Take),
             _ => None,
         }
     }
 }
 
-fn decode<D: Discipline>(
+fn decode_operation<D: Discipline>(
     history: &History,
-    function: Function,
+    function: ContainerFunction,
     operation: Operation<'_>,
 ) -> Result<ContainerOperation<D::Item>, ModelError> {
     match (function, operation.outcome(), operation.output_id()) {
-        (Function::Put, _, _) => {
+        (ContainerFunction::Put, _, _) => {
             let item = D::item(history, operation.input_id());
-            item.map(Put).ok_or_else(|| bad_input(operation, D::EXPECTED))
+            item.map(Put).ok_or_else(|| malformed_argument_error(operation, D::EXPECTED))
         }
-        (Function::Take, Outcome::Info | Outcome::Fail, _) => Ok(TakeUnknown),
-        (Function::Take, Outcome::Ok, ValueId::NIL) => Ok(TakeNothing),
-        (Function::Take, Outcome::Ok, value) => {
+        (ContainerFunction::Take, Outcome::Info | Outcome::Fail, _) => Ok(TakeUnknown),
+        (ContainerFunction::Take, Outcome::Ok, ValueId::NIL) => Ok(TakeNothing),
+        (ContainerFunction::Take, Outcome::Ok, value) => {
             let item = D::item(history, value);
-            item.map(Take).ok_or_else(|| bad_output(operation, D::EXPECTED))
+            item.map(Take).ok_or_else(|| malformed_result_error(operation, D::EXPECTED))
         }
     }
 }
@@ -146,8 +150,8 @@ impl<D: Discipline> Specification for Container<D> {
         matches!(operation, TakeNothing)
     }
 
-    /// Dropping an insertion affects only the removal of that item. Dropping an indeterminate
-    /// removal can affect every later removal.
+    /// Dropping an insertion from a history affects only the removal of that item. Dropping an
+    /// indeterminate removal can affect every later removal.
     fn observes(&self, observer: &Self::Operation, mutator: &Self::Operation) -> bool {
         match (mutator, observer) {
             (Put(item), Take(taken)) => item == taken,
@@ -156,7 +160,8 @@ impl<D: Discipline> Specification for Container<D> {
         }
     }
 
-    /// An item's insertion and removal must be dropped together, or the item would wrongly remain.
+    /// When a counterexample is shrunk, an item's insertion and removal must be dropped together,
+    /// or the item would wrongly stay in the container.
     fn inseparable(&self, one: &Self::Operation, other: &Self::Operation) -> bool {
         matches!((one, other), (Put(put), Take(taken)) | (Take(taken), Put(put)) if put == taken)
     }

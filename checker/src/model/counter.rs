@@ -17,11 +17,14 @@
 
 use rustc_hash::FxHashSet;
 
-use super::{ModelError, Part, Specification, bad_input, bad_output, by_key, part, unknown};
+use super::{
+    ModelError, Part, Specification, decode_part, group_by_key, malformed_argument_error,
+    malformed_result_error, unknown_function_error,
+};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_counter};
 
-/// Specification of a counter.
+/// Sequential specification of a counter.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
@@ -30,11 +33,11 @@ pub struct Counter;
 pub enum CounterOperation {
     /// Added this amount.
     Add(i128),
-    /// Added a non-zero amount and returned a sum.
+    /// An addition of a non-zero amount that returned the counter's value.
     AddAndTell {
         /// The amount added.
         amount: i128,
-        /// The returned sum, from either before or after the addition.
+        /// The counter value that was returned, from either before or after the addition.
         told: i128,
     },
     /// A read that returned this sum.
@@ -46,9 +49,11 @@ use CounterOperation::{Add, AddAndTell, Read};
 /// State of a counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Sum {
-    /// Current sum. No history of 64-bit amounts that fits in memory can overflow it.
+    /// Current value of the counter. An `i128` cannot overflow for any history of 64-bit amounts
+    /// that fits in memory.
     pub sum: i128,
-    /// Whether additions return the old or the new sum; `None` until one has returned a sum.
+    /// Whether additions return the counter's old or new value. `None` until some addition has
+    /// returned a value.
     pub tells: Option<ReturnedSum>,
 }
 
@@ -61,17 +66,20 @@ pub enum ReturnedSum {
     After,
 }
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<Counter>>, ModelError> {
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<Counter>>, ModelError> {
     let sum_functions = functions_returning_sums(history);
-    by_key(history)
+    group_by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            part(history, key, &ids, Counter, |_, operation| decode(operation, &sum_functions))
+            decode_part(history, key, &ids, Counter, |_, operation| {
+                decode_operation(operation, &sum_functions)
+            })
         })
         .collect()
 }
 
-/// Returns the ids of the functions that return sums instead of echoing their argument.
+/// Returns the ids of the operation types, such as `add`, that return the counter's value instead
+/// of echoing their argument.
 fn functions_returning_sums(history: &History) -> FxHashSet<usize> {
     let is_addition_with_sum = |it: &Operation<'_>| it.f() != "read" && returns_sum(*it);
     history
@@ -88,14 +96,14 @@ pub(super) fn returns_sum(operation: Operation<'_>) -> bool {
         && operation.output().as_int().is_some()
 }
 
-fn decode(
+fn decode_operation(
     operation: Operation<'_>,
     sum_functions: &FxHashSet<usize>,
 ) -> Result<Option<CounterOperation>, ModelError> {
     let argument = || match operation.input() {
         Value::Int(int) => Ok(i128::from(int)),
         Value::Nil if operation.f() != "add" => Ok(1),
-        _ => Err(bad_input(operation, "an integer")),
+        _ => Err(malformed_argument_error(operation, "an integer")),
     };
     let returned_sum = || {
         let has_sum =
@@ -114,9 +122,9 @@ fn decode(
         ("read", Outcome::Ok) => match operation.output() {
             Value::Int(int) => Ok(Some(Read(int.into()))),
             Value::Nil => Ok(Some(Read(0))),
-            _ => Err(bad_output(operation, "an integer")),
+            _ => Err(malformed_result_error(operation, "an integer")),
         },
-        _ => Err(unknown(operation, "counter")),
+        _ => Err(unknown_function_error(operation, "counter")),
     }
 }
 

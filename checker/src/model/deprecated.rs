@@ -1,4 +1,4 @@
-//! Earlier names of renamed items. See `docs/upgrading.md`.
+//! Deprecated aliases for renamed items. See `docs/upgrading.md`.
 
 #[doc(hidden)]
 #[deprecated(note = "use `ReturnedSum`")]

@@ -17,15 +17,18 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
-use super::{ModelError, Part, Specification, bad_input, bad_output, part, unknown};
+use super::{
+    ModelError, Part, Specification, decode_part, malformed_argument_error, malformed_result_error,
+    unknown_function_error,
+};
 use crate::explain::OperationRecord;
 use crate::history::{History, OpId, Operation, Outcome, Value};
 
 /// Specification of an etcd server, covering all keys.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Etcd {
-    /// Revisions created by acknowledged writes. No other change can have them, which limits where
-    /// an indeterminate request must be tried.
+pub(super) struct EtcdSpecification {
+    /// Revisions created by acknowledged writes. An indeterminate request cannot have created any
+    /// of them, which prunes the search.
     acknowledged_revisions: FxHashSet<i64>,
 }
 
@@ -39,35 +42,35 @@ pub(super) struct EtcdOperation {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Request {
     /// A range read at the given revision, or at the current one if that is 0.
-    Range(Range, i64),
+    Range(KeyRange, i64),
     Txn {
-        conditions: Vec<Condition>,
-        then: Vec<Step>,
-        otherwise: Vec<Step>,
+        conditions: Vec<TxnCondition>,
+        then: Vec<TxnOperation>,
+        otherwise: Vec<TxnOperation>,
     },
     Grant(i64),
     Revoke(i64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Range {
+struct KeyRange {
     start: Arc<str>,
-    /// Exclusive upper bound. Empty if only `start` is read.
+    /// Exclusive end of the key range. Empty if only the key `start` is read.
     end: Arc<str>,
     limit: i64,
     keys_only: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Condition {
+struct TxnCondition {
     key: Arc<str>,
     revision: i64,
     version: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Step {
-    Range(Range),
+enum TxnOperation {
+    Range(KeyRange),
     Put { key: Arc<str>, value: Value, lease: i64 },
     Delete(Arc<str>),
 }
@@ -83,22 +86,22 @@ struct Response {
 struct ResponseBody {
     /// Whether the transaction's conditions were false.
     has_failed: bool,
-    results: Vec<StepResult>,
+    results: Vec<TxnOperationResult>,
 }
 
-/// Result of one step of a transaction.
+/// Result of one get, put or delete within a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct StepResult {
-    keys: Vec<Entry>,
+struct TxnOperationResult {
+    keys: Vec<KeyValue>,
     count: i64,
     deleted: i64,
 }
 
-type Entry = (Arc<str>, Stored);
+type KeyValue = (Arc<str>, VersionedValue);
 
 /// A value with its modification revision and version. The version is 0 if it was not recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Stored {
+struct VersionedValue {
     value: Value,
     revision: i64,
     version: i64,
@@ -106,34 +109,37 @@ struct Stored {
 
 /// Server state: the revision, the keys with their leases, and the granted leases.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Server {
+pub(super) struct ServerState {
     revision: i64,
-    keys: Arc<BTreeMap<Arc<str>, (Stored, i64)>>,
+    keys: Arc<BTreeMap<Arc<str>, (VersionedValue, i64)>>,
     leases: Arc<BTreeSet<i64>>,
 }
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<Etcd>>, ModelError> {
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<EtcdSpecification>>, ModelError> {
     let ids: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
-    let mut part = part(history, None, &ids, Etcd::default(), |_, operation| decode(operation))?;
+    let mut part =
+        decode_part(history, None, &ids, EtcdSpecification::default(), |_, operation| {
+            decode_operation(operation)
+        })?;
     let changes = part.calls.iter().filter_map(|call| call.operation.created_revision());
     part.specification.acknowledged_revisions = changes.collect();
     Ok(vec![part])
 }
 
-fn decode(operation: Operation<'_>) -> Result<Option<EtcdOperation>, ModelError> {
-    let malformed = || bad_input(operation, "a request of etcd's robustness tests");
+fn decode_operation(operation: Operation<'_>) -> Result<Option<EtcdOperation>, ModelError> {
+    let malformed = || malformed_argument_error(operation, "a request of etcd's robustness tests");
     let input = operation.input();
     if !matches!(input, Value::Map(_)) {
         return Err(malformed());
     }
     let request = match operation.f() {
-        "range" => Some(Request::Range(range(&input), number(&input, "Revision"))),
-        "txn" => txn(&input),
-        "leasegrant" => Some(Request::Grant(number(&input, "LeaseID"))),
-        "leaserevoke" => Some(Request::Revoke(number(&input, "LeaseID"))),
+        "range" => Some(Request::Range(parse_range(&input), int_field(&input, "Revision"))),
+        "txn" => parse_txn(&input),
+        "leasegrant" => Some(Request::Grant(int_field(&input, "LeaseID"))),
+        "leaserevoke" => Some(Request::Revoke(int_field(&input, "LeaseID"))),
         // These requests do not change any key.
         "defragment" | "compact" => return Ok(None),
-        _ => return Err(unknown(operation, "etcd")),
+        _ => return Err(unknown_function_error(operation, "etcd")),
     };
     let request = request.ok_or_else(malformed)?;
     if operation.outcome() != Outcome::Ok {
@@ -141,77 +147,88 @@ fn decode(operation: Operation<'_>) -> Result<Option<EtcdOperation>, ModelError>
     }
     let output = operation.output();
     // etcd rejected the request because its revision is compacted or in the future.
-    if member(&output, "ClientError")
+    if non_null_field(&output, "ClientError")
         .and_then(Value::as_text)
         .is_some_and(|error| !error.is_empty())
     {
         return Ok(None);
     }
-    let response = parse_response(&output)
-        .ok_or_else(|| bad_output(operation, "a response of etcd's robustness tests"))?;
+    let response = parse_response(&output).ok_or_else(|| {
+        malformed_result_error(operation, "a response of etcd's robustness tests")
+    })?;
     Ok(Some(EtcdOperation { request, response }))
 }
 
 /// Returns the field `name`, treating `null` as absent, since Go writes it for missing fields.
-fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
+fn non_null_field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     let Value::Map(pairs) = value else { return None };
     let entry = pairs.iter().find(|(key, _)| key.as_text() == Some(name));
     entry.map(|(_, value)| value).filter(|value| !value.is_nil())
 }
 
 /// Returns the integer field `name`, or 0 if it is absent.
-fn number(value: &Value, name: &str) -> i64 {
-    member(value, name).and_then(Value::as_int).unwrap_or(0)
+fn int_field(value: &Value, name: &str) -> i64 {
+    non_null_field(value, name).and_then(Value::as_int).unwrap_or(0)
 }
 
-fn text(value: &Value, name: &str) -> Arc<str> {
-    member(value, name).and_then(Value::as_text).unwrap_or_default().into()
+fn text_field(value: &Value, name: &str) -> Arc<str> {
+    non_null_field(value, name).and_then(Value::as_text).unwrap_or_default().into()
 }
 
 /// Parses each item of the list field `name` with `read`. An absent field gives an empty list.
 fn list_field<T>(value: &Value, name: &str, read: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
-    match member(value, name) {
+    match non_null_field(value, name) {
         None => Some(Vec::new()),
         Some(list) => list.as_list()?.iter().map(read).collect(),
     }
 }
 
-fn range(value: &Value) -> Range {
-    let keys_only = member(value, "KeysOnly") == Some(&Value::Bool(true));
-    let (start, end, limit) = (text(value, "Start"), text(value, "End"), number(value, "Limit"));
-    Range { start, end, limit, keys_only }
+fn parse_range(value: &Value) -> KeyRange {
+    let keys_only = non_null_field(value, "KeysOnly") == Some(&Value::Bool(true));
+    let (start, end, limit) =
+        (text_field(value, "Start"), text_field(value, "End"), int_field(value, "Limit"));
+    KeyRange { start, end, limit, keys_only }
 }
 
-fn txn(value: &Value) -> Option<Request> {
+fn parse_txn(value: &Value) -> Option<Request> {
     let condition = |it: &Value| {
-        let (revision, version) = (number(it, "ExpectedRevision"), number(it, "ExpectedVersion"));
-        Some(Condition { key: text(it, "Key"), revision, version })
+        let (revision, version) =
+            (int_field(it, "ExpectedRevision"), int_field(it, "ExpectedVersion"));
+        Some(TxnCondition { key: text_field(it, "Key"), revision, version })
     };
     Some(Request::Txn {
         conditions: list_field(value, "Conditions", condition)?,
-        then: list_field(value, "OperationsOnSuccess", step)?,
-        otherwise: list_field(value, "OperationsOnFailure", step)?,
+        then: list_field(value, "OperationsOnSuccess", parse_txn_operation)?,
+        otherwise: list_field(value, "OperationsOnFailure", parse_txn_operation)?,
     })
 }
 
-fn step(value: &Value) -> Option<Step> {
-    match member(value, "Type")?.as_text()? {
-        "range-operation" => Some(Step::Range(range(member(value, "Range")?))),
-        "put-operation" => {
-            let put = member(value, "Put")?;
-            let lease = number(put, "LeaseID");
-            Some(Step::Put { key: text(put, "Key"), value: content(put), lease })
+fn parse_txn_operation(value: &Value) -> Option<TxnOperation> {
+    match non_null_field(value, "Type")?.as_text()? {
+        "range-operation" => {
+            Some(TxnOperation::Range(parse_range(non_null_field(value, "Range")?)))
         }
-        "delete-operation" => Some(Step::Delete(text(member(value, "Delete")?, "Key"))),
+        "put-operation" => {
+            let put = non_null_field(value, "Put")?;
+            let lease = int_field(put, "LeaseID");
+            Some(TxnOperation::Put {
+                key: text_field(put, "Key"),
+                value: parse_value_or_hash(put),
+                lease,
+            })
+        }
+        "delete-operation" => {
+            Some(TxnOperation::Delete(text_field(non_null_field(value, "Delete")?, "Key")))
+        }
         _ => None,
     }
 }
 
 /// Returns the `Value` field as text, or as a hash if the value was too long to be recorded.
-fn content(value: &Value) -> Value {
-    let Some(value) = member(value, "Value") else { return Value::text("") };
-    match number(value, "Hash") {
-        0 => Value::Text(text(value, "Value")),
+fn parse_value_or_hash(value: &Value) -> Value {
+    let Some(value) = non_null_field(value, "Value") else { return Value::text("") };
+    match int_field(value, "Hash") {
+        0 => Value::Text(text_field(value, "Value")),
         hash => Value::Int(hash),
     }
 }
@@ -219,17 +236,17 @@ fn content(value: &Value) -> Value {
 /// Parses a response. Returns `None` if it is malformed, and `Some(None)` if the request was
 /// persisted at an unknown revision.
 fn parse_response(value: &Value) -> Option<Option<Response>> {
-    if member(value, "Persisted") == Some(&Value::Bool(true)) {
-        let revision = number(value, "PersistedRevision");
+    if non_null_field(value, "Persisted") == Some(&Value::Bool(true)) {
+        let revision = int_field(value, "PersistedRevision");
         return Some((revision != 0).then_some(Response { revision, body: None }));
     }
-    let revision = member(value, "Revision")?.as_int()?;
-    if member(value, "PartialResponse") == Some(&Value::Bool(true)) {
+    let revision = non_null_field(value, "Revision")?.as_int()?;
+    if non_null_field(value, "PartialResponse") == Some(&Value::Bool(true)) {
         return Some(Some(Response { revision, body: None }));
     }
-    let body = match (member(value, "Txn"), member(value, "Range")) {
+    let body = match (non_null_field(value, "Txn"), non_null_field(value, "Range")) {
         (Some(txn), _) => {
-            let has_failed = member(txn, "Failure") == Some(&Value::Bool(true));
+            let has_failed = non_null_field(txn, "Failure") == Some(&Value::Bool(true));
             ResponseBody { has_failed, results: list_field(txn, "Results", parse_result)? }
         }
         (None, Some(range)) => {
@@ -240,13 +257,16 @@ fn parse_response(value: &Value) -> Option<Option<Response>> {
     Some(Some(Response { revision, body: Some(body) }))
 }
 
-fn parse_result(value: &Value) -> Option<StepResult> {
+fn parse_result(value: &Value) -> Option<TxnOperationResult> {
     let key = |it: &Value| {
-        let (revision, version) = (number(it, "ModRevision"), number(it, "Version"));
-        Some((text(it, "Key"), Stored { value: content(it), revision, version }))
+        let (revision, version) = (int_field(it, "ModRevision"), int_field(it, "Version"));
+        Some((
+            text_field(it, "Key"),
+            VersionedValue { value: parse_value_or_hash(it), revision, version },
+        ))
     };
-    let (count, deleted) = (number(value, "Count"), number(value, "Deleted"));
-    Some(StepResult { keys: list_field(value, "KVs", key)?, count, deleted })
+    let (count, deleted) = (int_field(value, "Count"), int_field(value, "Deleted"));
+    Some(TxnOperationResult { keys: list_field(value, "KVs", key)?, count, deleted })
 }
 
 impl EtcdOperation {
@@ -259,7 +279,7 @@ impl EtcdOperation {
         };
         let body = response.body.as_ref()?;
         let steps = if body.has_failed { otherwise } else { then };
-        let has_put = steps.iter().any(|step| matches!(step, Step::Put { lease: 0, .. }));
+        let has_put = steps.iter().any(|step| matches!(step, TxnOperation::Put { lease: 0, .. }));
         let has_deleted = body.results.iter().any(|result| result.deleted > 0);
         (has_put || has_deleted).then_some(response.revision)
     }
@@ -270,15 +290,15 @@ impl Request {
         match self {
             Request::Range(..) => true,
             Request::Txn { then, otherwise, .. } => {
-                then.iter().chain(otherwise).all(|step| matches!(step, Step::Range(_)))
+                then.iter().chain(otherwise).all(|step| matches!(step, TxnOperation::Range(_)))
             }
             Request::Grant(_) | Request::Revoke(_) => false,
         }
     }
 }
 
-impl Server {
-    fn execute(&mut self, request: &Request) -> Response {
+impl ServerState {
+    fn execute_request(&mut self, request: &Request) -> Response {
         let mut body = ResponseBody::default();
         match request {
             Request::Range(range, revision) => {
@@ -286,10 +306,11 @@ impl Server {
                     // The model does not keep old revisions, so the body is unknown.
                     return Response { revision: self.revision, body: None };
                 }
-                body.results.push(self.find(range));
+                body.results.push(self.read_range(range));
             }
             Request::Txn { conditions, then, otherwise } => {
-                body.has_failed = !conditions.iter().all(|condition| self.holds(condition));
+                body.has_failed =
+                    !conditions.iter().all(|condition| self.condition_holds(condition));
                 let steps = if body.has_failed { otherwise } else { then };
                 let revision = self.revision;
                 body.results =
@@ -308,7 +329,7 @@ impl Server {
         Response { revision: self.revision, body: Some(body) }
     }
 
-    fn holds(&self, condition: &Condition) -> bool {
+    fn condition_holds(&self, condition: &TxnCondition) -> bool {
         let stored = self.keys.get(&condition.key).map(|(stored, _)| stored);
         match condition.version {
             0 => stored.map_or(0, |stored| stored.revision) == condition.revision,
@@ -316,34 +337,35 @@ impl Server {
         }
     }
 
-    /// Executes one step of a transaction. Its changes get `revision`.
-    fn execute_step(&mut self, step: &Step, revision: i64) -> StepResult {
+    /// Executes one get, put or delete of a transaction. Any change gets the modification revision
+    /// `revision`.
+    fn execute_step(&mut self, step: &TxnOperation, revision: i64) -> TxnOperationResult {
         match step {
-            Step::Range(range) => return self.find(range),
+            TxnOperation::Range(range) => return self.read_range(range),
             // A put with an unknown lease is skipped, and the rest of the transaction continues.
-            Step::Put { lease, .. } if *lease != 0 && !self.leases.contains(lease) => {}
-            Step::Put { key, value, lease } => {
+            TxnOperation::Put { lease, .. } if *lease != 0 && !self.leases.contains(lease) => {}
+            TxnOperation::Put { key, value, lease } => {
                 let version = self.keys.get(key).map_or(0, |(stored, _)| stored.version) + 1;
-                let stored = Stored { value: value.clone(), revision, version };
+                let stored = VersionedValue { value: value.clone(), revision, version };
                 Arc::make_mut(&mut self.keys).insert(Arc::clone(key), (stored, *lease));
                 self.revision = revision;
             }
-            Step::Delete(key) => {
+            TxnOperation::Delete(key) => {
                 if self.keys.contains_key(key) {
                     Arc::make_mut(&mut self.keys).remove(key);
                     self.revision = revision;
-                    return StepResult { deleted: 1, ..StepResult::default() };
+                    return TxnOperationResult { deleted: 1, ..TxnOperationResult::default() };
                 }
             }
         }
-        StepResult::default()
+        TxnOperationResult::default()
     }
 
-    fn find(&self, range: &Range) -> StepResult {
-        let Range { start, end, limit, keys_only } = range;
+    fn read_range(&self, range: &KeyRange) -> TxnOperationResult {
+        let KeyRange { start, end, limit, keys_only } = range;
         let is_in_range = |key: &Arc<str>| if end.is_empty() { key == start } else { key < end };
         let entries = self.keys.range(Arc::clone(start)..).take_while(|(key, _)| is_in_range(key));
-        let mut keys: Vec<Entry> =
+        let mut keys: Vec<KeyValue> =
             entries.map(|(key, (stored, _))| (Arc::clone(key), stored.clone())).collect();
         let count = keys.len() as i64;
         if *limit != 0 {
@@ -352,7 +374,7 @@ impl Server {
         if *keys_only {
             keys.iter_mut().for_each(|(_, stored)| stored.value = Value::text(""));
         }
-        StepResult { keys, count, deleted: 0 }
+        TxnOperationResult { keys, count, deleted: 0 }
     }
 }
 
@@ -360,9 +382,9 @@ impl Response {
     /// Returns whether this recorded response matches the model's response in all fields that both
     /// have.
     fn matches(&self, model: &Response) -> bool {
-        let is_same = |(one, other): (&StepResult, &StepResult)| {
-            let is_same = |(one, other): (&Entry, &Entry)| {
-                let (Stored { value, revision, version }, expected) = (&one.1, &other.1);
+        let is_same = |(one, other): (&TxnOperationResult, &TxnOperationResult)| {
+            let is_same = |(one, other): (&KeyValue, &KeyValue)| {
+                let (VersionedValue { value, revision, version }, expected) = (&one.1, &other.1);
                 // Older recordings have no versions.
                 one.0 == other.0
                     && (value, revision) == (&expected.value, &expected.revision)
@@ -381,21 +403,21 @@ impl Response {
     }
 }
 
-impl Specification for Etcd {
+impl Specification for EtcdSpecification {
     type Operation = EtcdOperation;
-    type State = Server;
+    type State = ServerState;
 
-    fn init(&self) -> Server {
-        Server { revision: 1, keys: Arc::default(), leases: Arc::default() }
+    fn init(&self) -> ServerState {
+        ServerState { revision: 1, keys: Arc::default(), leases: Arc::default() }
     }
 
     fn step(
         &self,
-        server: &Server,
+        server: &ServerState,
         EtcdOperation { request, response }: &EtcdOperation,
-    ) -> Option<Server> {
+    ) -> Option<ServerState> {
         let mut next = server.clone();
-        let expected = next.execute(request);
+        let expected = next.execute_request(request);
         let is_possible = match response {
             Some(response) => response.matches(&expected),
             None => {
@@ -410,18 +432,19 @@ impl Specification for Etcd {
         operation.request.is_read()
     }
 
-    /// Revisions only increase, so a response with an older revision can never become legal.
-    fn is_past(&self, server: &Server, operation: &EtcdOperation) -> bool {
+    /// The server's revision only increases, so a response with an older revision cannot be legal
+    /// in any later state.
+    fn is_past(&self, server: &ServerState, operation: &EtcdOperation) -> bool {
         operation.response.as_ref().is_some_and(|response| response.revision < server.revision)
     }
 
-    fn size(&self, server: &Server) -> usize {
-        // Most of a state is shared with other states.
-        size_of::<Server>() + server.keys.len() * size_of::<(Arc<str>, Stored, i64)>()
+    fn size(&self, server: &ServerState) -> usize {
+        // This is a rough estimate, because states share most of their keys and values.
+        size_of::<ServerState>() + server.keys.len() * size_of::<(Arc<str>, VersionedValue, i64)>()
     }
 
-    fn describe(&self, _history: &History, server: &Server) -> String {
-        let key = |(key, (stored, _)): (&Arc<str>, &(Stored, i64))| {
+    fn describe(&self, _history: &History, server: &ServerState) -> String {
+        let key = |(key, (stored, _)): (&Arc<str>, &(VersionedValue, i64))| {
             format!("{key} = {} at {}", stored.value, stored.revision)
         };
         let keys: Vec<String> = server.keys.iter().map(key).collect();
@@ -435,11 +458,12 @@ impl Specification for Etcd {
     fn alternatives(
         &self,
         history: &History,
-        states: &[Server],
+        states: &[ServerState],
         operation: &EtcdOperation,
     ) -> (Vec<String>, Vec<String>) {
-        let legal = |server: &Server| server.clone().execute(&operation.request).to_string();
-        let describe = |server: &Server| self.describe(history, server);
+        let legal =
+            |server: &ServerState| server.clone().execute_request(&operation.request).to_string();
+        let describe = |server: &ServerState| self.describe(history, server);
         (states.iter().map(describe).collect(), states.iter().map(legal).collect())
     }
 
@@ -450,9 +474,9 @@ impl Specification for Etcd {
 }
 
 /// Displays a slice as a comma-separated list.
-struct List<'a, T>(&'a [T]);
+struct CommaSeparated<'a, T>(&'a [T]);
 
-impl<T: std::fmt::Display> std::fmt::Display for List<'_, T> {
+impl<T: std::fmt::Display> std::fmt::Display for CommaSeparated<'_, T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         for (index, item) in self.0.iter().enumerate() {
             write!(f, "{}{item}", if index > 0 { ", " } else { "" })?;
@@ -468,17 +492,21 @@ impl std::fmt::Display for Request {
             Request::Range(range, revision) => write!(f, "{range} at revision {revision}"),
             Request::Txn { conditions, then, otherwise } => {
                 if !conditions.is_empty() {
-                    write!(f, "if {}: ", List(conditions))?;
+                    write!(f, "if {}: ", CommaSeparated(conditions))?;
                 }
-                write!(f, "{}", List(then))?;
-                if otherwise.is_empty() { Ok(()) } else { write!(f, ", else {}", List(otherwise)) }
+                write!(f, "{}", CommaSeparated(then))?;
+                if otherwise.is_empty() {
+                    Ok(())
+                } else {
+                    write!(f, ", else {}", CommaSeparated(otherwise))
+                }
             }
             Request::Grant(lease) | Request::Revoke(lease) => write!(f, "{lease}"),
         }
     }
 }
 
-impl std::fmt::Display for Range {
+impl std::fmt::Display for KeyRange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &*self.end {
             "" => write!(f, "{}", self.start.escape_debug()),
@@ -487,7 +515,7 @@ impl std::fmt::Display for Range {
     }
 }
 
-impl std::fmt::Display for Condition {
+impl std::fmt::Display for TxnCondition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let key = self.key.escape_debug();
         match self.version {
@@ -497,12 +525,12 @@ impl std::fmt::Display for Condition {
     }
 }
 
-impl std::fmt::Display for Step {
+impl std::fmt::Display for TxnOperation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Step::Range(range) => write!(f, "get {range}"),
-            Step::Put { key, value, .. } => write!(f, "put {} {value}", key.escape_debug()),
-            Step::Delete(key) => write!(f, "delete {}", key.escape_debug()),
+            TxnOperation::Range(range) => write!(f, "get {range}"),
+            TxnOperation::Put { key, value, .. } => write!(f, "put {} {value}", key.escape_debug()),
+            TxnOperation::Delete(key) => write!(f, "delete {}", key.escape_debug()),
         }
     }
 }
@@ -535,49 +563,51 @@ mod tests {
 
     fn random_request(rng: &mut impl Rng, number: i64) -> Request {
         let key: Arc<str> = format!("key{}", rng.random_range(0..3)).into();
-        let range = |end: &str| Range {
+        let range = |end: &str| KeyRange {
             start: if end.is_empty() { Arc::clone(&key) } else { "key".into() },
             end: end.into(),
             limit: 0,
             keys_only: false,
         };
         let value = Value::text(number.to_string());
-        let put = || Step::Put { key: Arc::clone(&key), value: value.clone(), lease: 0 };
+        let put = || TxnOperation::Put { key: Arc::clone(&key), value: value.clone(), lease: 0 };
         let txn = |then| Request::Txn { conditions: Vec::new(), then, otherwise: Vec::new() };
         match rng.random_range(0..6) {
             0 => Request::Range(range("kez"), 0),
             1 | 2 => Request::Range(range(""), 0),
-            3 => txn(vec![Step::Delete(key)]),
+            3 => txn(vec![TxnOperation::Delete(key)]),
             4 => txn(vec![put()]),
             _ => Request::Txn {
-                conditions: vec![Condition {
+                conditions: vec![TxnCondition {
                     key: Arc::clone(&key),
                     revision: rng.random_range(0..6),
                     version: 0,
                 }],
-                then: vec![put(), Step::Range(range(""))],
-                otherwise: vec![Step::Range(range(""))],
+                then: vec![put(), TxnOperation::Range(range(""))],
+                otherwise: vec![TxnOperation::Range(range(""))],
             },
         }
     }
 
     /// Serialises `request` as Go does.
-    fn input(request: &Request) -> Json {
-        let range = |Range { start, end, limit, .. }: &Range| json!({"Start": **start, "End": **end, "Limit": limit});
-        let step = |step: &Step| match step {
-            Step::Range(it) => json!({"Type": "range-operation", "Range": range(it)}),
-            Step::Put { key, value, lease } => {
+    fn request_json(request: &Request) -> Json {
+        let range = |KeyRange { start, end, limit, .. }: &KeyRange| json!({"Start": **start, "End": **end, "Limit": limit});
+        let step = |step: &TxnOperation| match step {
+            TxnOperation::Range(it) => json!({"Type": "range-operation", "Range": range(it)}),
+            TxnOperation::Put { key, value, lease } => {
                 let put = json!({"Key": **key, "Value": {"Value": value.name(), "Hash": 0}, "LeaseID": lease});
                 json!({"Type": "put-operation", "Put": put})
             }
-            Step::Delete(key) => json!({"Type": "delete-operation", "Delete": {"Key": **key}}),
+            TxnOperation::Delete(key) => {
+                json!({"Type": "delete-operation", "Delete": {"Key": **key}})
+            }
         };
-        let steps = |steps: &[Step]| steps.iter().map(step).collect::<Vec<Json>>();
+        let steps = |steps: &[TxnOperation]| steps.iter().map(step).collect::<Vec<Json>>();
         let (kind, range, txn) = match request {
             Request::Range(it, _) => ("range", range(it), Json::Null),
             Request::Txn { conditions, then, otherwise } => {
                 let condition =
-                    |it: &Condition| json!({"Key": *it.key, "ExpectedRevision": it.revision});
+                    |it: &TxnCondition| json!({"Key": *it.key, "ExpectedRevision": it.revision});
                 let conditions: Vec<Json> = conditions.iter().map(condition).collect();
                 let txn = json!({
                     "Conditions": conditions,
@@ -591,10 +621,10 @@ mod tests {
         json!({"Type": kind, "LeaseGrant": null, "Defragment": null, "Range": range, "Txn": txn})
     }
 
-    fn output(response: &Response, request: &Request) -> Json {
+    fn response_json(response: &Response, request: &Request) -> Json {
         let body = response.body.clone().unwrap_or_default();
-        let result = |result: &StepResult| {
-            let stored = |(key, Stored { value, revision, version }): &Entry| {
+        let result = |result: &TxnOperationResult| {
+            let stored = |(key, VersionedValue { value, revision, version }): &KeyValue| {
                 let value = json!({"Value": value.name()});
                 json!({"Key": **key, "Value": value, "ModRevision": revision, "Version": version})
             };
@@ -613,9 +643,9 @@ mod tests {
     }
 
     /// Generates the `operations.json` of a correct server, with some requests timing out.
-    fn record(seed: u64) -> Vec<Json> {
+    fn generate_recording(seed: u64) -> Vec<Json> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut server = Etcd::default().init();
+        let mut server = EtcdSpecification::default().init();
         let mut line = |number: i64| {
             // Operations take effect 100 time units apart, with three or four in flight at a time.
             let at = 1_000 + 100 * number;
@@ -624,10 +654,11 @@ mod tests {
             let is_lost = rng.random_ratio(1, 10);
             let mut output_json = json!({"Error": "timed out", "Revision": 0});
             if !is_lost || rng.random() {
-                let response = server.execute(&request);
-                output_json = if is_lost { output_json } else { output(&response, &request) };
+                let response = server.execute_request(&request);
+                output_json =
+                    if is_lost { output_json } else { response_json(&response, &request) };
             }
-            let input_json = input(&request);
+            let input_json = request_json(&request);
             json!({"ClientId": number % 7, "Input": input_json, "Call": call, "Output": output_json, "Return": ret})
         };
         (0..60).map(&mut line).collect()
@@ -644,7 +675,7 @@ mod tests {
     #[test]
     fn robustness_test_recordings_are_checked() {
         for seed in 0..50 {
-            let mut lines = record(seed);
+            let mut lines = generate_recording(seed);
             let verdict = check_lines(&lines);
             assert!(matches!(verdict, Verdict::Valid(_)), "seed {seed}: {verdict:?}");
             // Append a stale read: a copy of an early read, moved to the end.

@@ -8,7 +8,10 @@
 //! The token is an integer. This model checks only that tokens increase, and ignores `release`.
 //! Use the `owner-lock` model to check mutual exclusion.
 
-use super::{ModelError, Part, Specification, bad_output, by_key, part, unknown};
+use super::{
+    ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
+    unknown_function_error,
+};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_fencing_token};
 
@@ -20,26 +23,32 @@ pub struct FencingToken;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Acquired(pub i64);
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<FencingToken>>, ModelError> {
-    by_key(history)
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<FencingToken>>, ModelError> {
+    group_by_key(history)
         .into_iter()
-        .map(|(key, ids)| part(history, key, &ids, FencingToken, |_, operation| decode(operation)))
+        .map(|(key, ids)| {
+            decode_part(history, key, &ids, FencingToken, |_, operation| {
+                decode_operation(operation)
+            })
+        })
         .collect()
 }
 
-fn decode(operation: Operation<'_>) -> Result<Option<Acquired>, ModelError> {
+fn decode_operation(operation: Operation<'_>) -> Result<Option<Acquired>, ModelError> {
     match (operation.f(), operation.outcome(), operation.output()) {
         // Tokens may have gaps, so an `acquire` without a result imposes no constraint.
         ("acquire", Outcome::Info | Outcome::Fail, _) | ("release", ..) => Ok(None),
         ("acquire", Outcome::Ok, Value::Int(token)) => Ok(Some(Acquired(token))),
-        ("acquire", Outcome::Ok, _) => Err(bad_output(operation, "an integer, the token")),
-        _ => Err(unknown(operation, "fencing-token")),
+        ("acquire", Outcome::Ok, _) => {
+            Err(malformed_result_error(operation, "an integer, the token"))
+        }
+        _ => Err(unknown_function_error(operation, "fencing-token")),
     }
 }
 
 impl Specification for FencingToken {
     type Operation = Acquired;
-    /// The last token.
+    /// The most recently issued token, if any.
     type State = Option<i64>;
 
     fn init(&self) -> Option<i64> {
@@ -54,7 +63,8 @@ impl Specification for FencingToken {
         true
     }
 
-    /// Tokens still increase after any `acquire` is removed.
+    /// Removing an `acquire` from a legal sequence leaves the other tokens increasing, so no
+    /// operation depends on another.
     fn observes(&self, _observer: &Acquired, _mutator: &Acquired) -> bool {
         false
     }

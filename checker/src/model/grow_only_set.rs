@@ -12,7 +12,10 @@
 
 use std::sync::Arc;
 
-use super::{Call, ModelError, Part, Specification, bad_output, by_key, part, unknown};
+use super::{
+    Call, ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
+    unknown_function_error,
+};
 use crate::explain::{self, Case, Finding};
 use crate::history::{History, NEVER, Operation, Outcome, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_grow_only_set};
@@ -32,16 +35,18 @@ pub enum GrowOnlySetOperation {
 
 use GrowOnlySetOperation::{Add, Read};
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<GrowOnlySet>>, ModelError> {
-    by_key(history)
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<GrowOnlySet>>, ModelError> {
+    group_by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            part(history, key, &ids, GrowOnlySet, |_, operation| decode(history, operation))
+            decode_part(history, key, &ids, GrowOnlySet, |_, operation| {
+                decode_operation(history, operation)
+            })
         })
         .collect()
 }
 
-fn decode(
+fn decode_operation(
     history: &History,
     operation: Operation<'_>,
 ) -> Result<Option<GrowOnlySetOperation>, ModelError> {
@@ -53,12 +58,13 @@ fn decode(
                 ValueId::NIL => Some(&[][..]),
                 output => history.values().items(output),
             };
-            let mut elements: Vec<ValueId> =
-                elements.ok_or_else(|| bad_output(operation, "a list of all elements"))?.to_vec();
+            let mut elements: Vec<ValueId> = elements
+                .ok_or_else(|| malformed_result_error(operation, "a list of all elements"))?
+                .to_vec();
             elements.sort_unstable();
             Ok(Some(Read(elements.into())))
         }
-        _ => Err(unknown(operation, "grow-only-set")),
+        _ => Err(unknown_function_error(operation, "grow-only-set")),
     }
 }
 

@@ -8,7 +8,10 @@
 
 use std::sync::Arc;
 
-use super::{Call, ModelError, Part, RegisterOperation, Specification, by_key, part, unknown};
+use super::{
+    Call, ModelError, Part, RegisterOperation, Specification, decode_part, group_by_key,
+    unknown_function_error,
+};
 use crate::explain::{self, Case, Finding};
 use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
@@ -17,8 +20,8 @@ use crate::linearizability::{self, Budget, Engine, Problem};
 #[derive(Clone, Debug)]
 pub struct Kv {
     content_type: ContentType,
-    /// Set by [`Specification::focus`]: the results of all gets, sorted, without those that are a
-    /// prefix of another.
+    /// The results of all gets, sorted, without any that is a prefix of another. `None` until
+    /// [`Specification::focus`] sets it.
     seen: Option<Arc<[Content]>>,
 }
 
@@ -39,7 +42,8 @@ pub enum Content {
     Text(Arc<str>),
     /// A list of values.
     List(Arc<[ValueId]>),
-    /// Any content that is not a prefix of a value that some get returned.
+    /// Stands for all contents that are not a prefix of any get's result. No get can observe them,
+    /// so the search treats them as one state.
     Unseen,
 }
 
@@ -56,12 +60,14 @@ pub enum KvOperation {
 
 use KvOperation::{Append, Get, Put};
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
-    by_key(history)
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
+    group_by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            let specification = Kv { content_type: content_type(history, &ids), seen: None };
-            part(history, key, &ids, specification, |kv, operation| kv.decode(history, operation))
+            let specification = Kv { content_type: infer_content_type(history, &ids), seen: None };
+            decode_part(history, key, &ids, specification, |kv, operation| {
+                kv.decode_operation(history, operation)
+            })
         })
         .collect()
 }
@@ -70,7 +76,7 @@ fn is_get(operation: Operation<'_>) -> bool {
     matches!(operation.f(), "get" | "read" | "r")
 }
 
-fn content_type(history: &History, ids: &[OpId]) -> ContentType {
+fn infer_content_type(history: &History, ids: &[OpId]) -> ContentType {
     let operations = || ids.iter().map(|&id| history.operation(id));
     if !operations().any(|operation| operation.f() == "append") {
         return ContentType::Whole;
@@ -87,7 +93,7 @@ fn content_type(history: &History, ids: &[OpId]) -> ContentType {
 }
 
 impl Kv {
-    fn decode(
+    fn decode_operation(
         &self,
         history: &History,
         operation: Operation<'_>,
@@ -97,20 +103,20 @@ impl Kv {
             _ if is_get(operation) => Ok(match operation.outcome() {
                 Outcome::Info => None,
                 Outcome::Ok | Outcome::Fail => {
-                    Some(Get(self.content(history, operation.output_id())))
+                    Some(Get(self.decode_content(history, operation.output_id())))
                 }
             }),
-            "put" | "write" | "w" => Ok(Some(Put(self.content(history, input())))),
+            "put" | "write" | "w" => Ok(Some(Put(self.decode_content(history, input())))),
             "append" => Ok(Some(Append(match self.content_type {
                 // The appended value is one item, even if it is itself a list.
                 ContentType::List => Content::List(Arc::from([input()])),
-                ContentType::Text | ContentType::Whole => self.content(history, input()),
+                ContentType::Text | ContentType::Whole => self.decode_content(history, input()),
             }))),
-            _ => Err(unknown(operation, "kv")),
+            _ => Err(unknown_function_error(operation, "kv")),
         }
     }
 
-    fn content(&self, history: &History, value: ValueId) -> Content {
+    fn decode_content(&self, history: &History, value: ValueId) -> Content {
         let values = history.values();
         let empty = match values.atom(value) {
             Some(Value::Nil) => true,
@@ -134,7 +140,7 @@ impl Kv {
 }
 
 /// Returns the results of completed gets, sorted, without those that are a prefix of another.
-fn maximal_gets(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
+fn longest_get_results(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
     let got = |call: &Call<KvOperation>| match &call.operation {
         Get(content) if call.ret != NEVER => Some(content.clone()),
         Get(_) | Put(_) | Append(_) => None,
@@ -153,13 +159,13 @@ fn maximal_gets(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
 }
 
 impl Kv {
-    /// Returns whether `start` followed by `suffix` is a prefix of some get's result. Always true
-    /// before [`Specification::focus`].
-    fn may_be_seen(&self, start: &Content, suffix: &Content) -> bool {
+    /// Returns whether `start` followed by `suffix` is a prefix of some get's result. Always
+    /// returns `true` until [`Specification::focus`] has collected those results.
+    fn may_be_read_by_a_get(&self, start: &Content, suffix: &Content) -> bool {
         let Some(seen) = &self.seen else { return true };
         let first = seen.partition_point(|content| content < start);
         let mut extensions = seen[first..].iter().take_while(|content| content.starts_with(start));
-        extensions.any(|content| content.continues(start, suffix))
+        extensions.any(|content| content.continues_with(start, suffix))
     }
 }
 
@@ -175,8 +181,9 @@ impl KvOperation {
 }
 
 impl Content {
-    /// Returns whether `suffix` follows `start` in `self`, which must begin with `start`.
-    fn continues(&self, start: &Content, suffix: &Content) -> bool {
+    /// Returns whether `self` begins with `start` followed by `suffix`. The caller must ensure that
+    /// it begins with `start`.
+    fn continues_with(&self, start: &Content, suffix: &Content) -> bool {
         match (self, start, suffix) {
             (Content::Text(text), Content::Text(start), Content::Text(suffix)) => {
                 text[start.len()..].starts_with(&**suffix)
@@ -188,7 +195,7 @@ impl Content {
         }
     }
 
-    fn join(&self, suffix: &Content) -> Content {
+    fn concatenate(&self, suffix: &Content) -> Content {
         match (self, suffix) {
             (Content::Text(text), Content::Text(suffix)) => {
                 Content::Text([&**text, suffix].concat().into())
@@ -237,16 +244,17 @@ impl Specification for Kv {
         let empty = self.init();
         match operation {
             Get(content) => (state == content).then(|| state.clone()),
-            Put(content) if !self.may_be_seen(&empty, content) => Some(Content::Unseen),
+            Put(content) if !self.may_be_read_by_a_get(&empty, content) => Some(Content::Unseen),
             Put(content) => Some(content.clone()),
-            Append(content) if !self.may_be_seen(state, content) => Some(Content::Unseen),
-            Append(content) => Some(state.join(content)),
+            Append(content) if !self.may_be_read_by_a_get(state, content) => Some(Content::Unseen),
+            Append(content) => Some(state.concatenate(content)),
         }
     }
 
-    /// Merges all contents that can never lead to a get's result into the single state `Unseen`.
+    /// Shrinks the state space by merging all contents that no get can observe, even after appends,
+    /// into the single state `Unseen`.
     fn focus(&self, calls: &[Call<KvOperation>]) -> Option<Self> {
-        let seen = (self.content_type != ContentType::Whole).then(|| maximal_gets(calls))?;
+        let seen = (self.content_type != ContentType::Whole).then(|| longest_get_results(calls))?;
         Some(Kv { content_type: self.content_type, seen: Some(seen) })
     }
 
@@ -272,14 +280,15 @@ impl Specification for Kv {
         }
     }
 
-    /// An indeterminate put or append can be dropped if no get can have observed it, because then
-    /// no get lies between it and the next put.
+    /// An indeterminate put or append can be dropped if no get can have observed its value, because
+    /// then no get lies between that operation and the next put.
     fn unneeded(&self, calls: &[Call<KvOperation>]) -> Vec<bool> {
         let gets: Vec<KvOperation> = match self.content_type {
             ContentType::Whole => calls.iter().map(|call| call.operation.clone()).collect(),
-            // Maximal results suffice: whatever a prefix contains, its extension contains too.
+            // Gets whose result is a prefix of another result can be skipped, because the longer
+            // result contains everything that they contain.
             ContentType::Text | ContentType::List => {
-                maximal_gets(calls).iter().cloned().map(Get).collect()
+                longest_get_results(calls).iter().cloned().map(Get).collect()
             }
         };
         let seen = |operation| gets.iter().any(|get| self.observes(get, operation));

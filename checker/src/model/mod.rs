@@ -9,19 +9,18 @@
 //! and only if the sub-history of each object is. Operations are therefore split by key into
 //! [`Part`]s, which are checked independently.
 
+mod built_in;
 mod cas_register;
 mod container;
 mod counter;
 mod deprecated;
 mod etcd;
-mod evidence;
 mod fencing_token;
 mod grow_only_set;
+mod inference;
 mod kv;
-mod machine;
 mod multi_register;
 mod mutex;
-mod name;
 mod owner_lock;
 mod priority_queue;
 #[cfg(feature = "program")]
@@ -30,6 +29,7 @@ mod queue;
 mod sequential;
 mod set;
 mod stack;
+mod user_model_adapter;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -43,20 +43,19 @@ use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
 use crate::vocabulary::{COLLECTIONS, collection_operations};
 
-pub(crate) use cas_register::Decoder as RegisterDecoder;
+pub use built_in::{Model, NilRead, ParseModelError};
+pub(crate) use cas_register::RegisterDecoder;
 pub use cas_register::{CasRegister, RegisterOperation};
 pub use container::{Container, ContainerOperation, Discipline};
 pub use counter::{Counter, CounterOperation, ReturnedSum, Sum};
 #[doc(hidden)]
 pub use deprecated::*;
-pub(crate) use evidence::FunctionUsage;
 pub use fencing_token::{Acquired, FencingToken};
 pub use grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
+pub(crate) use inference::FunctionUsage;
 pub use kv::{Content, Kv, KvOperation};
-pub(crate) use machine::{Machine, OpWithResult};
 pub use multi_register::{MicroOperation, MultiRegister};
 pub use mutex::{Mutex, MutexOperation};
-pub use name::{Model, NilRead, ParseModelError};
 pub use owner_lock::{OwnerLock, OwnerLockOperation};
 pub use priority_queue::Priority;
 #[cfg(feature = "program")]
@@ -67,6 +66,7 @@ pub use queue::Fifo;
 pub use sequential::SequentialModel;
 pub use set::{Set, SetOperation};
 pub use stack::Lifo;
+pub(crate) use user_model_adapter::{Machine, OpWithResult};
 
 /// A sequential specification of an object.
 ///
@@ -101,15 +101,17 @@ pub trait Specification: Debug + Send + Sync + Sized {
         true
     }
 
-    /// Returns whether the operation is illegal in this state and in every state reachable from it.
+    /// Returns whether the operation is illegal in this state and in every state reachable from it,
+    /// so that the search can backtrack early.
     fn is_past(&self, _state: &Self::State, _operation: &Self::Operation) -> bool {
         false
     }
 
-    /// Returns the locations in the state that the operation accesses, or `None` for all of them.
+    /// Returns ids for the parts of the state, such as registers, that the operation accesses.
+    /// `None` means the whole state.
     ///
-    /// Operations on disjoint locations must commute: neither affects the other's legality or
-    /// effect, and both orders lead to the same state.
+    /// Operations on disjoint parts must commute: neither affects the other's legality or effect,
+    /// and both orders lead to the same state.
     fn places(&self, _operation: &Self::Operation) -> Option<Vec<u64>> {
         None
     }
@@ -126,14 +128,16 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
-    /// Measures how much of the state can never match any operation unless it is overwritten. The
-    /// search tries states with higher values last.
+    /// Returns a heuristic penalty for `state`: how much of it no operation can observe until it is
+    /// overwritten. The search tries states with higher penalties last.
     fn lost(&self, _state: &Self::State) -> usize {
         0
     }
 
-    /// Appends a hash of each value that the operation may write to `arguments`, and of each value in its result to
-    /// `results`, in order. A search first tries writes in the order in which results show their values.
+    /// Reports the values in an operation, as a search hint. Appends a hash of each value that the
+    /// operation may write to `arguments`, and a hash of each value that it returned to `results`,
+    /// in order. The search first tries writes in the order in which their values appear in
+    /// results.
     fn values(
         &self,
         _operation: &Self::Operation,
@@ -142,18 +146,20 @@ pub trait Specification: Debug + Send + Sync + Sized {
     ) {
     }
 
-    /// Returns, for each call, whether it is indeterminate and can be dropped because no completed
-    /// operation depends on it. If the part is linearizable, it must remain so without those calls.
+    /// Returns, for each of `calls`, whether it is an indeterminate operation that can be dropped
+    /// because no completed operation depends on it. A linearizable history must stay linearizable
+    /// without those operations.
     fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {
         vec![false; calls.len()]
     }
 
-    /// Specialised engines for this specification, fastest first. The general engine is always the
-    /// fallback and need not be listed.
+    /// Specialised checking algorithms for this specification, fastest first. The general search is
+    /// always the fallback and need not be listed.
     const ENGINES: &'static [Engine] = &[];
 
-    /// Decides `problem` with one of [`Self::ENGINES`]. Returns `None` if the operations lack the
-    /// structure that the engine needs, which the engine must verify rather than assume.
+    /// Checks `problem` for linearizability with one of the algorithms in [`Self::ENGINES`].
+    /// Returns `None` if that algorithm does not apply to these operations. The algorithm must
+    /// verify its preconditions rather than assume them.
     fn decide_with(
         _engine: Engine,
         _problem: &Problem<'_, Self>,
@@ -194,17 +200,18 @@ pub trait Specification: Debug + Send + Sync + Sized {
     fn describe(&self, history: &History, state: &Self::State) -> String;
 }
 
-/// A decoded operation with its invocation and completion ranks.
+/// A decoded operation, with the positions of its invocation and completion in the history's
+/// real-time order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call<O> {
     /// Id of the operation in the history.
     pub id: OpId,
     /// The decoded operation.
     pub operation: O,
-    /// Rank of the invocation.
+    /// Position of the invocation in the history's real-time order.
     pub call: u32,
-    /// Rank of the completion, or [`NEVER`](crate::history::NEVER) if the operation is
-    /// indeterminate.
+    /// Position of the completion in the history's real-time order, or
+    /// [`NEVER`](crate::history::NEVER) if the operation is indeterminate.
     pub ret: u32,
 }
 
@@ -230,7 +237,7 @@ pub enum ModelError {
     #[error(
         "{place}: the model {model} has no operation `{f}`, only {known}; {others}",
         known = Model::operations(model).join(", "),
-        others = supporting_models(f)
+        others = supporting_models_hint(f)
     )]
     UnknownFunction {
         /// Location of the invocation.
@@ -258,11 +265,12 @@ pub enum ModelError {
     Program(#[from] crate::program::ProgramError),
 }
 
-/// Callback for the parts of a history that is generic over their specification.
+/// Callback that receives the per-key sub-histories of a history. It is a trait because it must be
+/// generic over the model's specification type.
 pub trait Visitor {
     /// The result of the visit.
     type Output;
-    /// Processes the decoded parts.
+    /// Processes the decoded sub-history of each key.
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output;
 }
 
@@ -280,32 +288,34 @@ impl Model {
         match self {
             Model::Register { initial, nil } => {
                 let model = CasRegister::new(history, initial, *nil, false);
-                Ok(visitor.visit(cas_register::parts(history, &model)?))
+                Ok(visitor.visit(cas_register::decode_parts(history, &model)?))
             }
             Model::CasRegister { initial, nil } => {
                 let model = CasRegister::new(history, initial, *nil, true);
-                Ok(visitor.visit(cas_register::parts(history, &model)?))
+                Ok(visitor.visit(cas_register::decode_parts(history, &model)?))
             }
             Model::MultiRegister { initial, nil } => {
-                Ok(visitor.visit(multi_register::parts(history, initial, *nil)?))
+                Ok(visitor.visit(multi_register::decode_parts(history, initial, *nil)?))
             }
-            Model::Kv => Ok(visitor.visit(kv::parts(history)?)),
-            Model::Mutex => Ok(visitor.visit(mutex::parts(history)?)),
-            Model::Set => Ok(visitor.visit(set::parts(history)?)),
-            Model::GrowOnlySet => Ok(visitor.visit(grow_only_set::parts(history)?)),
-            Model::Counter => Ok(visitor.visit(counter::parts(history)?)),
-            Model::Queue => Ok(visitor.visit(container::parts(history, &Fifo)?)),
-            Model::Stack => Ok(visitor.visit(container::parts(history, &Lifo)?)),
-            Model::PriorityQueue { first } => Ok(visitor.visit(container::parts(history, first)?)),
-            Model::OwnerLock => Ok(visitor.visit(owner_lock::parts(history)?)),
-            Model::FencingToken => Ok(visitor.visit(fencing_token::parts(history)?)),
-            Model::Etcd => Ok(visitor.visit(etcd::parts(history)?)),
+            Model::Kv => Ok(visitor.visit(kv::decode_parts(history)?)),
+            Model::Mutex => Ok(visitor.visit(mutex::decode_parts(history)?)),
+            Model::Set => Ok(visitor.visit(set::decode_parts(history)?)),
+            Model::GrowOnlySet => Ok(visitor.visit(grow_only_set::decode_parts(history)?)),
+            Model::Counter => Ok(visitor.visit(counter::decode_parts(history)?)),
+            Model::Queue => Ok(visitor.visit(container::decode_parts(history, &Fifo)?)),
+            Model::Stack => Ok(visitor.visit(container::decode_parts(history, &Lifo)?)),
+            Model::PriorityQueue { first } => {
+                Ok(visitor.visit(container::decode_parts(history, first)?))
+            }
+            Model::OwnerLock => Ok(visitor.visit(owner_lock::decode_parts(history)?)),
+            Model::FencingToken => Ok(visitor.visit(fencing_token::decode_parts(history)?)),
+            Model::Etcd => Ok(visitor.visit(etcd::decode_parts(history)?)),
         }
     }
 }
 
 /// Groups operation ids by key, with keys in order of first occurrence.
-fn by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
+fn group_by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
     let mut keys: IndexMap<Option<ValueId>, Vec<OpId>, FxBuildHasher> = IndexMap::default();
     for operation in history.operations() {
         keys.entry(operation.key_id()).or_default().push(operation.id());
@@ -314,11 +324,11 @@ fn by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
     keys.into_iter().map(|(key, ids)| (name(key), ids)).collect()
 }
 
-/// Splits `history` into parts that share one specification, with keys in order of first
-/// occurrence. `decode` returns `None` for an operation that imposes no constraint.
+/// Splits `history` into one sub-history per key, all with the same specification, in order of each
+/// key's first occurrence. `decode` returns `None` for an operation that imposes no constraint.
 ///
 /// Operations are visited in storage order, which keeps memory access sequential in long histories.
-fn split<S: Specification + Clone>(
+fn split_by_key<S: Specification + Clone>(
     history: &History,
     specification: &S,
     mut decode: impl FnMut(Operation<'_>) -> Result<Option<S::Operation>, ModelError>,
@@ -343,13 +353,13 @@ fn split<S: Specification + Clone>(
             parts[number].push(operation, decoded);
         }
     }
-    parts.iter_mut().for_each(Part::sort);
+    parts.iter_mut().for_each(Part::sort_by_invocation);
     Ok(parts)
 }
 
-/// Builds a part from the operations of one key. `decode` returns `None` for an operation that
-/// imposes no constraint.
-fn part<S: Specification>(
+/// Decodes the operations `ids` of one key into a sub-history. `decode` returns `None` for an
+/// operation that imposes no constraint.
+fn decode_part<S: Specification>(
     history: &History,
     key: Option<Value>,
     ids: &[OpId],
@@ -364,7 +374,7 @@ fn part<S: Specification>(
             part.push(operation, decoded);
         }
     }
-    part.sort();
+    part.sort_by_invocation();
     Ok(part)
 }
 
@@ -378,14 +388,14 @@ impl<S: Specification> Part<S> {
         }
     }
 
-    /// Sorts the calls by invocation rank.
-    fn sort(&mut self) {
+    /// Sorts the operations in order of invocation.
+    fn sort_by_invocation(&mut self) {
         crate::sort::by_key(&mut self.calls, |call| call.call);
     }
 }
 
 /// Returns the error for a malformed argument.
-fn bad_input(operation: Operation<'_>, expected: &'static str) -> ModelError {
+fn malformed_argument_error(operation: Operation<'_>, expected: &'static str) -> ModelError {
     ModelError::MalformedValue {
         place: operation.call_place(),
         f: operation.f().to_owned(),
@@ -395,7 +405,7 @@ fn bad_input(operation: Operation<'_>, expected: &'static str) -> ModelError {
 }
 
 /// Returns the error for a malformed result.
-fn bad_output(operation: Operation<'_>, expected: &'static str) -> ModelError {
+fn malformed_result_error(operation: Operation<'_>, expected: &'static str) -> ModelError {
     ModelError::MalformedValue {
         place: operation.return_place().unwrap_or(operation.call_place()),
         f: operation.f().to_owned(),
@@ -405,22 +415,22 @@ fn bad_output(operation: Operation<'_>, expected: &'static str) -> ModelError {
 }
 
 /// Returns the error for a function that `model` does not support.
-fn unknown(operation: Operation<'_>, model: &'static str) -> ModelError {
+fn unknown_function_error(operation: Operation<'_>, model: &'static str) -> ModelError {
     let (place, f) = (operation.call_place(), operation.f().to_owned());
     ModelError::UnknownFunction { place, model, f }
 }
 
 /// Returns all function names that some model or collection supports.
 pub fn known_functions() -> BTreeSet<&'static str> {
-    let models = Model::NAMES.into_iter().flat_map(evidence::supported_functions);
+    let models = Model::NAMES.into_iter().flat_map(inference::supported_functions);
     let collections = COLLECTIONS.into_iter().flat_map(collection_operations);
     models.chain(collections).copied().collect()
 }
 
 /// Returns a hint that lists the models and collections that support the function `f`.
-fn supporting_models(f: &str) -> String {
+fn supporting_models_hint(f: &str) -> String {
     let models =
-        Model::NAMES.into_iter().filter(|model| evidence::supported_functions(model).contains(&f));
+        Model::NAMES.into_iter().filter(|model| inference::supported_functions(model).contains(&f));
     let collections = COLLECTIONS.into_iter();
     let collections = collections.filter(|name| collection_operations(name).contains(&f));
     let models: Vec<&str> = models.chain(collections).collect();

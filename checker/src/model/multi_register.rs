@@ -8,8 +8,8 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
 use super::{
-    Call, ModelError, NilRead, Part, RegisterOperation, Specification, bad_input, bad_output,
-    by_key, part, unknown,
+    Call, ModelError, NilRead, Part, RegisterOperation, Specification, decode_part, group_by_key,
+    malformed_argument_error, malformed_result_error, unknown_function_error,
 };
 use crate::explain::{self, Case, Finding};
 use crate::history::{History, Operation, Outcome, Value, ValueId};
@@ -22,7 +22,8 @@ pub struct MultiRegister {
     initial_values: Vec<Value>,
 }
 
-/// One step of a transaction; registers are numbered within the part.
+/// One read or write within a transaction. Registers are identified by their index in the
+/// specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MicroOperation {
     /// A read of this register that returned this value.
@@ -33,45 +34,50 @@ pub enum MicroOperation {
 
 use MicroOperation::{Read, Write};
 
-type Registers = IndexMap<ValueId, (), FxBuildHasher>;
+type RegisterIndices = IndexMap<ValueId, (), FxBuildHasher>;
 
-pub(super) fn parts(
+pub(super) fn decode_parts(
     history: &History,
     initial: &[(Value, Value)],
     nil: NilRead,
 ) -> Result<Vec<Part<MultiRegister>>, ModelError> {
-    by_key(history)
+    group_by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            let mut registers = Registers::default();
+            let mut registers = RegisterIndices::default();
             let mut decoded = Vec::with_capacity(ids.len());
             for &id in &ids {
-                decoded.push(decode(history, history.operation(id), nil, &mut registers)?);
+                decoded.push(decode_transaction(
+                    history,
+                    history.operation(id),
+                    nil,
+                    &mut registers,
+                )?);
             }
             let specification =
                 MultiRegister::new(history, registers.into_keys().collect(), initial);
             let mut decoded = decoded.into_iter();
-            part(history, key, &ids, specification, |_, _| Ok(decoded.next().flatten()))
+            decode_part(history, key, &ids, specification, |_, _| Ok(decoded.next().flatten()))
         })
         .collect()
 }
 
 /// Decodes the micro-operations of a transaction, omitting reads with unknown results. Returns
 /// `None` if nothing remains.
-fn decode(
+fn decode_transaction(
     history: &History,
     operation: Operation<'_>,
     nil: NilRead,
-    registers: &mut Registers,
+    registers: &mut RegisterIndices,
 ) -> Result<Option<Vec<MicroOperation>>, ModelError> {
     if operation.f() != "txn" {
-        return Err(unknown(operation, "multi-register"));
+        return Err(unknown_function_error(operation, "multi-register"));
     }
     let is_ok = operation.outcome() == Outcome::Ok;
     let expected = "a list of [read register value] and [write register value]";
     let malformed = |operation| match is_ok {
-        true => bad_output(operation, expected),
-        false => bad_input(operation, expected),
+        true => malformed_result_error(operation, expected),
+        false => malformed_argument_error(operation, expected),
     };
     let transaction = if is_ok { operation.output_id() } else { operation.input_id() };
     let steps = history.values().items(transaction).ok_or_else(|| malformed(operation))?;
@@ -114,16 +120,19 @@ impl MultiRegister {
     }
 }
 
-/// Projects a transaction onto one register: the value that it read before any write, and the value
-/// that it wrote last.
-fn project(call: &Call<Vec<MicroOperation>>, register: u32) -> Option<Call<RegisterOperation>> {
+/// Reduces a transaction to a single operation on `register`, using the value that it read there
+/// before any write, and the value that it wrote there last.
+fn project_onto_register(
+    call: &Call<Vec<MicroOperation>>,
+    register: u32,
+) -> Option<Call<RegisterOperation>> {
     let is_on_register =
         |micro: &&MicroOperation| matches!(**micro, Read(r, _) | Write(r, _) if r == register);
     let found = match call.operation.iter().find(is_on_register)? {
         Read(_, value) => Some(*value),
         Write(..) => None,
     };
-    let operation = match (found, last_write(&call.operation, register)) {
+    let operation = match (found, last_written_value(&call.operation, register)) {
         (Some(found), Some(written)) => RegisterOperation::Cas(found, written),
         (Some(found), None) => RegisterOperation::Read(found),
         (None, written) => RegisterOperation::Write(written?),
@@ -132,7 +141,7 @@ fn project(call: &Call<Vec<MicroOperation>>, register: u32) -> Option<Call<Regis
 }
 
 /// Returns the last value that `transaction` writes to `register`, if any.
-fn last_write(transaction: &[MicroOperation], register: u32) -> Option<ValueId> {
+fn last_written_value(transaction: &[MicroOperation], register: u32) -> Option<ValueId> {
     transaction.iter().rev().find_map(|micro| match *micro {
         Write(r, value) if r == register => Some(value),
         Write(..) | Read(..) => None,
@@ -176,7 +185,7 @@ impl Specification for MultiRegister {
     }
 
     fn observes(&self, observer: &Vec<MicroOperation>, mutator: &Vec<MicroOperation>) -> bool {
-        let written = |register| last_write(mutator, register);
+        let written = |register| last_written_value(mutator, register);
         let sees = |micro: &MicroOperation| match *micro {
             Read(register, value) => written(register) == Some(value),
             Write(..) => false,
@@ -184,10 +193,12 @@ impl Specification for MultiRegister {
         observer.iter().any(sees)
     }
 
-    /// Looks for a register anomaly in the projection onto each register.
+    /// Looks for an anomaly on each register separately, by reducing every transaction to its
+    /// effect on that register.
     fn diagnose(&self, case: &Case<'_, Vec<MicroOperation>>) -> Option<Finding> {
         (0..self.registers.len()).find_map(|register| {
-            let project = |call: &Call<Vec<MicroOperation>>| project(call, register as u32);
+            let project =
+                |call: &Call<Vec<MicroOperation>>| project_onto_register(call, register as u32);
             let all = |calls: &[Call<_>]| calls.iter().filter_map(project).collect::<Vec<_>>();
             let (calls, every, failed) = (all(case.calls), all(case.all), all(case.failed));
             let stuck = project(case.stuck)?;

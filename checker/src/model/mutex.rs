@@ -1,7 +1,7 @@
 //! Mutex model with `acquire` and `release`. As in Knossos, the holder is not tracked: any process
 //! may release a held mutex.
 
-use super::{ModelError, Part, Specification, by_key, part, unknown};
+use super::{ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error};
 use crate::explain::{self, Case, Finding};
 use crate::history::History;
 use crate::linearizability::{self, Budget, Engine, Problem, decide_mutex};
@@ -19,14 +19,14 @@ pub enum MutexOperation {
     Release,
 }
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<Mutex>>, ModelError> {
-    by_key(history)
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<Mutex>>, ModelError> {
+    group_by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            part(history, key, &ids, Mutex, |_, operation| match operation.f() {
+            decode_part(history, key, &ids, Mutex, |_, operation| match operation.f() {
                 "acquire" => Ok(Some(MutexOperation::Acquire)),
                 "release" => Ok(Some(MutexOperation::Release)),
-                _ => Err(unknown(operation, "mutex")),
+                _ => Err(unknown_function_error(operation, "mutex")),
             })
         })
         .collect()

@@ -15,7 +15,7 @@
 //! become free at any later time, or never. To check leases with this model, record each expiry
 //! as an indeterminate (`info`) `release`.
 
-use super::{ModelError, Part, Specification, by_key, part, unknown};
+use super::{ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error};
 use crate::history::{History, Operation, Outcome};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_owner_lock};
 
@@ -45,20 +45,22 @@ impl OwnerLockOperation {
     }
 }
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<OwnerLock>>, ModelError> {
-    by_key(history)
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<OwnerLock>>, ModelError> {
+    group_by_key(history)
         .into_iter()
-        .map(|(key, ids)| part(history, key, &ids, OwnerLock, |_, operation| decode(operation)))
+        .map(|(key, ids)| {
+            decode_part(history, key, &ids, OwnerLock, |_, operation| decode_operation(operation))
+        })
         .collect()
 }
 
-fn decode(operation: Operation<'_>) -> Result<Option<OwnerLockOperation>, ModelError> {
+fn decode_operation(operation: Operation<'_>) -> Result<Option<OwnerLockOperation>, ModelError> {
     let owner = operation.process();
     match operation.f() {
         "acquire" => Ok(Some(Acquire(owner))),
         "renew" => Ok((operation.outcome() == Outcome::Ok).then_some(Renew(owner))),
         "release" => Ok(Some(Release(owner))),
-        _ => Err(unknown(operation, "owner-lock")),
+        _ => Err(unknown_function_error(operation, "owner-lock")),
     }
 }
 

@@ -1,5 +1,5 @@
-//! A priority queue: `insert`, `poll`; the smallest comes out first, as in Java's and Python's, or
-//! the greatest, as in Rust's and C++'s: `priority-queue(max)`.
+//! Priority queue model with `insert` and `poll`. By default the smallest item is removed first, as
+//! in Java and Python. With `priority-queue(max)`, the greatest is, as in Rust and C++.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"insert","value":7}

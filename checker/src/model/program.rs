@@ -1,9 +1,9 @@
 //! Models implemented as external programs in any language. `docs/own-workloads.md` describes the
 //! protocol.
 //!
-//! States and operations are interned, and each transition is requested only once across all keys.
-//! A search that needs one transition usually soon needs the concurrent operations in the same
-//! state, so those are requested in the same batch.
+//! States and operations are interned, and each state transition is requested from the program only
+//! once across all keys. When the search applies one operation to a state, it will probably try the
+//! concurrent operations there too, so their transitions are requested in the same batch.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -18,25 +18,26 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
-use super::{Call, Machine, Part, SequentialModel, by_key};
+use super::{Call, Machine, Part, SequentialModel, group_by_key};
 use crate::history::{History, OpId, Operation, Outcome};
 use crate::linearizability::{CertificateError, Examined, Options, Witness, examine_parts, verify};
 use crate::program::{Program, ProgramError};
 
-/// Number of operations before and after the needed one, in invocation order, that are requested
-/// with it.
-const BATCH_WINDOW: (usize, usize) = (3, 6);
-/// Maximum numbers of states and of successful operations tried when looking for a result that the
-/// model could reject.
-const PROBE_LIMITS: (usize, usize) = (32, 500);
-/// The memory that a cached transition takes, in bytes.
-const TRANSITION_SIZE: usize = 64;
+/// Prefetch window: when the model program is asked about one operation, it is also asked about
+/// this many earlier and later operations, in invocation order.
+const PREFETCH_WINDOW: (usize, usize) = (3, 6);
+/// Maximum numbers of states and of successful operations that are tried when checking that the
+/// model can reject any result at all.
+const REJECTION_PROBE_LIMITS: (usize, usize) = (32, 500);
+/// Estimated memory use of one cached state transition, in bytes.
+const CACHED_TRANSITION_BYTES: usize = 64;
 
 const EXPECTED_INIT_RESPONSE: &str =
     r#"the initial state, as in {"state":null}, and optionally "reads" and "needs_process""#;
 const EXPECTED_STEP_RESPONSE: &str = r#"the possible next states, as in {"states":[5]}, or {"states":[]} if the result is impossible"#;
 
-/// A command that runs a model, with `init` and `step` over JSON lines.
+/// A user's model that is implemented as an external program. It answers `init` and `step`
+/// requests, one JSON object per line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelProgram {
     command: String,
@@ -59,10 +60,10 @@ impl ModelProgram {
     /// # Errors
     /// If the program does not return a valid initial state.
     pub fn validate(&self) -> Result<(), ProgramError> {
-        self.start().map(drop)
+        self.start_and_init().map(drop)
     }
 
-    fn start(&self) -> Result<(Program, InitResponse), ProgramError> {
+    fn start_and_init(&self) -> Result<(Program, InitResponse), ProgramError> {
         let mut program = Program::start("model", &self.command, &self.directory, None)?;
         program.send(r#"{"type":"init"}"#);
         let line = program.receive()?;
@@ -79,8 +80,8 @@ struct InitResponse {
     /// Functions that never change the state.
     #[serde(default)]
     reads: Vec<String>,
-    /// Whether step requests include the process. If so, different processes share no cached
-    /// transitions.
+    /// Whether requests to the model program must include the client's process number. If so,
+    /// cached transitions are not shared between processes.
     #[serde(default)]
     needs_process: bool,
 }
@@ -92,57 +93,58 @@ struct StepResponse<'a> {
     states: Vec<&'a RawValue>,
 }
 
-/// An operation with its result.
+/// An interned operation, including its result, that can be sent to the model program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Step {
-    /// Index into [`Transitions::steps`].
+struct InternedOperation {
+    /// Index into [`TransitionCache::steps`].
     number: u32,
     is_read: bool,
 }
 
-/// The running program and a cache of its responses.
-struct Transitions {
+/// The running model program, and a cache of the state transitions that it has returned.
+struct TransitionCache {
     program: Program,
     /// States as JSON texts. The first is the initial one.
     states: IndexSet<Box<str>, FxBuildHasher>,
-    /// Each distinct step as the fields of its request, and whether it is a read.
+    /// Each distinct operation, as the JSON fields of its request, with whether it is a read.
     steps: IndexSet<(Box<str>, bool), FxBuildHasher>,
     cache: FxHashMap<(u32, u32), Box<[u32]>>,
     /// Remaining memory budget for states and transitions, in bytes.
     memory_left: usize,
-    /// The program's failure, if any. Every later step is treated as illegal, which ends the
-    /// search, and the search result is discarded.
+    /// The model program's failure, if any. Afterwards every operation is treated as illegal, which
+    /// ends the search, and the search result is discarded.
     failure: Option<ProgramError>,
 }
 
-impl Transitions {
-    /// Returns the successors of `state` under `step`. On a cache miss, also requests the steps in
-    /// `batch`.
-    fn after(&mut self, state: u32, step: u32, batch: &[u32]) -> &[u32] {
+impl TransitionCache {
+    /// Returns the possible states after applying the operation `step` to `state`. On a cache miss,
+    /// also prefetches the transitions for the operations in `batch`.
+    fn successor_states(&mut self, state: u32, step: u32, batch: &[u32]) -> &[u32] {
         if self.failure.is_none() && !self.cache.contains_key(&(state, step)) {
             let is_new = |it: &u32| *it != step && !self.cache.contains_key(&(state, *it));
             let mut steps: Vec<u32> = batch.iter().copied().filter(is_new).collect();
             steps.sort_unstable();
             steps.dedup();
             steps.push(step);
-            self.failure = self.fetch(state, &steps).err();
+            self.failure = self.fetch_transitions(state, &steps).err();
         }
         self.cache.get(&(state, step)).filter(|_| self.failure.is_none()).map_or(&[], |it| it)
     }
 
-    fn request(&self, state: u32, step: u32) -> String {
+    fn format_step_request(&self, state: u32, step: u32) -> String {
         let (state, (fields, _)) = (&self.states[state as usize], &self.steps[step as usize]);
         format!(r#"{{"type":"step","state":{state},{fields}"#)
     }
 
-    fn fetch(&mut self, state: u32, steps: &[u32]) -> Result<(), ProgramError> {
+    fn fetch_transitions(&mut self, state: u32, steps: &[u32]) -> Result<(), ProgramError> {
         for &step in steps {
-            let request = self.request(state, step);
+            let request = self.format_step_request(state, step);
             self.program.send(&request);
         }
         for &step in steps {
-            let after = self.receive(state, step);
-            let after = after.map_err(|error| error.while_answering(&self.request(state, step)))?;
+            let after = self.receive_successors(state, step);
+            let after = after
+                .map_err(|error| error.while_answering(&self.format_step_request(state, step)))?;
             self.cache.insert((state, step), after);
         }
         if self.memory_left == 0 {
@@ -153,15 +155,15 @@ impl Transitions {
         self.program.expect_no_output()
     }
 
-    fn receive(&mut self, state: u32, step: u32) -> Result<Box<[u32]>, ProgramError> {
+    fn receive_successors(&mut self, state: u32, step: u32) -> Result<Box<[u32]>, ProgramError> {
         let line = self.program.receive()?;
         let Ok(StepResponse { states }) = serde_json::from_str(&line) else {
             return Err(self.program.invalid_response(&line, EXPECTED_STEP_RESPONSE));
         };
-        self.memory_left = self.memory_left.saturating_sub(TRANSITION_SIZE);
+        self.memory_left = self.memory_left.saturating_sub(CACHED_TRANSITION_BYTES);
         let mut after = Vec::with_capacity(states.len());
-        for text in states.into_iter().map(canonical) {
-            let size = text.len() + TRANSITION_SIZE;
+        for text in states.into_iter().map(canonical_json) {
+            let size = text.len() + CACHED_TRANSITION_BYTES;
             let (number, is_new) = self.states.insert_full(text.into());
             self.memory_left = self.memory_left.saturating_sub(if is_new { size } else { 0 });
             after.push(number as u32);
@@ -177,13 +179,13 @@ impl Transitions {
 }
 
 /// Returns `value` without spaces, and with the keys of its objects sorted. Numbers keep their digits.
-fn canonical(value: &RawValue) -> String {
+fn canonical_json(value: &RawValue) -> String {
     let text = value.get();
     if text.starts_with('{')
         && let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text)
     {
         let field =
-            |(name, value): (String, _)| format!("{}:{}", Json::from(name), canonical(value));
+            |(name, value): (String, _)| format!("{}:{}", Json::from(name), canonical_json(value));
         return format!("{{{}}}", fields.into_iter().map(field).collect::<Vec<_>>().join(","));
     }
     if !text.contains(['{', '"']) {
@@ -191,84 +193,90 @@ fn canonical(value: &RawValue) -> String {
     }
     match serde_json::from_str::<Vec<&RawValue>>(text) {
         Ok(items) => {
-            format!("[{}]", items.into_iter().map(canonical).collect::<Vec<_>>().join(","))
+            format!("[{}]", items.into_iter().map(canonical_json).collect::<Vec<_>>().join(","))
         }
         Err(_) => text.to_owned(),
     }
 }
 
-/// A step, with the other steps of its key that are requested in the same batch.
+/// An operation, with the ids of nearby operations on the same key. Their transitions are
+/// prefetched from the model program in the same round trip.
 #[derive(Clone, Debug, PartialEq)]
-struct Batched(Step, Vec<u32>);
+struct OperationWithPrefetch(InternedOperation, Vec<u32>);
 
 /// Handle to an interned state of the external model.
 #[derive(Clone)]
-struct State<'a> {
+struct StateHandle<'a> {
     number: u32,
-    transitions: &'a Mutex<Transitions>,
+    transitions: &'a Mutex<TransitionCache>,
 }
 
-fn lock(transitions: &Mutex<Transitions>) -> MutexGuard<'_, Transitions> {
+fn lock_cache(transitions: &Mutex<TransitionCache>) -> MutexGuard<'_, TransitionCache> {
     transitions.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl SequentialModel for State<'_> {
-    type Op = Batched;
-    /// The result is stored in the step instead, so that explanations do not combine it with other
-    /// functions.
+impl SequentialModel for StateHandle<'_> {
+    type Op = OperationWithPrefetch;
+    /// Unused, because each operation already includes its result. This keeps explanations from
+    /// pairing a result with a different operation.
     type Ret = ();
 
-    fn step(&self, Batched(step, batch): &Batched, _: Option<&()>) -> Vec<Self> {
-        let mut transitions = lock(self.transitions);
-        let after = transitions.after(self.number, step.number, batch).iter();
-        after.map(|&number| State { number, ..*self }).collect()
+    fn step(
+        &self,
+        OperationWithPrefetch(step, batch): &OperationWithPrefetch,
+        _: Option<&()>,
+    ) -> Vec<Self> {
+        let mut transitions = lock_cache(self.transitions);
+        let after = transitions.successor_states(self.number, step.number, batch).iter();
+        after.map(|&number| StateHandle { number, ..*self }).collect()
     }
 
-    fn is_read(Batched(step, _): &Batched) -> bool {
+    fn is_read(OperationWithPrefetch(step, _): &OperationWithPrefetch) -> bool {
         step.is_read
     }
 }
 
-impl PartialEq for State<'_> {
+impl PartialEq for StateHandle<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.number == other.number
     }
 }
 
-impl Eq for State<'_> {}
+impl Eq for StateHandle<'_> {}
 
-impl Hash for State<'_> {
+impl Hash for StateHandle<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.number.hash(hasher);
     }
 }
 
-impl fmt::Debug for State<'_> {
+impl fmt::Debug for StateHandle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let transitions = lock(self.transitions);
+        let transitions = lock_cache(self.transitions);
         // A control character could move the terminal's cursor.
         let mut text = transitions.states[self.number as usize].chars();
         text.try_for_each(|it| f.write_char(if it.is_control() { '?' } else { it }))
     }
 }
 
-/// The check of one history by a running model program.
+/// A linearizability check of one history against a running external model program.
 pub(crate) struct ProgramCheck<'a> {
     name: &'a str,
     history: &'a History,
-    /// The step of each operation; `None` for failed operations and indeterminate reads.
-    steps: Vec<Option<Step>>,
-    transitions: Mutex<Transitions>,
+    /// The interned form of each operation, or `None` for failed operations and indeterminate
+    /// reads.
+    steps: Vec<Option<InternedOperation>>,
+    transitions: Mutex<TransitionCache>,
 }
 
 impl<'a> ProgramCheck<'a> {
-    /// Starts the program. Its states and transitions may take `memory` bytes.
+    /// Starts the model program. `memory` limits the cache of its states and transitions, in bytes.
     pub(crate) fn start(
         model: &'a ModelProgram,
         history: &'a History,
         memory: usize,
     ) -> Result<Self, ProgramError> {
-        let (program, init) = model.start()?;
+        let (program, init) = model.start_and_init()?;
         let mut distinct = IndexSet::default();
         let step = |operation: Operation<'_>| {
             let is_read = init.reads.iter().any(|f| f == operation.f());
@@ -286,12 +294,12 @@ impl<'a> ProgramCheck<'a> {
                 fields["process"] = operation.process().into();
             }
             let number = distinct.insert_full((fields.to_string()[1..].into(), is_read)).0 as u32;
-            Some(Step { number, is_read })
+            Some(InternedOperation { number, is_read })
         };
         let steps = history.operations().map(step).collect();
-        let transitions = Mutex::new(Transitions {
+        let transitions = Mutex::new(TransitionCache {
             program,
-            states: IndexSet::from_iter([canonical(&init.state).into()]),
+            states: IndexSet::from_iter([canonical_json(&init.state).into()]),
             steps: distinct,
             cache: FxHashMap::default(),
             memory_left: memory,
@@ -302,35 +310,35 @@ impl<'a> ProgramCheck<'a> {
 
     /// Returns the program's failure, if any, in which case all results of the check are invalid.
     pub(crate) fn finish(self) -> Result<(), ProgramError> {
-        lock(&self.transitions).failure.take().map_or(Ok(()), Err)
+        lock_cache(&self.transitions).failure.take().map_or(Ok(()), Err)
     }
 
     /// Searches for a linearization of each key.
     pub(crate) fn examine(&self, options: &Options) -> Examined {
-        // Assume a deterministic model first, which lets the search linearize reads eagerly. Retry
-        // if that is wrong.
+        // First assume that the model is deterministic, which lets the search linearize each read
+        // as soon as it is legal. Search again if that assumption fails.
         let has_reads = self.steps.iter().flatten().any(|step| step.is_read);
         let several = Arc::new(AtomicBool::new(false));
         let examine = |one_state| {
             let part = |(key, ids): (_, Vec<OpId>)| {
-                let (specification, calls) = self.machine(&ids, one_state, &several);
+                let (specification, calls) = self.adapter_for_key(&ids, one_state, &several);
                 Part { key, specification, calls, failed: Vec::new() }
             };
-            let parts = by_key(self.history).into_iter().map(part).collect();
+            let parts = group_by_key(self.history).into_iter().map(part).collect();
             examine_parts(self.history, self.name, parts, options)
         };
         let examined = examine(has_reads);
         if has_reads && several.load(Ordering::Relaxed) { examine(false) } else { examined }
     }
 
-    /// Returns the machine and the calls for the operations of one key.
-    fn machine(
+    /// Returns the model adapter and the decoded operations for the key whose operations are `ids`.
+    fn adapter_for_key(
         &self,
         ids: &[OpId],
         one_state: bool,
         several: &Arc<AtomicBool>,
     ) -> (Machine<'_>, Vec<Call<u32>>) {
-        let mut steps = IndexSet::<Step, FxBuildHasher>::default();
+        let mut steps = IndexSet::<InternedOperation, FxBuildHasher>::default();
         let mut calls = Vec::new();
         for operation in ids.iter().map(|id| self.history.operation(*id)) {
             let (id, call, ret) = (operation.id(), operation.call(), operation.ret());
@@ -338,26 +346,26 @@ impl<'a> ProgramCheck<'a> {
             calls.push(Call { id, operation: steps.insert_full(step).0 as u32, call, ret });
         }
         crate::sort::by_key(&mut calls, |call| call.call);
-        let batched = |(index, step): (usize, &Step)| {
-            let near =
-                index.saturating_sub(BATCH_WINDOW.0)..steps.len().min(index + BATCH_WINDOW.1 + 1);
-            (Batched(*step, near.map(|it| steps[it].number).collect()), None)
+        let batched = |(index, step): (usize, &InternedOperation)| {
+            let near = index.saturating_sub(PREFETCH_WINDOW.0)
+                ..steps.len().min(index + PREFETCH_WINDOW.1 + 1);
+            (OperationWithPrefetch(*step, near.map(|it| steps[it].number).collect()), None)
         };
         let operations = steps.iter().enumerate().map(batched).collect();
-        let start = State { number: 0, transitions: &self.transitions };
+        let start = StateHandle { number: 0, transitions: &self.transitions };
         (Machine::new(&start, operations, one_state, several).with_recorded_operations(), calls)
     }
 
     /// Verifies `witness` by replaying it, independently of the search that found it.
     pub(crate) fn certify(&self, witness: &Witness) -> Result<(), CertificateError> {
-        let (mut transitions, mut keys) = (lock(&self.transitions), FxHashMap::default());
+        let (mut transitions, mut keys) = (lock_cache(&self.transitions), FxHashMap::default());
         let not_failed = self.history.operations().filter(|it| it.outcome() != Outcome::Fail);
         verify(&witness.order, not_failed.map(|it| (it.id(), it.call(), it.ret())), |id| {
             let Some(step) = self.steps[id.0 as usize] else { return Ok(()) };
             let states = keys.entry(self.history.operation(id).key_id()).or_insert_with(|| vec![0]);
             let mut after = Vec::new();
             for state in states.iter() {
-                after.extend_from_slice(transitions.after(*state, step.number, &[]));
+                after.extend_from_slice(transitions.successor_states(*state, step.number, &[]));
             }
             if after.is_empty() {
                 return Err(transitions.states[states[0] as usize].to_string());
@@ -376,7 +384,7 @@ impl<'a> ProgramCheck<'a> {
         let succeeded = operations.filter(|(operation, _)| operation.outcome() == Outcome::Ok);
         let succeeded: IndexSet<u32, FxBuildHasher> =
             succeeded.filter_map(|(_, step)| step.map(|it| it.number)).collect();
-        let mut transitions = lock(&self.transitions);
+        let mut transitions = lock_cache(&self.transitions);
         if transitions
             .cache
             .iter()
@@ -384,11 +392,11 @@ impl<'a> ProgramCheck<'a> {
         {
             return true;
         }
-        let stride = succeeded.len().div_ceil(PROBE_LIMITS.1).max(1);
+        let stride = succeeded.len().div_ceil(REJECTION_PROBE_LIMITS.1).max(1);
         let sample: Vec<u32> = succeeded.iter().copied().step_by(stride).collect();
-        let states = 0..transitions.states.len().min(PROBE_LIMITS.0) as u32;
+        let states = 0..transitions.states.len().min(REJECTION_PROBE_LIMITS.0) as u32;
         states.into_iter().any(|state| {
-            sample.iter().any(|step| transitions.after(state, *step, &sample).is_empty())
+            sample.iter().any(|step| transitions.successor_states(state, *step, &sample).is_empty())
         })
     }
 }
@@ -399,7 +407,7 @@ mod tests {
 
     #[test]
     fn canonical_text_identifies_equal_states() {
-        let text = |json: &str| canonical(serde_json::from_str(json).unwrap());
+        let text = |json: &str| canonical_json(serde_json::from_str(json).unwrap());
         for (json, expected) in [
             (
                 r#"{"b": [1, {"d": null, "c": "x y"}], "a": 2}"#,

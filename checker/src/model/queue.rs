@@ -24,7 +24,8 @@ impl Discipline for Fifo {
     const MODEL: &'static str = "queue";
     const NAMES: [&'static str; 2] = ["enqueue", "dequeue"];
     const EXPECTED: &'static str = "a value to enqueue, not nil";
-    /// The oldest item blocks all later ones, so removing it first is always best.
+    /// The oldest item blocks all later ones, so an indeterminate dequeue can always be assumed to
+    /// have removed that item.
     const TAKES_IN_ORDER: bool = true;
 
     fn item(_history: &History, value: ValueId) -> Option<ValueId> {

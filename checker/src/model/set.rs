@@ -15,7 +15,10 @@
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use super::{Call, ModelError, Part, Specification, bad_output, part, unknown};
+use super::{
+    Call, ModelError, Part, Specification, decode_part, malformed_result_error,
+    unknown_function_error,
+};
 use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_set};
 
@@ -26,18 +29,20 @@ pub struct Set;
 /// An operation on one element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SetOperation {
-    /// Observed this membership: a `contains`, or an `add` or `remove` that changed nothing.
+    /// An operation that only observed whether the element is present: a `contains`, or an `add` or
+    /// `remove` that changed nothing.
     Found(bool),
-    /// Changed the membership from the opposite value to this one.
+    /// An `add` (`true`) or `remove` (`false`) that reported changing the set.
     Changed(bool),
-    /// Set the membership to this value, regardless of the previous one.
+    /// An `add` (`true`) or `remove` (`false`) that did not report whether it changed the set.
     Made(bool),
 }
 
 use SetOperation::{Changed, Found, Made};
 
 impl SetOperation {
-    /// Returns the membership after the operation, or `None` if it is read-only.
+    /// Returns whether the element is present after the operation, or `None` if the operation is
+    /// read-only.
     pub(crate) fn produces(self) -> Option<bool> {
         match self {
             Changed(is_present) | Made(is_present) => Some(is_present),
@@ -45,7 +50,8 @@ impl SetOperation {
         }
     }
 
-    /// Returns the membership that the operation requires, if any.
+    /// Returns whether the element must be present or absent for the operation to be legal, or
+    /// `None` if either is allowed.
     pub(crate) fn needs(self) -> Option<bool> {
         match self {
             Found(is_present) => Some(is_present),
@@ -55,7 +61,7 @@ impl SetOperation {
     }
 }
 
-pub(super) fn parts(history: &History) -> Result<Vec<Part<Set>>, ModelError> {
+pub(super) fn decode_parts(history: &History) -> Result<Vec<Part<Set>>, ModelError> {
     let mut elements: IndexMap<(Option<ValueId>, ValueId), Vec<OpId>, FxBuildHasher> =
         IndexMap::default();
     for operation in history.operations() {
@@ -70,15 +76,19 @@ pub(super) fn parts(history: &History) -> Result<Vec<Part<Set>>, ModelError> {
         }
     };
     let elements = elements.into_iter();
-    elements.map(|(element, ids)| part(history, Some(name(element)), &ids, Set, decode)).collect()
+    elements
+        .map(|(element, ids)| {
+            decode_part(history, Some(name(element)), &ids, Set, decode_operation)
+        })
+        .collect()
 }
 
-fn decode(_: &Set, operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
+fn decode_operation(_: &Set, operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
     let is_present = match operation.f() {
         "add" => true,
         "remove" => false,
-        "contains" => return contains(operation),
-        _ => return Err(unknown(operation, "set")),
+        "contains" => return decode_contains(operation),
+        _ => return Err(unknown_function_error(operation, "set")),
     };
     let repeats = operation.output_id() == operation.input_id();
     Ok(Some(match (operation.outcome(), operation.output()) {
@@ -86,15 +96,17 @@ fn decode(_: &Set, operation: Operation<'_>) -> Result<Option<SetOperation>, Mod
         (Outcome::Ok, Value::Bool(false)) if !repeats => Found(is_present),
         (Outcome::Ok, Value::Nil) | (Outcome::Info | Outcome::Fail, _) => Made(is_present),
         (Outcome::Ok, _) if repeats => Made(is_present),
-        _ => return Err(bad_output(operation, "true, false, the same element, or nil")),
+        _ => {
+            return Err(malformed_result_error(operation, "true, false, the same element, or nil"));
+        }
     }))
 }
 
-fn contains(operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
+fn decode_contains(operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
     match (operation.outcome(), operation.output()) {
         (Outcome::Info | Outcome::Fail, _) => Ok(None),
         (Outcome::Ok, Value::Bool(is_present)) => Ok(Some(Found(is_present))),
-        (Outcome::Ok, _) => Err(bad_output(operation, "true or false")),
+        (Outcome::Ok, _) => Err(malformed_result_error(operation, "true or false")),
     }
 }
 
@@ -124,8 +136,8 @@ impl Specification for Set {
         mutator.produces().is_some() && mutator.produces() == observer.needs()
     }
 
-    /// An indeterminate `add` or `remove` can be dropped if no operation requires the membership
-    /// that it produces.
+    /// An indeterminate `add` can be dropped if no operation requires the element to be present,
+    /// and an indeterminate `remove` if none requires it to be absent.
     fn unneeded(&self, calls: &[Call<SetOperation>]) -> Vec<bool> {
         let needed =
             |is_present: bool| calls.iter().any(|call| call.operation.needs() == Some(is_present));

@@ -10,9 +10,11 @@ use rashomon_harness::figures::span;
 use rashomon_harness::guarantees::Status;
 use rashomon_harness::results::Latency;
 
-use super::{common_status, differing, failure_word, headline, worst};
+use super::{
+    common_status, differing_guarantees, format_worst_recovery, headline, unmet_guarantee_status,
+};
 
-/// Width of the column of labels.
+/// Width of the first column, which holds the row labels.
 const LABEL_WIDTH: usize = 33;
 /// Maximum width of a table, unless a single store needs more.
 const TABLE_WIDTH: usize = 116;
@@ -26,16 +28,16 @@ PACELC: in a partition (P), a store favours consistency (C) or availability (A);
 ";
 
 /// Formats the detailed tables, their legend and the summary sentences.
-pub(super) fn text(comparison: &Comparison) -> String {
+pub(super) fn format_details(comparison: &Comparison) -> String {
     let stores = &comparison.standings;
     let mut out = format!("{}\n\n", headline(stores));
-    let guarantees = differing(stores);
+    let guarantees = differing_guarantees(stores);
     for stores in split_by_width(stores) {
-        table(&mut out, stores, &guarantees);
+        write_table(&mut out, stores, &guarantees);
         out.push('\n');
     }
     // Writing to a string cannot fail.
-    for (status, names) in shared_results(stores) {
+    for (status, names) in guarantees_with_common_status(stores) {
         let _ = writeln!(out, "{status} in all stores: {}", names.join(", "));
     }
     let _ = writeln!(out, "{LEGEND}");
@@ -52,7 +54,7 @@ pub(super) fn text(comparison: &Comparison) -> String {
 }
 
 /// Returns the guarantees that have the same status in all stores, grouped by that status.
-fn shared_results(stores: &[StoreSummary]) -> Vec<(&'static str, Vec<&str>)> {
+fn guarantees_with_common_status(stores: &[StoreSummary]) -> Vec<(&'static str, Vec<&str>)> {
     let [first, _, ..] = stores else { return Vec::new() };
     let words =
         [(Status::Held, "held"), (Status::Violated, "not met"), (Status::Unknown, "undecided")];
@@ -84,7 +86,7 @@ fn column_width(store: &StoreSummary) -> usize {
     store.name.len().max(MIN_COLUMN_WIDTH) + 2
 }
 
-fn table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
+fn write_table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
     let mut row = |label: &str, cell: &dyn Fn(&StoreSummary) -> String| {
         let mut line = format!("{label:LABEL_WIDTH$}");
         for store in stores {
@@ -94,7 +96,7 @@ fn table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
     };
     row("", &|store| store.name.clone());
     for &index in guarantees {
-        row(&stores[0].ladder.0[index].name, &|store| status(&store.ladder.0[index]));
+        row(&stores[0].ladder.0[index].name, &|store| format_status(&store.ladder.0[index]));
     }
     row("", &|_| String::new());
 
@@ -105,12 +107,16 @@ fn table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
     cost("  on the majority side", &|cost| percent(&cost.majority));
     cost("  on the minority side", &|cost| percent(&cost.minority));
     cost("responses per second", &|cost| format!("{:.0}", cost.answers_per_s));
-    cost("median latency before faults", &|cost| latency(&cost.before, |it| it.p50_ns));
-    cost("  during faults", &|cost| latency(&cost.during, |it| it.p50_ns));
-    cost("p99 latency before faults", &|cost| latency(&cost.before, |it| it.p99_ns));
-    cost("  during faults", &|cost| latency(&cost.during, |it| it.p99_ns));
-    cost("longest recovery from a fault", &|cost| worst(cost.recovery, cost.not_recovered));
-    cost("longest final convergence", &|cost| worst(cost.convergence, cost.not_converged));
+    cost("median latency before faults", &|cost| format_latency(&cost.before, |it| it.p50_ns));
+    cost("  during faults", &|cost| format_latency(&cost.during, |it| it.p50_ns));
+    cost("p99 latency before faults", &|cost| format_latency(&cost.before, |it| it.p99_ns));
+    cost("  during faults", &|cost| format_latency(&cost.during, |it| it.p99_ns));
+    cost("longest recovery from a fault", &|cost| {
+        format_worst_recovery(cost.recovery, cost.not_recovered)
+    });
+    cost("longest final convergence", &|cost| {
+        format_worst_recovery(cost.convergence, cost.not_converged)
+    });
 
     // Staleness is not measured for transactions and collections.
     if stores.iter().all(|store| store.age.reads == 0) {
@@ -125,12 +131,12 @@ fn table(out: &mut String, stores: &[StoreSummary], guarantees: &[usize]) {
 }
 
 /// Formats a guarantee's status, with the number of runs if there are several: `held 20/20 *`.
-fn status(guarantee: &GuaranteeSummary) -> String {
+fn format_status(guarantee: &GuaranteeSummary) -> String {
     let mark = if guarantee.given { " *" } else { "" };
     let (word, runs) = match guarantee.status() {
         Status::Unknown => return format!("undecided{mark}"),
         Status::Held => ("held", guarantee.held),
-        Status::Violated => (failure_word(guarantee), guarantee.violated),
+        Status::Violated => (unmet_guarantee_status(guarantee), guarantee.violated),
     };
     match guarantee.held + guarantee.violated + guarantee.unknown {
         1 => format!("{word}{mark}"),
@@ -138,6 +144,6 @@ fn status(guarantee: &GuaranteeSummary) -> String {
     }
 }
 
-fn latency(requests: &RequestStats, quantile: impl Fn(&Latency) -> u64) -> String {
+fn format_latency(requests: &RequestStats, quantile: impl Fn(&Latency) -> u64) -> String {
     requests.latency.as_ref().map_or("–".into(), |latency| span(quantile(latency)))
 }

@@ -19,19 +19,20 @@ pub fn print(comparison: &Comparison) -> String {
     text(comparison, &Look { detail: Detail::Verbose, ..Look::default() })
 }
 
-/// Formats a comparison at the level of detail that `look` selects.
+/// Formats a comparison of stores for the terminal, at the level of detail in `look`.
 pub fn text(comparison: &Comparison, look: &Look) -> String {
     let stores = &comparison.standings;
     let mut out = String::new();
     if look.detail >= Detail::Normal {
-        out += &format!("{}\n{}\n\n", title(comparison), settings(&comparison.plan));
-        out += &summary::table(comparison, look);
+        out +=
+            &format!("{}\n{}\n\n", comparison_title(comparison), format_settings(&comparison.plan));
+        out += &summary::format_table(comparison, look);
         out += "\n";
-        out += &summary::notes(comparison, look);
+        out += &summary::format_notes(comparison, look);
         out += "\n";
     }
     if look.detail >= Detail::Verbose {
-        out += &details::text(comparison);
+        out += &details::format_details(comparison);
         out += "\n";
     }
     let failures = stores.iter().filter(|store| store.verdict != VerdictKind::Valid);
@@ -48,7 +49,7 @@ pub fn text(comparison: &Comparison, look: &Look) -> String {
 }
 
 /// Returns the first line of a comparison: the number of stores, the workload and the faults.
-pub(crate) fn title(comparison: &Comparison) -> String {
+pub(crate) fn comparison_title(comparison: &Comparison) -> String {
     let plan = &comparison.plan;
     let mode = match comparison.manner {
         Mode::Live => "on real processes",
@@ -65,7 +66,7 @@ pub(crate) fn title(comparison: &Comparison) -> String {
 }
 
 /// Returns the second line of a comparison: the cluster size, the load and the seeds.
-pub(crate) fn settings(plan: &SharedPlan) -> String {
+pub(crate) fn format_settings(plan: &SharedPlan) -> String {
     format!(
         "{}, {} requests/s for {} s, {} per store from seed {}",
         many(plan.nodes.into(), "node"),
@@ -78,8 +79,9 @@ pub(crate) fn settings(plan: &SharedPlan) -> String {
 
 /// Summarises a comparison in one sentence: `raft stayed linearizable; eventual stayed available`.
 pub fn headline(summaries: &[StoreSummary]) -> String {
-    let sentence = |(clause, names): &(String, Vec<&str>)| format!("{} {clause}", list(names));
-    grouped(summaries, |store| Some(clause(store)))
+    let sentence =
+        |(clause, names): &(String, Vec<&str>)| format!("{} {clause}", join_names(names));
+    group_store_names(summaries, |store| Some(headline_clause(store)))
         .iter()
         .map(sentence)
         .collect::<Vec<_>>()
@@ -87,7 +89,7 @@ pub fn headline(summaries: &[StoreSummary]) -> String {
 }
 
 /// Groups the stores' names by `key`, in order of first appearance. Omits stores without a key.
-fn grouped(
+fn group_store_names(
     stores: &[StoreSummary],
     key: impl Fn(&StoreSummary) -> Option<String>,
 ) -> Vec<(String, Vec<&str>)> {
@@ -103,28 +105,29 @@ fn grouped(
 }
 
 /// Joins names as `a, b and c`.
-fn list(names: &[&str]) -> String {
+fn join_names(names: &[&str]) -> String {
     match names {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         names => names.concat(),
     }
 }
 
-/// Returns the strongest guarantee that no run violated, and its index in the hierarchy.
-pub(crate) fn strongest(store: &StoreSummary) -> Option<(usize, &GuaranteeSummary)> {
+/// Returns the strongest guarantee that held in all of the store's runs, and its index in the
+/// hierarchy of consistency models.
+pub(crate) fn strongest_held_guarantee(store: &StoreSummary) -> Option<(usize, &GuaranteeSummary)> {
     store.ladder.0.iter().enumerate().find(|(_, guarantee)| guarantee.status() == Status::Held)
 }
 
-/// Returns the words that follow a store's name in the headline.
-fn clause(store: &StoreSummary) -> String {
+/// Describes a store's result for the headline, such as `stayed linearizable`.
+fn headline_clause(store: &StoreSummary) -> String {
     let held =
-        strongest(store).map_or("met no guarantee".to_owned(), |(_, guarantee)| match &*guarantee
-            .name
-        {
-            "linearizable" | "sequential" | "serializable" | "strict-serializable" => {
-                format!("stayed {}", guarantee.name.replace('-', " "))
+        strongest_held_guarantee(store).map_or("met no guarantee".to_owned(), |(_, guarantee)| {
+            match &*guarantee.name {
+                "linearizable" | "sequential" | "serializable" | "strict-serializable" => {
+                    format!("stayed {}", guarantee.name.replace('-', " "))
+                }
+                name => format!("met {name}"),
             }
-            name => format!("met {name}"),
         });
     let is_violated = store.ladder.0.iter().any(|it| it.given && it.status() == Status::Violated);
     match (store.verdict, store.reading.partition) {
@@ -137,20 +140,23 @@ fn clause(store: &StoreSummary) -> String {
     }
 }
 
-/// Returns the word for a guarantee that has a counterexample. Only a claimed one is "violated".
-pub(crate) fn failure_word(guarantee: &GuaranteeSummary) -> &'static str {
+/// Returns the status of a guarantee that has a counterexample: `violated` if the store claims the
+/// guarantee, and otherwise `not met`.
+pub(crate) fn unmet_guarantee_status(guarantee: &GuaranteeSummary) -> &'static str {
     if guarantee.given { "violated" } else { "not met" }
 }
 
-/// Returns the indices of the guarantees in which the stores differ. For one store, returns all.
-pub(crate) fn differing(stores: &[StoreSummary]) -> Vec<usize> {
+/// Returns the indices of the guarantees whose results differ between the stores. If there is only
+/// one store, returns all indices.
+pub(crate) fn differing_guarantees(stores: &[StoreSummary]) -> Vec<usize> {
     let guarantees = stores.first().map_or(0, |store| store.ladder.0.len());
     (0..guarantees)
         .filter(|&index| stores.len() < 2 || common_status(stores, index).is_none())
         .collect()
 }
 
-/// Returns the status of a guarantee if all stores share it, and it holds wherever it is claimed.
+/// Returns the status that the guarantee at `index` has in all stores. Returns `None` if the stores
+/// differ, or if some store claims the guarantee and it did not hold.
 fn common_status(stores: &[StoreSummary], index: usize) -> Option<Status> {
     let status = stores.first()?.ladder.0[index].status();
     let is_same = |store: &StoreSummary| {
@@ -160,14 +166,15 @@ fn common_status(stores: &[StoreSummary], index: usize) -> Option<Status> {
     stores.iter().all(is_same).then_some(status)
 }
 
-/// Formats an interval as `5–36 %`, or as `0.03–0.36 %` if it is below one percent.
-pub(crate) fn interval(interval: Interval) -> String {
+/// Formats a confidence interval as `5–36 %`, or as `0.03–0.36 %` if it is below one percent.
+pub(crate) fn format_interval(interval: Interval) -> String {
     let digits = if interval.high < 0.01 { 2 } else { 0 };
     format!("{:.digits$}–{:.digits$} %", interval.low * 100.0, interval.high * 100.0)
 }
 
-/// Formats the longest recovery time, and the number of cases that `never` recovered.
-pub(crate) fn worst(times: Option<Latency>, never: u64) -> String {
+/// Formats the longest recovery time. `never` is the number of times that the store did not recover
+/// at all.
+pub(crate) fn format_worst_recovery(times: Option<Latency>, never: u64) -> String {
     match (times, never) {
         (None, 0) => "–".into(),
         (None, never) => format!("never ({never}×)"),
@@ -176,12 +183,14 @@ pub(crate) fn worst(times: Option<Latency>, never: u64) -> String {
     }
 }
 
-/// Returns the latency before the first fault, or after faults if no request came before one.
+/// Returns the store's latency without faults: before the first fault, or after the faults if none
+/// was measured before.
 pub(crate) fn healthy_latency(store: &StoreSummary) -> Option<Latency> {
     store.cost.before.latency.or(store.cost.after.latency)
 }
 
-/// Returns whether any client was on one side of a partition.
-pub(crate) fn has_sides(stores: &[StoreSummary]) -> bool {
+/// Returns whether any request was attributed to the majority or minority side of a network
+/// partition.
+pub(crate) fn has_partition_sides(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.cost.majority.due + store.cost.minority.due > 0)
 }

@@ -8,26 +8,28 @@ use rashomon_harness::comparison::tradeoff::{Choice, percent};
 use rashomon_harness::figures::span;
 use rashomon_harness::guarantees::Status;
 
-use super::{grouped, has_sides, healthy_latency, list, strongest};
+use super::{
+    group_store_names, has_partition_sides, healthy_latency, join_names, strongest_held_guarantee,
+};
 use crate::terminal::{Ink, Look};
 
 /// Number of spaces between columns.
-const GAP: usize = 2;
-/// Headings of the columns that a narrow terminal does not show.
+const COLUMN_GAP: usize = 2;
+/// Headings of the columns that are omitted if the terminal is too narrow.
 const OPTIONAL_COLUMNS: [&str; 2] = ["p99", "max age"];
 
 /// A column's heading, and the function that formats its cell for a store.
 type Column = (&'static str, fn(&StoreSummary) -> String);
 
 /// Returns the table's columns, in groups under a shared heading.
-fn columns(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
+fn column_groups(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
     let (plan, stores) = (&comparison.plan, &comparison.standings);
     let only_partitions = plan.schedule.is_none() && plan.nemesis.to_string() == "partition";
     let mut availability: Vec<Column> = Vec::new();
-    if !(only_partitions && has_sides(stores)) {
+    if !(only_partitions && has_partition_sides(stores)) {
         availability.push(("in faults", |store| percent(&store.cost.during)));
     }
-    if has_sides(stores) {
+    if has_partition_sides(stores) {
         availability.push(("majority", |store| percent(&store.cost.majority)));
         availability.push(("minority", |store| percent(&store.cost.minority)));
     }
@@ -37,13 +39,13 @@ fn columns(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
     ];
     let mut groups: Vec<(&str, Vec<Column>)> = vec![
         ("", vec![("store", |store| printable(&store.name).to_string())]),
-        ("consistency", vec![("claimed", claimed), ("observed", observed)]),
+        ("consistency", vec![("claimed", strongest_claimed), ("observed", strongest_observed)]),
         ("availability", availability),
         ("latency", latency),
     ];
     // Staleness is not measured for transactions and collections.
     if has_staleness(stores) {
-        groups.push(("stale reads", vec![("share", stale_share), ("max age", max_age)]));
+        groups.push(("stale reads", vec![("share", stale_read_share), ("max age", max_staleness)]));
     }
     groups
 }
@@ -52,21 +54,21 @@ fn has_staleness(stores: &[StoreSummary]) -> bool {
     stores.iter().any(|store| store.age.reads > 0)
 }
 
-fn claimed(store: &StoreSummary) -> String {
+fn strongest_claimed(store: &StoreSummary) -> String {
     let strongest = store.ladder.0.iter().find(|guarantee| guarantee.given);
     strongest.map_or("none".into(), |guarantee| printable(&guarantee.name).to_string())
 }
 
-fn observed(store: &StoreSummary) -> String {
+fn strongest_observed(store: &StoreSummary) -> String {
     let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.status() != Status::Unknown);
-    match strongest(store) {
+    match strongest_held_guarantee(store) {
         Some((_, held)) => printable(&held.name).to_string(),
         None if is_decided => "none".into(),
         None => "undecided".into(),
     }
 }
 
-fn stale_share(store: &StoreSummary) -> String {
+fn stale_read_share(store: &StoreSummary) -> String {
     match (store.age.stale, store.age.reads) {
         (_, 0) => "–".into(),
         (0, _) => "none".into(),
@@ -75,30 +77,30 @@ fn stale_share(store: &StoreSummary) -> String {
     }
 }
 
-fn max_age(store: &StoreSummary) -> String {
+fn max_staleness(store: &StoreSummary) -> String {
     if store.age.stale == 0 { "–".into() } else { span(store.age.behind.max_ns) }
 }
 
 /// Formats the table. If it is wider than the terminal, the [`OPTIONAL_COLUMNS`] are left out.
-pub(super) fn table(comparison: &Comparison, look: &Look) -> String {
-    let full = table_without(comparison, &[]);
+pub(super) fn format_table(comparison: &Comparison, look: &Look) -> String {
+    let full = format_table_without(comparison, &[]);
     let is_too_wide = |width| full.lines().any(|line| line.chars().count() > width);
     if look.width.is_some_and(is_too_wide) {
-        table_without(comparison, &OPTIONAL_COLUMNS)
+        format_table_without(comparison, &OPTIONAL_COLUMNS)
     } else {
         full
     }
 }
 
 /// Formats two lines of headings, then one line per store, without the columns named in `omitted`.
-fn table_without(comparison: &Comparison, omitted: &[&str]) -> String {
+fn format_table_without(comparison: &Comparison, omitted: &[&str]) -> String {
     let stores = &comparison.standings;
     let mut lines = vec![String::new(); stores.len() + 2];
     let pad = |lines: &mut [String]| {
-        let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0) + GAP;
+        let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0) + COLUMN_GAP;
         lines.iter_mut().for_each(|line| *line = format!("{line:width$}"));
     };
-    for (group, mut columns) in columns(comparison) {
+    for (group, mut columns) in column_groups(comparison) {
         columns.retain(|(heading, _)| !omitted.contains(heading));
         lines[0] += group;
         for (index, (heading, cell)) in columns.into_iter().enumerate() {
@@ -114,13 +116,13 @@ fn table_without(comparison: &Comparison, omitted: &[&str]) -> String {
 }
 
 /// Formats the legend, the guarantees that did not hold, and any warning about the measurement.
-pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
+pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> String {
     let stores = &comparison.standings;
     let mut out = String::from(
         "consistency   the strongest guarantee that the store claims, and the strongest\n\
          \x20             that held in these runs (see `rashomon explain NAME`)\n",
     );
-    out += match has_sides(stores) {
+    out += match has_partition_sides(stores) {
         true => "availability  requests served on the larger and smaller side of a partition\n",
         false => "availability  requests served while a fault was active\n",
     };
@@ -129,11 +131,11 @@ pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
         out += "stale reads   reads that returned a value which had already been overwritten\n";
     }
     let mut notes = String::new();
-    for (guarantees, names) in grouped(stores, unclaimed_and_unmet) {
+    for (guarantees, names) in group_store_names(stores, unclaimed_and_unmet) {
         let subject = if names.len() == 1 { "it does" } else { "they do" };
         let note = format!(
             "{} did not meet guarantees that {subject} not claim: {guarantees}",
-            list(&names)
+            join_names(&names)
         );
         notes += &look.field(Ink::Name, "note", &note);
     }
@@ -144,7 +146,7 @@ pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
             Mode::Live => "the machine was probably overloaded; lower --rate",
             Mode::Sim => "the figures do not show the effect of faults",
         };
-        let names = list(&overloaded);
+        let names = join_names(&overloaded);
         let note = format!("{names} served under half of the requests before any fault: {advice}");
         notes += &look.field(Ink::Open, "warning", &note);
     }
@@ -169,7 +171,7 @@ mod tests {
     use super::*;
 
     /// Returns a comparison of one store, in which 1 of 10,000 reads was stale.
-    fn comparison() -> Comparison {
+    fn sample_comparison() -> Comparison {
         let profile = Profile {
             name: "eventual".into(),
             functions: &[],
@@ -202,8 +204,8 @@ mod tests {
     }
 
     #[test]
-    fn a_narrow_terminal_loses_only_the_optional_columns() {
-        let table = |width| table(&comparison(), &Look { width, ..Look::default() });
+    fn narrow_terminal_omits_only_the_optional_columns() {
+        let table = |width| format_table(&sample_comparison(), &Look { width, ..Look::default() });
         let (full, narrow) = (table(None), table(Some(80)));
         assert!(full.contains("p99") && full.contains("max age"), "{full}");
         assert!(narrow.lines().all(|line| line.chars().count() <= 80), "{narrow}");
@@ -213,9 +215,9 @@ mod tests {
 
     #[test]
     fn an_overloaded_store_gets_a_warning() {
-        let mut comparison = comparison();
-        assert!(!notes(&comparison, &Look::default()).contains("warning"));
+        let mut comparison = sample_comparison();
+        assert!(!format_notes(&comparison, &Look::default()).contains("warning"));
         comparison.standings[0].reading.partition = Choice::Busy;
-        assert!(notes(&comparison, &Look::default()).contains("overloaded; lower --rate"));
+        assert!(format_notes(&comparison, &Look::default()).contains("overloaded; lower --rate"));
     }
 }

@@ -9,8 +9,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
-/// The report's modules, in dependency order.
-const MODULES: &[(&str, &str)] = &[
+/// JavaScript modules of a run's report, in dependency order.
+const REPORT_MODULES: &[(&str, &str)] = &[
     ("format.js", include_str!("assets/format.js")),
     ("dom.js", include_str!("assets/dom.js")),
     ("decode.js", include_str!("assets/decode.js")),
@@ -39,8 +39,8 @@ const MODULES: &[(&str, &str)] = &[
     ("main.js", include_str!("assets/main.js")),
 ];
 
-/// The index page's modules, in dependency order.
-const HOME: &[(&str, &str)] = &[
+/// JavaScript modules of the index page, in dependency order.
+const INDEX_PAGE_MODULES: &[(&str, &str)] = &[
     ("format.js", include_str!("assets/format.js")),
     ("dom.js", include_str!("assets/dom.js")),
     ("heat.js", include_str!("assets/heat.js")),
@@ -54,22 +54,22 @@ const HOME: &[(&str, &str)] = &[
 pub(super) const STYLE: &str = include_str!("assets/report.css");
 
 /// Returns the report's bundled script.
-pub(super) fn script() -> String {
-    bundle(MODULES)
+pub(super) fn report_script() -> String {
+    bundle_modules(REPORT_MODULES)
 }
 
 /// Returns the index page's bundled script.
-pub(super) fn home_script() -> String {
-    bundle(HOME)
+pub(super) fn index_page_script() -> String {
+    bundle_modules(INDEX_PAGE_MODULES)
 }
 
 /// Returns the index page's style sheet, which extends the report's.
-pub(super) fn home_style() -> String {
+pub(super) fn index_page_style() -> String {
     [STYLE, include_str!("assets/home.css")].concat()
 }
 
 /// Bundles `modules`, dropping indentation and comment lines to keep pages small.
-fn bundle(modules: &[(&str, &str)]) -> String {
+fn bundle_modules(modules: &[(&str, &str)]) -> String {
     let mut script = String::new();
     for line in modules.iter().flat_map(|(_, source)| source.lines().map(str::trim_start)) {
         if !line.starts_with("import ") && !line.starts_with("//") {
@@ -81,7 +81,7 @@ fn bundle(modules: &[(&str, &str)]) -> String {
 }
 
 /// Returns a Content Security Policy that allows only `script` and `style`, and no network access.
-pub(super) fn policy(script: &str, style: &str) -> String {
+pub(super) fn content_security_policy(script: &str, style: &str) -> String {
     let hash = |source: &str| STANDARD.encode(Sha256::digest(source));
     format!(
         "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; img-src data:; \
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     /// Returns a module's top-level names, each with whether it is exported.
-    fn declared(source: &str) -> BTreeMap<&str, bool> {
+    fn top_level_names(source: &str) -> BTreeMap<&str, bool> {
         let mut names = BTreeMap::new();
         for line in source.lines() {
             let (exported, line) = match line.strip_prefix("export ") {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn modules_can_be_bundled() {
-        [MODULES, HOME].into_iter().for_each(assert_can_be_bundled);
+        [REPORT_MODULES, INDEX_PAGE_MODULES].into_iter().for_each(assert_can_be_bundled);
     }
 
     fn assert_can_be_bundled(modules: &'static [(&str, &str)]) {
@@ -140,7 +140,7 @@ mod tests {
                     assert_eq!(exports.get(name), Some(&true), "{file}: {from} exports no {name}");
                 }
             }
-            let names = declared(source);
+            let names = top_level_names(source);
             for name in names.keys() {
                 assert!(all.insert(*name), "{file}: {name} is declared in another module too");
             }
@@ -156,10 +156,12 @@ mod tests {
             .filter_map(|name| name.into_string().ok())
             .filter(|name| name.ends_with(".js"))
             .collect();
-        let listed = MODULES.iter().chain(HOME);
+        let listed = REPORT_MODULES.iter().chain(INDEX_PAGE_MODULES);
         let listed: BTreeSet<_> = listed.map(|(file, _)| (*file).to_owned()).collect();
         assert_eq!(files, listed);
-        for (script, style) in [(script(), STYLE.to_owned()), (home_script(), home_style())] {
+        for (script, style) in
+            [(report_script(), STYLE.to_owned()), (index_page_script(), index_page_style())]
+        {
             assert!(script.len() + style.len() <= 90_000, "{}", script.len() + style.len());
             for source in [&script, &style] {
                 assert!(!source.contains("</") && !source.contains("<!--"));
@@ -169,8 +171,8 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_allows_sources_by_hash() {
-        let policy = policy("", "a");
+    fn content_security_policy_allows_sources_by_hash() {
+        let policy = content_security_policy("", "a");
         assert!(policy.starts_with("default-src 'none'; "), "{policy}");
         // The well-known SHA-256 digests of the empty string and of `a`.
         assert!(
@@ -181,7 +183,7 @@ mod tests {
     }
 
     /// Parses the colours in a `:root` block, as linear RGB.
-    fn colours(block: &str) -> BTreeMap<&str, [f64; 3]> {
+    fn parse_colours(block: &str) -> BTreeMap<&str, [f64; 3]> {
         let declared =
             block.lines().filter_map(|line| line.trim().strip_prefix("--")?.split_once(": #"));
         let channel = |hex: &str, index: usize| {
@@ -199,7 +201,7 @@ mod tests {
             |[red, green, blue]: [f64; 3]| 0.2126 * red + 0.7152 * green + 0.0722 * blue;
         let blocks: Vec<&str> = STYLE.split(":root {").skip(1).take(2).collect();
         for block in blocks {
-            let colours = colours(block.split('}').next().unwrap());
+            let colours = parse_colours(block.split('}').next().unwrap());
             let pairs = [
                 ("ink", "paper"),
                 ("ink", "panel"),

@@ -3,29 +3,30 @@
 use std::fmt::Write;
 
 pub(super) const WIDTH: f64 = 1180.0;
-pub(super) const LEFT: f64 = 62.0;
-/// Right margin, which holds the labels of the lines.
-pub(super) const RIGHT: f64 = 66.0;
+pub(super) const LEFT_MARGIN: f64 = 62.0;
+/// Right margin, which holds the label of each plotted line.
+pub(super) const RIGHT_MARGIN: f64 = 66.0;
 
 /// Returns the x coordinate of `time` on an axis that ends at `end`. Both are in nanoseconds.
-pub(super) fn x(time: u64, end: u64) -> f64 {
-    LEFT + (WIDTH - LEFT - RIGHT) * (time.min(end) as f64 / end as f64)
+pub(super) fn x_of_time(time: u64, end: u64) -> f64 {
+    LEFT_MARGIN + (WIDTH - LEFT_MARGIN - RIGHT_MARGIN) * (time.min(end) as f64 / end as f64)
 }
 
 /// Draws an axis that ends at `end` nanoseconds, with ticks at round numbers of seconds, minutes or
 /// hours.
-pub(super) fn draw(svg: &mut String, end: u64, bottom: f64) {
-    let _ = write!(svg, r#"<path class="axis" d="M{LEFT} {bottom}H{}"/>"#, WIDTH - RIGHT);
+pub(super) fn draw_time_axis(svg: &mut String, end: u64, bottom: f64) {
+    let _ =
+        write!(svg, r#"<path class="axis" d="M{LEFT_MARGIN} {bottom}H{}"/>"#, WIDTH - RIGHT_MARGIN);
     let seconds = end as f64 / 1e9;
     let (unit, name) = match seconds {
         0.0..600.0 => (1.0, "s"),
         600.0..36_000.0 => (60.0, "min"),
         _ => (3_600.0, "h"),
     };
-    let step = round_step(seconds / unit / 10.0);
+    let step = round_tick_interval(seconds / unit / 10.0);
     for tick in 0..=(seconds / unit / step) as u32 {
         let at = f64::from(tick) * step;
-        let x = x((at * unit * 1e9) as u64, end);
+        let x = x_of_time((at * unit * 1e9) as u64, end);
         let digits = if step < 1.0 { (-step.log10()).ceil() as usize } else { 0 };
         let _ = write!(
             svg,
@@ -36,7 +37,7 @@ pub(super) fn draw(svg: &mut String, end: u64, bottom: f64) {
 }
 
 /// Returns the smallest number of the form 1, 2 or 5 times a power of ten that is at least `minimum`.
-pub(super) fn round_step(minimum: f64) -> f64 {
+pub(super) fn round_tick_interval(minimum: f64) -> f64 {
     let power = 10_f64.powf(minimum.max(1e-9).log10().floor());
     let steps = [1.0, 2.0, 5.0, 10.0].map(|step| step * power);
     steps.into_iter().find(|&step| step >= minimum).unwrap_or(steps[3])
@@ -47,12 +48,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steps_are_round() {
+    fn tick_intervals_are_round_numbers() {
         for (minimum, step) in [(0.03, 0.05), (1.0, 1.0), (1.1, 2.0), (2.5, 5.0), (7.0, 10.0)] {
             assert!(
-                (round_step(minimum) - step).abs() < 1e-9,
+                (round_tick_interval(minimum) - step).abs() < 1e-9,
                 "{minimum}: {}",
-                round_step(minimum)
+                round_tick_interval(minimum)
             );
         }
     }
@@ -61,7 +62,7 @@ mod tests {
     fn long_runs_are_labelled_in_minutes_and_hours() {
         let render = |seconds: u64| {
             let mut svg = String::new();
-            draw(&mut svg, seconds * 1_000_000_000, 100.0);
+            draw_time_axis(&mut svg, seconds * 1_000_000_000, 100.0);
             svg
         };
         for (seconds, last) in [(20, ">20 s<"), (3_600, ">60 min<"), (259_200, ">70 h<")] {

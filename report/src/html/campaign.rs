@@ -6,9 +6,11 @@ use std::path::Path;
 use rashomon_harness::campaign::{Ending, Example, Row, Summary};
 use rashomon_harness::results::VerdictKind;
 
-use super::markup::{href, text};
-use super::{begin, sign};
-use crate::campaign::{Grid, LEGEND, frequency, past, sentence, undecided_title};
+use super::markup::{escape_html, relative_url};
+use super::{verdict_class_and_icon, write_page_start};
+use crate::campaign::{
+    LEGEND, OutcomeGrid, format_frequency, format_past_violation, inconclusive_heading, sentence,
+};
 
 /// Renders a campaign's page. Its links are relative to the campaign's directory.
 pub fn render(summary: &Summary) -> String {
@@ -19,74 +21,82 @@ pub fn render(summary: &Summary) -> String {
     };
     let (word, [first, last]) = (summary.verdict.as_str(), summary.seeds);
     let mut page = String::new();
-    begin(&mut page, &format!("{word} · campaign"), verdict, "");
+    write_page_start(&mut page, &format!("{word} · campaign"), verdict, "");
     // Writing to a string cannot fail.
     let _ = write!(
         page,
         "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{}</svg>{word}</h1>\
          <p class=\"run\">{}<br><span>{} campaign, seeds {first} to {last}</span></p></header><main>",
-        sign(verdict).1,
-        text(sentence(summary)),
+        verdict_class_and_icon(verdict).1,
+        escape_html(sentence(summary)),
         summary.manner.as_str(),
     );
-    table(&mut page, &summary.cells);
+    write_outcome_table(&mut page, &summary.cells);
     for kind in &summary.kinds {
         let trend = kind.trend.map_or(String::new(), |trend| format!("{}: ", trend.as_str()));
-        let title = format!("{trend}{}: {}, {}", kind.system, kind.signature, frequency(kind));
-        example(&mut page, &title, &kind.first);
+        let title =
+            format!("{trend}{}: {}, {}", kind.system, kind.signature, format_frequency(kind));
+        write_example_run(&mut page, &title, &kind.first);
     }
     for group in &summary.doubts {
-        example(&mut page, &undecided_title(group), &group.first);
+        write_example_run(&mut page, &inconclusive_heading(group), &group.first);
     }
     if !summary.past.is_empty() {
         page += "<section><h2>Found only by the earlier campaign</h2><ul class=\"sentences\">";
         for kind in &summary.past {
-            let _ = write!(page, "<li>{}</li>", text(past(kind).trim_end()));
+            let _ =
+                write!(page, "<li>{}</li>", escape_html(format_past_violation(kind).trim_end()));
         }
         page += "</ul></section>";
     }
     page + "</main></body></html>\n"
 }
 
-fn table(page: &mut String, cells: &[Row]) {
-    let grid = Grid::of(cells);
+fn write_outcome_table(page: &mut String, cells: &[Row]) {
+    let grid = OutcomeGrid::of(cells);
     *page += "<section><h2>Runs by store and workload</h2><div class=\"scroll\">\
               <table class=\"stores\"><thead><tr><th>Store</th>";
     for workload in &grid.workloads {
-        let _ = write!(page, "<th>{}</th>", text(workload));
+        let _ = write!(page, "<th>{}</th>", escape_html(workload));
     }
     *page += "</tr></thead><tbody>";
     for (store, outcomes) in &grid.lines {
         *page += "<tr>";
         for cell in [store].into_iter().chain(outcomes) {
-            let _ = write!(page, "<td>{}</td>", text(cell));
+            let _ = write!(page, "<td>{}</td>", escape_html(cell));
         }
         *page += "</tr>";
     }
     let legend = LEGEND.trim_end().replace("   ", " · ");
-    let _ = write!(page, "</tbody></table></div><p class=\"note\">{}</p></section>", text(legend));
+    let _ = write!(
+        page,
+        "</tbody></table></div><p class=\"note\">{}</p></section>",
+        escape_html(legend)
+    );
 }
 
-/// Writes a section about the first run of a group: its explanation, report and command.
-fn example(page: &mut String, title: &str, run: &Example) {
+/// Writes a section about the first of several runs with the same outcome: its explanation, a link
+/// to its report, and the command that reproduces it.
+fn write_example_run(page: &mut String, title: &str, run: &Example) {
     let _ = write!(
         page,
         "<section><h2>{}</h2><p>First seen with workload {} and seed {}: {}</p>",
-        text(title),
-        text(&run.workload),
+        escape_html(title),
+        escape_html(&run.workload),
         run.seed,
-        text(&run.why),
+        escape_html(&run.why),
     );
     if !run.proof.is_empty() {
-        let _ = write!(page, "<pre>{}</pre>", text(run.proof.trim_end()));
+        let _ = write!(page, "<pre>{}</pre>", escape_html(run.proof.trim_end()));
     }
     if let Some(directory) = &run.run {
-        let report = href(&Path::new(directory).join("report.html"));
-        let _ = write!(page, "<p><a href=\"{}\">Open this run's report</a></p>", text(report));
+        let report = relative_url(&Path::new(directory).join("report.html"));
+        let _ =
+            write!(page, "<p><a href=\"{}\">Open this run's report</a></p>", escape_html(report));
     }
     let _ = write!(
         page,
         "<p class=\"again\"><span>To repeat:</span><code>{}</code></p></section>",
-        text(&run.command),
+        escape_html(&run.command),
     );
 }

@@ -3,10 +3,15 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use super::markup::{href, text, word};
-use super::shown::{self, Shown};
-use super::{bands, begin, cycle, picture, sign, tables};
-use crate::comparison::{differing, failure_word, headline, interval, settings, title, worst};
+use super::displayed_operations::{self, DisplayedOperation};
+use super::markup::{escape_html, relative_url, with_glossary_tooltip};
+use super::{
+    counterexample_svg, cycle, fault_bands, tables, verdict_class_and_icon, write_page_start,
+};
+use crate::comparison::{
+    comparison_title, differing_guarantees, format_interval, format_settings,
+    format_worst_recovery, headline, unmet_guarantee_status,
+};
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::hierarchy::{Example, GuaranteeSummary};
 use rashomon_harness::comparison::summary::{Cost, RequestStats, StoreSummary};
@@ -18,26 +23,29 @@ use rashomon_harness::results::{Latency, VerdictKind};
 mod charts;
 mod overview;
 
-/// With fewer runs, a confidence interval is too wide to be useful.
+/// Minimum number of runs for showing a failure rate. With fewer, its confidence interval is too
+/// wide to be useful.
 const MIN_RUNS_FOR_RATE: u64 = 10;
 
-/// Renders the page, with links to the runs whose directories are inside `place`.
+/// Renders the HTML page of a comparison, with links to the runs whose directories are inside
+/// `place`.
 pub fn render(comparison: &Comparison, place: &Path) -> String {
     let mut page = String::new();
-    head(&mut page, comparison);
-    page += &bands::definitions();
+    write_header(&mut page, comparison);
+    page += &fault_bands::svg_definitions();
     page += "<main>";
-    let (title, settings) = (title(comparison), settings(&comparison.plan));
-    let _ = write!(page, "<p class=\"note\">{}. {}.</p>", text(title), text(settings));
-    failures(&mut page, &comparison.standings);
-    overview::draw(&mut page, &comparison.standings);
-    guarantees(&mut page, &comparison.standings);
-    charts::timeline(&mut page, comparison);
-    sentences(&mut page, comparison);
-    cost(&mut page, &comparison.standings);
-    charts::staleness(&mut page, &comparison.standings);
-    examples(&mut page, comparison);
-    plan(&mut page, comparison, place);
+    let (title, settings) = (comparison_title(comparison), format_settings(&comparison.plan));
+    let _ =
+        write!(page, "<p class=\"note\">{}. {}.</p>", escape_html(title), escape_html(settings));
+    write_failed_stores(&mut page, &comparison.standings);
+    overview::draw_overview(&mut page, &comparison.standings);
+    write_guarantees(&mut page, &comparison.standings);
+    charts::draw_requests_over_time(&mut page, comparison);
+    write_summary(&mut page, comparison);
+    write_measurements(&mut page, &comparison.standings);
+    charts::draw_staleness(&mut page, &comparison.standings);
+    write_counterexamples(&mut page, comparison);
+    write_runs_section(&mut page, comparison, place);
     page += "</main></body></html>\n";
     page
 }
@@ -52,9 +60,9 @@ pub fn verdict(summaries: &[StoreSummary]) -> VerdictKind {
     }
 }
 
-fn head(page: &mut String, comparison: &Comparison) {
+fn write_header(page: &mut String, comparison: &Comparison) {
     let verdict = verdict(&comparison.standings);
-    let (_, sign) = sign(verdict);
+    let (_, sign) = verdict_class_and_icon(verdict);
     let names: Vec<String> = comparison.standings.iter().map(|it| it.name.to_string()).collect();
     let names = names.join(" · ");
     let words = match verdict {
@@ -62,62 +70,62 @@ fn head(page: &mut String, comparison: &Comparison) {
         VerdictKind::Violation => "A store violated a guarantee that it claims",
         VerdictKind::Unknown => "Some stores could not be checked conclusively",
     };
-    begin(page, &names, verdict, "");
+    write_page_start(page, &names, verdict, "");
     let _ = write!(
         page,
         "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{sign}</svg>{}</h1>\
          <p class=\"run\">{words}</p></header>",
-        text(headline(&comparison.standings)),
+        escape_html(headline(&comparison.standings)),
     );
 }
 
-fn sentences(page: &mut String, comparison: &Comparison) {
+fn write_summary(page: &mut String, comparison: &Comparison) {
     *page += "<section><h2>Summary</h2><ul class=\"sentences\">";
     for sentence in &comparison.sentences {
-        let _ = write!(page, "<li>{}</li>", text(sentence));
+        let _ = write!(page, "<li>{}</li>", escape_html(sentence));
     }
     *page += "</ul></section>";
 }
 
 /// Lists the stores whose verdict is not VALID.
-fn failures(page: &mut String, summaries: &[StoreSummary]) {
+fn write_failed_stores(page: &mut String, summaries: &[StoreSummary]) {
     let bad = summaries.iter().filter(|it| it.verdict != VerdictKind::Valid);
     for store_summary in bad {
         let word = store_summary.verdict.as_str();
         let _ = write!(
             page,
             "<p class=\"why\">{word}: {}: {}</p>",
-            text(&store_summary.name),
-            text(&store_summary.why)
+            escape_html(&store_summary.name),
+            escape_html(&store_summary.why)
         );
     }
 }
 
-/// Opens a table that has one column per store.
-fn heading(page: &mut String, summaries: &[StoreSummary], first: &str) {
+/// Writes the start and the header row of a table that has one column per store.
+fn write_table_header(page: &mut String, summaries: &[StoreSummary], first: &str) {
     let _ =
         write!(page, "<div class=\"scroll\"><table class=\"stores\"><thead><tr><th>{first}</th>");
     for (place, store_summary) in summaries.iter().enumerate() {
-        let _ = write!(page, "<th class=\"s{place}\">{}</th>", text(&store_summary.name));
+        let _ = write!(page, "<th class=\"s{place}\">{}</th>", escape_html(&store_summary.name));
     }
     *page += "</tr></thead><tbody>";
 }
 
-fn guarantees(page: &mut String, summaries: &[StoreSummary]) {
+fn write_guarantees(page: &mut String, summaries: &[StoreSummary]) {
     *page += "<section><h2>Guarantees</h2>";
     let all = summaries.first().map_or(0, |store_summary| store_summary.ladder.0.len());
-    let differ = differing(summaries);
+    let differ = differing_guarantees(summaries);
     let identical: Vec<usize> = (0..all).filter(|row| !differ.contains(row)).collect();
     if differ.is_empty() {
         *page += "<p>Every guarantee has the same result in all stores.</p>";
     } else {
-        guarantee_table(page, summaries, &differ);
+        write_guarantee_table(page, summaries, &differ);
     }
     if !identical.is_empty() {
         let others = rashomon_harness::figures::many(identical.len(), "guarantee");
         let _ =
             write!(page, "<details><summary>{others} with the same result in all stores</summary>");
-        guarantee_table(page, summaries, &identical);
+        write_guarantee_table(page, summaries, &identical);
         *page += "</details>";
     }
     *page += "<p class=\"note\"><b>●</b> The store claims this guarantee, so the test fails if \
@@ -127,20 +135,24 @@ fn guarantees(page: &mut String, summaries: &[StoreSummary]) {
 }
 
 /// Writes a table of the guarantees whose indices are `rows`.
-fn guarantee_table(page: &mut String, summaries: &[StoreSummary], rows: &[usize]) {
-    heading(page, summaries, "Guarantee");
+fn write_guarantee_table(page: &mut String, summaries: &[StoreSummary], rows: &[usize]) {
+    write_table_header(page, summaries, "Guarantee");
     for &row in rows {
         let name = &summaries[0].ladder.0[row].name;
-        let _ = write!(page, "<tr><td>{}</td>", word(name, name));
+        let _ = write!(page, "<tr><td>{}</td>", with_glossary_tooltip(name, name));
         for (column, store_summary) in summaries.iter().enumerate() {
-            cell(page, &store_summary.ladder.0[row], (column, row));
+            write_guarantee_cell(page, &store_summary.ladder.0[row], (column, row));
         }
         *page += "</tr>";
     }
     *page += "</tbody></table></div>";
 }
 
-fn cell(page: &mut String, guarantee_summary: &GuaranteeSummary, (column, row): (usize, usize)) {
+fn write_guarantee_cell(
+    page: &mut String,
+    guarantee_summary: &GuaranteeSummary,
+    (column, row): (usize, usize),
+) {
     let mark =
         if guarantee_summary.given { " <b title=\"claimed by the store\">●</b>" } else { "" };
     let all = guarantee_summary.held + guarantee_summary.violated + guarantee_summary.unknown;
@@ -148,7 +160,7 @@ fn cell(page: &mut String, guarantee_summary: &GuaranteeSummary, (column, row): 
         .broken_rate
         .filter(|_| all >= MIN_RUNS_FOR_RATE)
         .map_or(String::new(), |rate| {
-            format!("<br><small>failure rate {}</small>", interval(rate))
+            format!("<br><small>failure rate {}</small>", format_interval(rate))
         });
     let (class, words) = match guarantee_summary.status() {
         Status::Held => ("held", format!("held in {}/{all}", guarantee_summary.held)),
@@ -157,7 +169,7 @@ fn cell(page: &mut String, guarantee_summary: &GuaranteeSummary, (column, row): 
             let class = if guarantee_summary.given { "broken promised" } else { "broken" };
             let words = format!(
                 "{} in {}/{all}",
-                failure_word(guarantee_summary),
+                unmet_guarantee_status(guarantee_summary),
                 guarantee_summary.violated
             );
             (class, format!("<a href=\"#example-{column}-{row}\">{words}</a>"))
@@ -166,13 +178,13 @@ fn cell(page: &mut String, guarantee_summary: &GuaranteeSummary, (column, row): 
     let doubt = guarantee_summary
         .doubt
         .as_ref()
-        .map_or(String::new(), |doubt| format!(" title=\"{}\"", text(doubt)));
+        .map_or(String::new(), |doubt| format!(" title=\"{}\"", escape_html(doubt)));
     let _ = write!(page, "<td class=\"{class}\"{doubt}>{words}{mark}{rate}</td>");
 }
 
-fn cost(page: &mut String, summaries: &[StoreSummary]) {
+fn write_measurements(page: &mut String, summaries: &[StoreSummary]) {
     *page += "<section><h2>Availability, latency and staleness</h2>";
-    heading(page, summaries, "");
+    write_table_header(page, summaries, "");
     let mut row = |name: &str, figure: &dyn Fn(&StoreSummary) -> String| {
         let _ = write!(page, "<tr><td>{name}</td>");
         for store_summary in summaries {
@@ -180,14 +192,14 @@ fn cost(page: &mut String, summaries: &[StoreSummary]) {
         }
         *page += "</tr>";
     };
-    for (when, of) in PHASES {
+    for (when, of) in MEASUREMENT_PHASES {
         row(&format!("Availability {when}"), &|store_summary| {
-            availability(of(&store_summary.cost))
+            format_availability(of(&store_summary.cost))
         });
     }
-    for (when, of) in PHASES {
+    for (when, of) in MEASUREMENT_PHASES {
         row(&format!("Latency {when}"), &|store_summary| {
-            quantiles(of(&store_summary.cost).latency)
+            format_quantiles(of(&store_summary.cost).latency)
         });
     }
     row("Responses per second", &|it| format!("{:.0}", it.cost.answers_per_s));
@@ -196,15 +208,15 @@ fn cost(page: &mut String, summaries: &[StoreSummary]) {
         count((before.left_out + during.left_out + after.left_out) as usize)
     });
     row("Time to recover from a fault (maximum)", &|it| {
-        worst(it.cost.recovery, it.cost.not_recovered)
+        format_worst_recovery(it.cost.recovery, it.cost.not_recovered)
     });
     row("Time to converge at the end (maximum)", &|it| {
-        worst(it.cost.convergence, it.cost.not_converged)
+        format_worst_recovery(it.cost.convergence, it.cost.not_converged)
     });
     row("Stale reads", &|it| {
         format!("{} of {}", count(it.age.stale as usize), count(it.age.reads as usize))
     });
-    row("Staleness in time (median / p99 / maximum)", &|it| quantiles(Some(it.age.behind)));
+    row("Staleness in time (median / p99 / maximum)", &|it| format_quantiles(Some(it.age.behind)));
     row("Staleness in writes (median / p99 / maximum)", &|it| {
         let [median, p99, max] = it.age.versions;
         format!("{median} / {p99} / {max}")
@@ -213,17 +225,17 @@ fn cost(page: &mut String, summaries: &[StoreSummary]) {
     row("Δ-atomicity: each read was current at most Δ earlier", &|it| {
         it.age.delta_ns.map_or("–".into(), span)
     });
-    row("Favours during a partition", &|it| choice(it.reading.partition).to_owned());
-    row("Favours without faults", &|it| choice(it.reading.calm).to_owned());
+    row("Favours during a partition", &|it| trade_off_label(it.reading.partition).to_owned());
+    row("Favours without faults", &|it| trade_off_label(it.reading.calm).to_owned());
     *page += "</tbody></table></div><p class=\"note\">Latencies are median / p99 / maximum. Each client \
               has a home node, and during a partition it reaches only the nodes on that side. A request \
               that was due while all clients of its node were busy counts as not served. The last two \
               rows are derived from these measurements.</p></section>";
 }
 
-type PhaseOf = fn(&Cost) -> &RequestStats;
+type PhaseSelector = fn(&Cost) -> &RequestStats;
 
-const PHASES: [(&str, PhaseOf); 5] = [
+const MEASUREMENT_PHASES: [(&str, PhaseSelector); 5] = [
     ("before faults", |cost| &cost.before),
     ("during faults", |cost| &cost.during),
     ("after faults", |cost| &cost.after),
@@ -231,17 +243,17 @@ const PHASES: [(&str, PhaseOf); 5] = [
     ("on the minority side", |cost| &cost.minority),
 ];
 
-fn availability(share: &RequestStats) -> String {
+fn format_availability(share: &RequestStats) -> String {
     let counts = format!("{} of {}", count(share.answered as usize), count(share.due as usize));
     format!("{} <small>{counts}</small>", percent(share))
 }
 
-fn quantiles(latency: Option<Latency>) -> String {
+fn format_quantiles(latency: Option<Latency>) -> String {
     let figures = |it: Latency| [it.p50_ns, it.p99_ns, it.max_ns].map(span).join(" / ");
     latency.map_or("–".into(), figures)
 }
 
-fn choice(choice: Choice) -> &'static str {
+fn trade_off_label(choice: Choice) -> &'static str {
     match choice {
         Choice::Consistency => "consistency",
         Choice::Availability => "availability",
@@ -253,23 +265,30 @@ fn choice(choice: Choice) -> &'static str {
     }
 }
 
-fn examples(page: &mut String, comparison: &Comparison) {
+fn write_counterexamples(page: &mut String, comparison: &Comparison) {
     for (column, store_summary) in comparison.standings.iter().enumerate() {
         let guarantees = store_summary.ladder.0.iter().enumerate();
         let shown = guarantees.filter_map(|(row, guarantee_summary)| {
             Some((row, guarantee_summary, guarantee_summary.example.as_ref()?))
         });
         let mut shown: Vec<_> = shown.collect();
-        // Show one example first: of a claimed guarantee if possible, else of the strongest one.
+        // Only the first counterexample is expanded, so put claimed guarantees first, and then the
+        // strongest ones.
         shown.sort_by_key(|(row, guarantee_summary, _)| (!guarantee_summary.given, *row));
         for (place, (row, guarantee_summary, example)) in shown.iter().enumerate() {
             if place == 1 {
                 let others =
                     rashomon_harness::figures::many(shown.len() - 1, "more counterexample");
-                let name = text(&store_summary.name);
+                let name = escape_html(&store_summary.name);
                 let _ = write!(page, "<details><summary>{others} for {name}</summary>");
             }
-            self::example(page, (column, *row), store_summary, guarantee_summary, example);
+            self::write_counterexample(
+                page,
+                (column, *row),
+                store_summary,
+                guarantee_summary,
+                example,
+            );
         }
         if shown.len() > 1 {
             *page += "</details>";
@@ -277,51 +296,51 @@ fn examples(page: &mut String, comparison: &Comparison) {
     }
 }
 
-fn example(
+fn write_counterexample(
     page: &mut String,
     (column, row): (usize, usize),
     store_summary: &StoreSummary,
     guarantee_summary: &GuaranteeSummary,
     example: &Example,
 ) {
-    let plain = |line| Shown { line, role: None, culprit: false };
-    let shown: Vec<Shown<'_>> = match &example.finding {
-        Some(finding) => shown::of_finding(finding),
+    let plain = |line| DisplayedOperation { line, role: None, culprit: false };
+    let shown: Vec<DisplayedOperation<'_>> = match &example.finding {
+        Some(finding) => displayed_operations::from_linearizability_finding(finding),
         None => example.operations.iter().map(plain).collect(),
     };
     let claim = if guarantee_summary.given { "which it claims" } else { "which it does not claim" };
     let figure = match &example.transactions {
-        Some(violation) => cycle::figure(violation),
+        Some(violation) => cycle::render_cycle_figure(violation),
         None => format!(
             "<figure class=\"wide\"><div class=\"scroll\">{}</div></figure>{}",
-            picture::draw(&shown, &example.coverage),
-            tables::cycle(&example.cycle),
+            counterexample_svg::draw_counterexample(&shown, &example.coverage),
+            tables::render_order_cycle(&example.cycle),
         ),
     };
     let _ = write!(
         page,
         "<section id=\"example-{column}-{row}\"><h2>{}: counterexample to {}, {claim}</h2><p>{} <small>{}seed {}</small></p>{figure}\
          <details><summary>The operations in a table</summary><div class=\"scroll\">{}</div></details></section>",
-        text(&store_summary.name),
-        text(&guarantee_summary.name),
-        text(&example.why),
+        escape_html(&store_summary.name),
+        escape_html(&guarantee_summary.name),
+        escape_html(&example.why),
         example.anomaly.map_or(String::new(), |name| format!("{}, ", name.as_str())),
         example.seed,
-        tables::operations(&shown),
+        tables::render_operation_table(&shown),
     );
 }
 
-fn plan(page: &mut String, comparison: &Comparison, place: &Path) {
+fn write_runs_section(page: &mut String, comparison: &Comparison, place: &Path) {
     let plan = &comparison.plan;
     let _ = write!(
         page,
         "<section><h2>Runs</h2><p>All stores got the same operations and faults (digest <code>{}</code>). \
          To repeat: <code>{}</code></p>",
         comparison.digest,
-        text(&comparison.reproduce),
+        escape_html(&comparison.reproduce),
     );
     let (_, schedule) = plan.generate(plan.seed);
-    let _ = write!(page, "<pre>{}</pre>", text(schedule));
+    let _ = write!(page, "<pre>{}</pre>", escape_html(schedule));
     *page += "<div class=\"scroll\"><table><thead><tr><th>Run</th><th>Verdict</th><th>Reason</th></tr></thead><tbody>";
     for store_summary in &comparison.standings {
         for run in store_summary
@@ -334,15 +353,19 @@ fn plan(page: &mut String, comparison: &Comparison, place: &Path) {
             let name = match below {
                 Some(path) => {
                     let report = path.join("report.html");
-                    format!("<a href=\"{}\">{}</a>", text(href(&report)), text(name))
+                    format!(
+                        "<a href=\"{}\">{}</a>",
+                        escape_html(relative_url(&report)),
+                        escape_html(name)
+                    )
                 }
-                None => text(name).to_string(),
+                None => escape_html(name).to_string(),
             };
             let _ = write!(
                 page,
                 "<tr><td>{name}</td><td>{}</td><td>{}</td></tr>",
                 run.verdict.as_str(),
-                text(&run.why),
+                escape_html(&run.why),
             );
         }
     }

@@ -5,35 +5,36 @@ use std::fmt::Write;
 
 use rashomon_checker::transactions::{Dependency, Participant, Step, Violation};
 
-use super::markup::{clip, text};
+use super::markup::{escape_html, truncate_with_ellipsis};
 
 /// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
 const CHAR_WIDTH: usize = 7;
 const LINE_HEIGHT: usize = 18;
 const PADDING: usize = 10;
-const GAP: usize = 124;
+const BOX_GAP: usize = 124;
 /// Maximum number of operations in a box, and maximum length of each.
 const MAX_LINES: usize = 8;
 const MAX_CHARACTERS: usize = 38;
 
-/// A transaction's box.
-struct Node {
+/// The box that represents one transaction in the dependency graph.
+struct TransactionBox {
     x: usize,
     width: usize,
     lines: Vec<String>,
 }
 
-impl Node {
+impl TransactionBox {
     fn new(number: usize, transaction: &Participant) -> Self {
         let operations = &transaction.operations;
         let title = format!("T{}  line {}", number + 1, transaction.line);
-        let shown = operations.iter().take(MAX_LINES).map(|it| clip(it, MAX_CHARACTERS));
+        let shown =
+            operations.iter().take(MAX_LINES).map(|it| truncate_with_ellipsis(it, MAX_CHARACTERS));
         let mut lines: Vec<String> = [title].into_iter().chain(shown).collect();
         if operations.len() > MAX_LINES {
             lines.push(format!("and {} more", operations.len() - MAX_LINES));
         }
         let longest = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0);
-        Node { x: 0, width: longest * CHAR_WIDTH + 2 * PADDING, lines }
+        TransactionBox { x: 0, width: longest * CHAR_WIDTH + 2 * PADDING, lines }
     }
 
     fn height(&self) -> usize {
@@ -47,26 +48,29 @@ impl Node {
         for (number, line) in self.lines.iter().enumerate() {
             let class = if number == 0 { " class=\"title\"" } else { "" };
             let (x, y) = (x + PADDING, (number + 1) * LINE_HEIGHT);
-            let _ = write!(svg, "<text{class} x=\"{x}\" y=\"{y}\">{}</text>", text(line));
+            let _ = write!(svg, "<text{class} x=\"{x}\" y=\"{y}\">{}</text>", escape_html(line));
         }
     }
 }
 
 /// Renders the graph, with a caption that explains each dependency.
-pub(super) fn figure(violation: &Violation) -> String {
-    let order = order(violation);
-    let mut nodes: Vec<Node> =
-        order.iter().map(|number| Node::new(*number, &violation.transactions[*number])).collect();
+pub(super) fn render_cycle_figure(violation: &Violation) -> String {
+    let order = transactions_in_cycle_order(violation);
+    let mut nodes: Vec<TransactionBox> = order
+        .iter()
+        .map(|number| TransactionBox::new(*number, &violation.transactions[*number]))
+        .collect();
     let mut x = 1;
     for node in &mut nodes {
         node.x = x;
-        x += node.width + GAP;
+        x += node.width + BOX_GAP;
     }
-    let (width, height) = (x - GAP + 1, nodes.iter().map(Node::height).max().unwrap_or(0));
+    let (width, height) =
+        (x - BOX_GAP + 1, nodes.iter().map(TransactionBox::height).max().unwrap_or(0));
     let below = if violation.steps.is_empty() { 2 } else { 48 };
     let mut svg = format!(
         "<svg class=\"graph\" role=\"img\" aria-label=\"{}\" width=\"{width}\" height=\"{}\">",
-        text(&violation.anomaly),
+        escape_html(&violation.anomaly),
         height + below
     );
     for node in &nodes {
@@ -75,18 +79,18 @@ pub(super) fn figure(violation: &Violation) -> String {
     for step in &violation.steps {
         let at = |number: usize| order.iter().position(|it| *it == number).map(|at| &nodes[at]);
         if let (Some(from), Some(to)) = (at(step.from), at(step.to)) {
-            arrow(&mut svg, from, to, (step.dependency, height));
+            draw_arrow(&mut svg, from, to, (step.dependency, height));
         }
     }
     svg += "</svg>";
     format!(
         "<figure class=\"wide\"><div class=\"scroll\">{svg}</div><figcaption>{}</figcaption></figure>",
-        caption(violation)
+        render_caption(violation)
     )
 }
 
 /// Returns the indices of the transactions in cycle order, followed by those outside the cycle.
-fn order(violation: &Violation) -> Vec<usize> {
+fn transactions_in_cycle_order(violation: &Violation) -> Vec<usize> {
     let mut order: Vec<usize> = violation.steps.iter().map(|step| step.from).collect();
     order.extend(
         (0..violation.transactions.len())
@@ -97,8 +101,13 @@ fn order(violation: &Violation) -> Vec<usize> {
 }
 
 /// Draws an arrow: straight to a later box, or below all boxes back to an earlier one.
-fn arrow(svg: &mut String, from: &Node, to: &Node, (dependency, height): (Dependency, usize)) {
-    let name = reason(dependency);
+fn draw_arrow(
+    svg: &mut String,
+    from: &TransactionBox,
+    to: &TransactionBox,
+    (dependency, height): (Dependency, usize),
+) {
+    let name = dependency_label(dependency);
     if from.x < to.x {
         let (start, end, y) = (from.x + from.width, to.x, LINE_HEIGHT + PADDING);
         let (tip, middle) = (end - 7, (start + end) / 2);
@@ -124,7 +133,7 @@ fn arrow(svg: &mut String, from: &Node, to: &Node, (dependency, height): (Depend
 }
 
 /// Returns the label of a dependency's arrow.
-fn reason(dependency: Dependency) -> &'static str {
+fn dependency_label(dependency: Dependency) -> &'static str {
     match dependency {
         Dependency::Wr => "wr: read by",
         Dependency::Ww => "ww: overwritten",
@@ -133,15 +142,15 @@ fn reason(dependency: Dependency) -> &'static str {
     }
 }
 
-fn caption(violation: &Violation) -> String {
+fn render_caption(violation: &Violation) -> String {
     if let Some(sentence) = &violation.sentence {
-        return text(sentence).to_string() + ".";
+        return escape_html(sentence).to_string() + ".";
     }
     let mut html = String::from("<ul>");
-    let reason = |step: &Step| format!("<li>{}</li>", text(&step.because));
+    let reason = |step: &Step| format!("<li>{}</li>", escape_html(&step.because));
     html.extend(violation.steps.iter().map(reason));
     for order in &violation.orders {
-        let _ = write!(html, "<li>{}</li>", text(&order.claim));
+        let _ = write!(html, "<li>{}</li>", escape_html(&order.claim));
     }
     html += "</ul>An arrow from A to B means that A must come before B, so a cycle is impossible to order. \
              wr: B read a value that A wrote · ww: B overwrote a value that A wrote · \
@@ -159,10 +168,10 @@ mod tests {
         let history = read_bytes(history.as_bytes(), "test.jsonl").expect("a valid history");
         let report = check(&history, &Options::default());
         let level = level.parse().expect("a known isolation level");
-        figure(report.violation(level).expect("the level is violated"))
+        render_cycle_figure(report.violation(level).expect("the level is violated"))
     }
 
-    fn transaction(process: u32, steps: &str) -> [String; 2] {
+    fn transaction_events(process: u32, steps: &str) -> [String; 2] {
         ["invoke", "ok"].map(|kind| {
             format!(
                 "{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"txn\",\"value\":{steps}}}\n"
@@ -172,8 +181,8 @@ mod tests {
 
     #[test]
     fn a_cycle_has_one_arrow_per_dependency() {
-        let one = transaction(0, r#"[["r","x",null],["w","y","</svg>"]]"#);
-        let other = transaction(1, r#"[["r","y",null],["w","x",1]]"#);
+        let one = transaction_events(0, r#"[["r","x",null],["w","y","</svg>"]]"#);
+        let other = transaction_events(1, r#"[["r","y",null],["w","x",1]]"#);
         let history = [&*one[0], &other[0], &one[1], &other[1]].concat();
         let svg = render(&history, "serializable");
         assert_eq!(svg.matches("class=\"tip\"").count(), 2, "{svg}");
@@ -186,7 +195,7 @@ mod tests {
 
     #[test]
     fn an_anomaly_without_a_cycle_is_described_in_a_sentence() {
-        let history = transaction(0, r#"[["r","x",7]]"#).concat();
+        let history = transaction_events(0, r#"[["r","x",7]]"#).concat();
         let svg = render(&history, "read-committed");
         assert!(!svg.contains("class=\"tip\"") && svg.contains("never written"), "{svg}");
     }

@@ -15,8 +15,8 @@ use flate2::write::GzEncoder;
 use rashomon_checker::history::Outcome;
 use serde::Serialize;
 
-use super::clock::Clock;
-use super::markup::{clip, plain};
+use super::axis_unit::AxisUnit;
+use super::markup::{replace_unsafe_chars, truncate_with_ellipsis};
 use rashomon_harness::results::OperationLine;
 
 /// Maximum length of a label, in characters. The history file has the full value.
@@ -26,15 +26,16 @@ const MAX_LABEL_CHARS: usize = 120;
 /// the fast one, and would take longer than the check for large histories.
 const BEST_COMPRESSION_BYTES: usize = 256 << 10;
 
-/// The columns, as `assets/decode.js` reads them.
+/// The operations in columnar form, as `assets/decode.js` reads them.
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize, PartialEq))]
-struct Columns<'a> {
+struct OperationColumns<'a> {
     /// Operation ids, delta-encoded.
     id: Vec<i64>,
-    /// Invocation times in ticks, delta-encoded.
+    /// Invocation times, delta-encoded. They are in microseconds, or are event positions if the
+    /// history has no timestamps.
     from: Vec<i64>,
-    /// Durations in ticks, or -1 for an indeterminate operation.
+    /// Durations in the same unit as `from`, or -1 for an indeterminate operation.
     took: Vec<i64>,
     process: Vec<u64>,
     /// Indices into `functions`. `key` and `node` index `keys` and `nodes` in the same way, with 0
@@ -53,11 +54,12 @@ struct Columns<'a> {
 }
 
 /// Encodes `operations` as base64 text for a non-executable `<script>` element.
-pub(super) fn encode<'a>(
+pub(super) fn encode_operations<'a>(
     operations: impl Iterator<Item = &'a OperationLine>,
-    clock: Clock,
+    clock: AxisUnit,
 ) -> String {
-    let json = serde_json::to_vec(&columns(operations, clock)).expect("columns have string keys");
+    let json =
+        serde_json::to_vec(&build_columns(operations, clock)).expect("columns have string keys");
     let is_small = json.len() <= BEST_COMPRESSION_BYTES;
     let level = if is_small { Compression::best() } else { Compression::fast() };
     let mut gzip = GzEncoder::new(Vec::new(), level);
@@ -65,50 +67,57 @@ pub(super) fn encode<'a>(
     STANDARD.encode(gzip.expect("writing to a vector cannot fail"))
 }
 
-fn columns<'a>(operations: impl Iterator<Item = &'a OperationLine>, clock: Clock) -> Columns<'a> {
-    let mut columns = Columns::default();
+fn build_columns<'a>(
+    operations: impl Iterator<Item = &'a OperationLine>,
+    clock: AxisUnit,
+) -> OperationColumns<'a> {
+    let mut columns = OperationColumns::default();
     let (mut functions, mut keys, mut nodes) =
-        (Interner::new(None), Interner::new(Some("")), Interner::new(Some("")));
+        (StringInterner::new(None), StringInterner::new(Some("")), StringInterner::new(Some("")));
     let (mut id, mut from, mut line) = (DeltaEncoder(0), DeltaEncoder(0), DeltaEncoder(0));
     for operation in operations {
-        let start = tick(clock, clock.from(operation));
-        columns.id.push(id.next(i64::from(operation.id.0)));
-        columns.from.push(from.next(start));
-        columns.took.push(clock.to(operation).map_or(-1, |to| (tick(clock, to) - start).max(0)));
+        let start = to_timeline_units(clock, clock.invocation_coordinate(operation));
+        columns.id.push(id.encode_delta(i64::from(operation.id.0)));
+        columns.from.push(from.encode_delta(start));
+        columns.took.push(
+            clock
+                .completion_coordinate(operation)
+                .map_or(-1, |to| (to_timeline_units(clock, to) - start).max(0)),
+        );
         columns.process.push(operation.process);
-        columns.f.push(functions.number(&operation.f));
-        columns.key.push(operation.key.as_deref().map_or(0, |key| keys.number(key)));
-        columns.node.push(operation.node.as_deref().map_or(0, |node| nodes.number(node)));
+        columns.f.push(functions.intern(&operation.f));
+        columns.key.push(operation.key.as_deref().map_or(0, |key| keys.intern(key)));
+        columns.node.push(operation.node.as_deref().map_or(0, |node| nodes.intern(node)));
         columns.outcome.push(match operation.outcome {
             Outcome::Ok => '0',
             Outcome::Fail => '1',
             Outcome::Info => '2',
         });
-        columns.label.push(label(&operation.label));
-        columns.line.push(line.next(i64::from(operation.line)));
+        columns.label.push(sanitise_label(&operation.label));
+        columns.line.push(line.encode_delta(i64::from(operation.line)));
     }
     (columns.functions, columns.keys, columns.nodes) = (functions.names, keys.names, nodes.names);
     columns
 }
 
 /// Truncates `text` to [`MAX_LABEL_CHARS`] characters and replaces control characters.
-fn label(text: &str) -> Cow<'_, str> {
+fn sanitise_label(text: &str) -> Cow<'_, str> {
     let is_printable = |bytes: &[u8]| bytes.iter().all(|byte| matches!(byte, b' '..=b'~'));
     match text.as_bytes().split_at_checked(MAX_LABEL_CHARS) {
         None if is_printable(text.as_bytes()) => Cow::Borrowed(text),
         Some((head, [_, ..])) if is_printable(head) => {
             [&text[..MAX_LABEL_CHARS - 1], "…"].concat().into()
         }
-        _ => plain(&clip(text, MAX_LABEL_CHARS)).into(),
+        _ => replace_unsafe_chars(&truncate_with_ellipsis(text, MAX_LABEL_CHARS)).into(),
     }
 }
 
-/// Converts a time to ticks: microseconds, which is enough resolution for the timeline, or an
-/// unchanged rank.
-pub(super) fn tick(clock: Clock, time: u64) -> i64 {
+/// Converts `time` to the unit of the interactive timeline. Nanoseconds become microseconds, which
+/// are precise enough. Event positions, which histories without timestamps use, are unchanged.
+pub(super) fn to_timeline_units(clock: AxisUnit, time: u64) -> i64 {
     let ticks = match clock {
-        Clock::Time => time / 1_000,
-        Clock::Rank => time,
+        AxisUnit::Time => time / 1_000,
+        AxisUnit::EventOrder => time,
     };
     i64::try_from(ticks).unwrap_or(i64::MAX)
 }
@@ -117,26 +126,29 @@ pub(super) fn tick(clock: Clock, time: u64) -> i64 {
 struct DeltaEncoder(i64);
 
 impl DeltaEncoder {
-    fn next(&mut self, number: i64) -> i64 {
+    fn encode_delta(&mut self, number: i64) -> i64 {
         number - std::mem::replace(&mut self.0, number)
     }
 }
 
 /// A string interner that numbers names in order of first appearance.
-struct Interner<'a> {
+struct StringInterner<'a> {
     names: Vec<String>,
     numbers: HashMap<&'a str, usize>,
 }
 
-impl<'a> Interner<'a> {
+impl<'a> StringInterner<'a> {
     /// Creates an interner. If `first` is given, it reserves number 0.
     fn new(first: Option<&str>) -> Self {
-        Interner { names: first.into_iter().map(str::to_owned).collect(), numbers: HashMap::new() }
+        StringInterner {
+            names: first.into_iter().map(str::to_owned).collect(),
+            numbers: HashMap::new(),
+        }
     }
 
-    fn number(&mut self, name: &'a str) -> usize {
+    fn intern(&mut self, name: &'a str) -> usize {
         *self.numbers.entry(name).or_insert_with(|| {
-            self.names.push(plain(name));
+            self.names.push(replace_unsafe_chars(name));
             self.names.len() - 1
         })
     }
@@ -152,11 +164,11 @@ mod tests {
     use super::*;
 
     /// Decodes operations in the same way as `assets/decode.js`.
-    fn decode(text: &str) -> Vec<OperationLine> {
+    fn decode_operations(text: &str) -> Vec<OperationLine> {
         let bytes = STANDARD.decode(text).unwrap();
         let mut json = String::new();
         GzDecoder::new(&*bytes).read_to_string(&mut json).unwrap();
-        let columns: Columns<'_> = serde_json::from_str(&json).unwrap();
+        let columns: OperationColumns<'_> = serde_json::from_str(&json).unwrap();
         let sum = |column: &[i64]| -> Vec<i64> {
             let running = column.iter().scan(0, |sum, delta| {
                 *sum += delta;
@@ -197,7 +209,11 @@ mod tests {
         for length in MAX_LABEL_CHARS - 3..MAX_LABEL_CHARS + 3 {
             for end in ["", "ü", "üü", "\u{7}"] {
                 let text = "x".repeat(length) + end;
-                assert_eq!(label(&text), plain(&clip(&text, MAX_LABEL_CHARS)), "{length} {end:?}");
+                assert_eq!(
+                    sanitise_label(&text),
+                    replace_unsafe_chars(&truncate_with_ellipsis(&text, MAX_LABEL_CHARS)),
+                    "{length} {end:?}"
+                );
             }
         }
     }
@@ -233,7 +249,10 @@ mod tests {
         // The encoding has microsecond resolution.
         expected[3].from_ns = expected[3].from_ns.map(|ns| ns / 1_000 * 1_000);
         expected[3].to_ns = expected[3].to_ns.map(|ns| ns / 1_000 * 1_000);
-        assert_eq!(decode(&encode(operations.iter(), Clock::Time)), expected);
-        assert_eq!(decode(&encode([].iter(), Clock::Time)), []);
+        assert_eq!(
+            decode_operations(&encode_operations(operations.iter(), AxisUnit::Time)),
+            expected
+        );
+        assert_eq!(decode_operations(&encode_operations([].iter(), AxisUnit::Time)), []);
     }
 }

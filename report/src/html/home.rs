@@ -4,14 +4,15 @@
 use std::fmt::Write;
 
 use super::assets;
-use super::markup::{json, text};
+use super::markup::{escape_html, script_safe_json};
 use crate::home::Home;
 use rashomon_harness::figures::count;
 
-/// Renders the index page. If `is_live`, the page subscribes to updates from its server.
+/// Renders the index page of all runs. If `is_live` is set, the page subscribes to updates from its
+/// server.
 pub fn render(home: &Home, is_live: bool) -> String {
-    let script = assets::home_script();
-    let style = assets::home_style();
+    let script = assets::index_page_script();
+    let style = assets::index_page_style();
     let connect = if is_live { "; connect-src 'self'" } else { "" };
     let live = if is_live { " data-live" } else { "" };
     let mut page = String::new();
@@ -27,9 +28,9 @@ pub fn render(home: &Home, is_live: bool) -> String {
          <main><section id=\"campaigns\"></section><section id=\"trend\"></section><section id=\"runs\"></section>\
          <noscript><p>This page needs JavaScript; <code>rashomon runs</code> lists the same runs in a terminal.</p></noscript></main>\
          <script type=\"application/json\" id=\"home\">{}</script><script>{script}</script></body></html>\n",
-        assets::policy(&script, &style),
-        text(&home.place),
-        json(home),
+        assets::content_security_policy(&script, &style),
+        escape_html(&home.place),
+        script_safe_json(home),
     );
     page
 }
@@ -37,7 +38,7 @@ pub fn render(home: &Home, is_live: bool) -> String {
 /// Renders the listing of a run's directory. Each entry is a name and a size in bytes, or `None`
 /// for a subdirectory.
 pub fn render_files(run: &str, files: &[(String, Option<u64>)]) -> String {
-    let style = assets::home_style();
+    let style = assets::index_page_style();
     let mut page = String::new();
     // Writing to a string cannot fail.
     let _ = write!(
@@ -49,8 +50,8 @@ pub fn render_files(run: &str, files: &[(String, Option<u64>)]) -> String {
          <title>{run} · Rashomon</title><style>{style}</style></head><body class=\"home\">\
          <header><h1>Rashomon</h1><p class=\"place\">{run}</p><a href=\"/\">All runs</a></header>\
          <main><table class=\"files\">",
-        assets::policy("", &style),
-        run = text(run),
+        assets::content_security_policy("", &style),
+        run = escape_html(run),
     );
     for (name, length) in files {
         // Escape URL metacharacters. The leading `./` stops a colon from being read as a scheme.
@@ -59,7 +60,7 @@ pub fn render_files(run: &str, files: &[(String, Option<u64>)]) -> String {
             Some(length) => ("", count(*length as usize)),
             None => ("/", String::new()),
         };
-        let (link, name) = (text(link), text(name));
+        let (link, name) = (escape_html(link), escape_html(name));
         let _ = write!(
             page,
             "<tr><td><a href=\"./{link}{end}\">{name}{end}</a></td><td class=\"number\">{length}</td></tr>"

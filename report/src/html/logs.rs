@@ -14,23 +14,24 @@ use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
 use rashomon_nemesis::verbs;
 
-use super::markup::text;
+use super::markup::escape_html;
 use super::{Operations, Page, percent_encode};
 
-/// Maximum number of lines on the page and of bytes read from each log: first for a violation, then
-/// for other verdicts.
-const LIMITS: [(usize, u64); 2] = [(1_000, 8 << 20), (200, 256 << 10)];
+/// Limits as (log lines on the page, bytes read from each node's log). The first pair applies to a
+/// violation, and the second to other verdicts.
+const LINE_AND_BYTE_LIMITS: [(usize, u64); 2] = [(1_000, 8 << 20), (200, 256 << 10)];
 /// Maximum number of characters in a line.
 const MAX_LINE_CHARS: usize = 400;
 /// Maximum number of lines highlighted at the top of the page.
 const MAX_HIGHLIGHTS: usize = 5;
-/// Maximum number of faults and leader changes merged into the log.
-const MAX_EVENTS: usize = 400;
-/// Time after the violation during which a line may still be related to it, in nanoseconds.
-const AFTERMATH: u64 = 5_000_000_000;
+/// Maximum number of faults and leader changes that are interleaved with the log lines.
+const MAX_INTERLEAVED_EVENTS: usize = 400;
+/// Time after a violation during which a log line may still be related to that violation, in
+/// nanoseconds.
+const AFTER_VIOLATION_NS: u64 = 5_000_000_000;
 
-/// Substrings that mark a line as suspicious, in two levels of severity: a node aborts or discards
-/// data, and other errors.
+/// Substrings that mark a log line as suspicious. The first group suggests that a node aborted or
+/// discarded data, and the second covers less severe errors.
 const SUSPICIOUS_WORDS: [&[&str]; 2] = [
     &[
         "rollback",
@@ -59,34 +60,34 @@ const SUSPICIOUS_WORDS: [&[&str]; 2] = [
     ],
 ];
 
-struct Line {
+struct LogLine {
     time_ns: u64,
     node: String,
     text: String,
-    /// Index of the matching level in [`SUSPICIOUS_WORDS`]. Set only for a node's first such line since the
-    /// violation began, not for repetitions.
+    /// Severity of a suspicious line, as an index into [`SUSPICIOUS_WORDS`]. It is `None` for lines
+    /// outside the time of the violation, and for repetitions of a message on the same node.
     severity: Option<usize>,
 }
 
 /// The log lines selected for a page.
-pub(super) struct Logs<'a> {
+pub(super) struct SelectedLogs<'a> {
     page: &'a Page<'a>,
     directory: &'a RunDir,
     /// The operations of the counterexample.
     evidence: Vec<&'a OperationLine>,
     focus: RangeInclusive<u64>,
     nodes: Vec<String>,
-    lines: Vec<Line>,
+    lines: Vec<LogLine>,
     /// Number of lines that were read but not selected.
     omitted: usize,
 }
 
 /// Returns the start of `line` without digits, so that repetitions of a message compare equal.
-fn template(line: &str) -> String {
+fn message_template(line: &str) -> String {
     line.chars().filter(|it| !it.is_ascii_digit()).take(120).collect()
 }
 
-impl<'a> Logs<'a> {
+impl<'a> SelectedLogs<'a> {
     /// Reads the logs of the page's run. Returns `None` if there are none.
     pub(super) fn read(
         page: &'a Page<'a>,
@@ -99,41 +100,42 @@ impl<'a> Logs<'a> {
         let end = operations.lines().iter().filter_map(|it| it.to_ns).max().unwrap_or(0);
         let focus =
             times().min().zip(times().max()).map_or(end..=end, |(first, last)| first..=last);
-        let (max_lines, bytes) = LIMITS[usize::from(page.verdict != VerdictKind::Violation)];
+        let (max_lines, bytes) =
+            LINE_AND_BYTE_LIMITS[usize::from(page.verdict != VerdictKind::Violation)];
         let since = if evidence.is_empty() { 1 } else { *focus.start() };
         let mut lines = Vec::new();
         for node in &nodes {
             let mut seen = BTreeSet::new();
             for line in logs::read(directory, node, &focus, bytes).unwrap_or_default() {
                 let text: String = line.text.chars().take(MAX_LINE_CHARS).collect();
-                let is_in_time =
-                    (since..=focus.end().saturating_add(AFTERMATH)).contains(&line.time_ns);
+                let is_in_time = (since..=focus.end().saturating_add(AFTER_VIOLATION_NS))
+                    .contains(&line.time_ns);
                 let lower = if is_in_time { text.to_ascii_lowercase() } else { String::new() };
                 let severity = SUSPICIOUS_WORDS
                     .iter()
                     .position(|words| words.iter().any(|it| lower.contains(it)));
-                let severity = severity.filter(|_| seen.insert(template(&text)));
-                lines.push(Line { time_ns: line.time_ns, node: node.clone(), text, severity });
+                let severity = severity.filter(|_| seen.insert(message_template(&text)));
+                lines.push(LogLine { time_ns: line.time_ns, node: node.clone(), text, severity });
             }
         }
         let anchors: Vec<u64> = times().chain([*focus.end()]).collect();
-        let chosen = choose(&lines, anchors, max_lines);
+        let chosen = select_lines(&lines, anchors, max_lines);
         let omitted = lines.len() - chosen.len();
-        let mut lines: Vec<Line> = lines
+        let mut lines: Vec<LogLine> = lines
             .into_iter()
             .enumerate()
             .filter(|it| chosen.contains(&it.0))
             .map(|it| it.1)
             .collect();
         lines.sort_by_key(|line| line.time_ns);
-        Some(Logs { page, directory, evidence, focus, nodes, lines, omitted })
+        Some(SelectedLogs { page, directory, evidence, focus, nodes, lines, omitted })
     }
 
     /// Renders the most suspicious lines since the violation began, for the top of the page.
-    pub(super) fn highlights(&self) -> String {
+    pub(super) fn render_highlights(&self) -> String {
         let is_involved =
-            |line: &Line| self.evidence.iter().any(|it| it.node.as_ref() == Some(&line.node));
-        let mut marked: Vec<(usize, &Line)> =
+            |line: &LogLine| self.evidence.iter().any(|it| it.node.as_ref() == Some(&line.node));
+        let mut marked: Vec<(usize, &LogLine)> =
             self.lines.iter().enumerate().filter(|(_, it)| it.severity.is_some()).collect();
         marked.sort_by_key(|(_, line)| (line.severity, !is_involved(line)));
         marked.truncate(MAX_HIGHLIGHTS);
@@ -146,7 +148,7 @@ impl<'a> Logs<'a> {
         );
         for (number, line) in marked {
             let (at, node, line) =
-                (figures::instant(line.time_ns), text(&line.node), text(&line.text));
+                (figures::instant(line.time_ns), escape_html(&line.node), escape_html(&line.text));
             let _ = write!(
                 html,
                 "<div><a href=\"#log-{number}\">{at}</a><b>{node}</b><span>{line}</span></div>"
@@ -157,7 +159,7 @@ impl<'a> Logs<'a> {
 
     /// Returns the time, CSS class and text of each fault, leader change and counterexample
     /// operation.
-    fn events(&self) -> Vec<(u64, &'static str, String)> {
+    fn interleaved_events(&self) -> Vec<(u64, &'static str, String)> {
         let mut events = Vec::new();
         for fault in &self.page.coverage.faults {
             let label = format!("{}: {}", verbs::current(&fault.kind), fault.sentence);
@@ -171,7 +173,7 @@ impl<'a> Logs<'a> {
             }),
         );
         events.sort_by_key(|(time, ..)| time.abs_diff(*self.focus.end()));
-        events.truncate(MAX_EVENTS);
+        events.truncate(MAX_INTERLEAVED_EVENTS);
         for operation in &self.evidence {
             let at = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
             let key = operation.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
@@ -188,9 +190,9 @@ impl<'a> Logs<'a> {
         events
     }
 
-    pub(super) fn section(&self) -> String {
+    pub(super) fn render_section(&self) -> String {
         let link = |node: &String| {
-            format!("<a href=\"nodes/{}/log\">{}</a>", percent_encode(node), text(node))
+            format!("<a href=\"nodes/{}/log\">{}</a>", percent_encode(node), escape_html(node))
         };
         let links: Vec<String> = self.nodes.iter().map(link).collect();
         let mut html =
@@ -209,7 +211,7 @@ impl<'a> Logs<'a> {
         );
         let row = |time: u64, attributes: String, source: &str, line: &str| {
             let at = if time == 0 { "before".to_owned() } else { figures::instant(time) };
-            let (tick, source, line) = (time / 1_000, text(source), text(line));
+            let (tick, source, line) = (time / 1_000, escape_html(source), escape_html(line));
             (
                 time,
                 format!(
@@ -227,7 +229,7 @@ impl<'a> Logs<'a> {
             )
         });
         let events = self
-            .events()
+            .interleaved_events()
             .into_iter()
             .map(|(time, class, line)| row(time, format!("class=\"{class}\""), class, &line));
         let mut rows: Vec<(u64, String)> = events.chain(lines).collect();
@@ -236,9 +238,9 @@ impl<'a> Logs<'a> {
     }
 }
 
-/// Returns the indices of up to `max_lines` lines: suspicious lines first, then those closest in time to
-/// one of `anchors` or to a highlighted line.
-fn choose(lines: &[Line], mut anchors: Vec<u64>, max_lines: usize) -> BTreeSet<usize> {
+/// Returns the indices of up to `max_lines` log lines to show: suspicious lines first, then the
+/// lines that are closest to one of the timestamps `anchors` or to a highlighted line.
+fn select_lines(lines: &[LogLine], mut anchors: Vec<u64>, max_lines: usize) -> BTreeSet<usize> {
     let mut suspicious: Vec<usize> =
         (0..lines.len()).filter(|it| lines[*it].severity.is_some()).collect();
     suspicious.sort_by_key(|it| (lines[*it].severity, lines[*it].time_ns));

@@ -6,10 +6,10 @@ use std::fmt::Write;
 use rashomon_harness::figures;
 use rashomon_harness::run::fault_log::MemoryUse;
 
-use super::axis::{self, LEFT, RIGHT, WIDTH};
-use super::markup::text;
+use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
+use super::markup::escape_html;
 
-const TOP: f64 = 10.0;
+const TOP_MARGIN: f64 = 10.0;
 /// Minimum y coordinate of the time axis. The plot grows if its labels need more room.
 const MIN_BOTTOM: f64 = 130.0;
 const AXIS_HEIGHT: f64 = 24.0;
@@ -17,22 +17,22 @@ const AXIS_HEIGHT: f64 = 24.0;
 const LABEL_HEIGHT: f64 = 14.0;
 
 /// Draws the plot. Returns `None` if there are fewer than two samples.
-pub(super) fn draw(readings: &[MemoryUse]) -> Option<String> {
+pub(super) fn draw_memory_plot(readings: &[MemoryUse]) -> Option<String> {
     let end = readings.last().filter(|_| readings.len() > 1)?.time_ns.max(1);
     let peak = readings.iter().flat_map(|reading| reading.bytes.values()).max()?;
     let processes: BTreeSet<&String> = readings.iter().flat_map(|it| it.bytes.keys()).collect();
-    let bottom = MIN_BOTTOM.max(TOP + LABEL_HEIGHT * (processes.len() - 1) as f64);
+    let bottom = MIN_BOTTOM.max(TOP_MARGIN + LABEL_HEIGHT * (processes.len() - 1) as f64);
     let height = bottom + AXIS_HEIGHT;
-    let y = |bytes: u64| bottom - (bottom - TOP) * (bytes as f64 / (*peak).max(1) as f64);
+    let y = |bytes: u64| bottom - (bottom - TOP_MARGIN) * (bytes as f64 / (*peak).max(1) as f64);
     let mut svg = format!(
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Memory use of each process over time">"#
     );
     for bytes in [peak / 2, *peak] {
-        let (y, right) = (y(bytes), WIDTH - RIGHT);
+        let (y, right) = (y(bytes), WIDTH - RIGHT_MARGIN);
         let _ = write!(
             svg,
-            r#"<path class="grid" d="M{LEFT} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{}</text>"#,
-            LEFT - 6.0,
+            r#"<path class="grid" d="M{LEFT_MARGIN} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{}</text>"#,
+            LEFT_MARGIN - 6.0,
             y + 4.0,
             figures::size(usize::try_from(bytes).unwrap_or(usize::MAX)),
         );
@@ -41,24 +41,28 @@ pub(super) fn draw(readings: &[MemoryUse]) -> Option<String> {
     for process in processes {
         let point = |reading: &MemoryUse| {
             let bytes = reading.bytes.get(process)?;
-            Some((axis::x(reading.time_ns, end), y(*bytes)))
+            Some((axis::x_of_time(reading.time_ns, end), y(*bytes)))
         };
         let class = if process == "rashomon" { "line p99" } else { "line" };
-        let _ = write!(svg, r#"<path class="{class}" d="{}"/>"#, path(readings.iter().map(point)));
+        let _ = write!(
+            svg,
+            r#"<path class="{class}" d="{}"/>"#,
+            svg_path_data(readings.iter().map(point))
+        );
         labels.extend(readings.iter().rev().find_map(point).map(|(_, y)| (y, process)));
     }
     for (y, process) in spread_labels(labels, bottom) {
         let class = if process == "rashomon" { "line-name p99" } else { "line-name" };
-        let (x, process) = (WIDTH - RIGHT + 5.0, text(process));
+        let (x, process) = (WIDTH - RIGHT_MARGIN + 5.0, escape_html(process));
         let _ = write!(svg, r#"<text class="{class}" x="{x}" y="{:.1}">{process}</text>"#, y + 4.0);
     }
-    axis::draw(&mut svg, end, bottom);
+    axis::draw_time_axis(&mut svg, end, bottom);
     svg += "</svg>";
     Some(svg)
 }
 
 /// Returns SVG path data through `points`, with a gap at each `None`.
-fn path(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
+fn svg_path_data(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     let (mut path, mut command) = (String::new(), 'M');
     for point in points {
         if let Some((x, y)) = point {
@@ -69,7 +73,7 @@ fn path(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     path
 }
 
-/// Moves `labels` apart vertically, keeping their order and keeping them between [`TOP`] and
+/// Moves `labels` apart vertically, keeping their order and keeping them between [`TOP_MARGIN`] and
 /// `bottom`. Returns them from the lowest to the highest.
 fn spread_labels<T>(mut labels: Vec<(f64, T)>, bottom: f64) -> Vec<(f64, T)> {
     labels.sort_by(|a, b| b.0.total_cmp(&a.0));
@@ -79,7 +83,7 @@ fn spread_labels<T>(mut labels: Vec<(f64, T)>, bottom: f64) -> Vec<(f64, T)> {
         max_y = *y - LABEL_HEIGHT;
     }
     // The first pass may have pushed labels over the top edge, so push those back down.
-    let mut min_y = TOP;
+    let mut min_y = TOP_MARGIN;
     for (y, _) in labels.iter_mut().rev() {
         *y = y.max(min_y);
         min_y = *y + LABEL_HEIGHT;
@@ -91,21 +95,22 @@ fn spread_labels<T>(mut labels: Vec<(f64, T)>, bottom: f64) -> Vec<(f64, T)> {
 mod tests {
     use super::*;
 
-    fn reading(seconds: u64, bytes: &[(&str, u64)]) -> MemoryUse {
+    fn memory_sample(seconds: u64, bytes: &[(&str, u64)]) -> MemoryUse {
         let bytes = bytes.iter().map(|(name, bytes)| ((*name).to_owned(), *bytes)).collect();
         MemoryUse { time_ns: seconds * 1_000_000_000, bytes }
     }
 
     #[test]
-    fn a_process_that_was_down_has_a_gap() {
-        let [first, last] = [1, 4].map(|at| reading(at, &[("n1", 10 << 20), ("n<2>", 20 << 20)]));
-        let readings = [first, reading(2, &[("n1", 10 << 20)]), last];
-        let svg = draw(&readings).unwrap();
+    fn plotted_line_has_a_gap_while_a_process_is_down() {
+        let [first, last] =
+            [1, 4].map(|at| memory_sample(at, &[("n1", 10 << 20), ("n<2>", 20 << 20)]));
+        let readings = [first, memory_sample(2, &[("n1", 10 << 20)]), last];
+        let svg = draw_memory_plot(&readings).unwrap();
         assert_eq!(svg.matches("class=\"line\"").count(), 2);
         assert!(svg.contains(">20.0 MiB<") && svg.contains("n&lt;2&gt;"), "{svg}");
         let second = svg.split("class=\"line\" d=\"").nth(2).unwrap().split('"').next().unwrap();
         assert_eq!(second.matches('M').count(), 2, "{second}");
-        assert_eq!((draw(&readings[..1]), draw(&[])), (None, None));
+        assert_eq!((draw_memory_plot(&readings[..1]), draw_memory_plot(&[])), (None, None));
     }
 
     #[test]
@@ -124,7 +129,8 @@ mod tests {
         for nodes in [3, 5, 25] {
             let names: Vec<String> = (1..=nodes).map(|node| format!("n{node}")).collect();
             let bytes: Vec<(&str, u64)> = names.iter().map(|name| (&**name, 10 << 20)).collect();
-            let svg = draw(&[reading(1, &bytes), reading(2, &bytes)]).unwrap();
+            let svg =
+                draw_memory_plot(&[memory_sample(1, &bytes), memory_sample(2, &bytes)]).unwrap();
             let labels = svg.split("class=\"line-name").skip(1);
             let baselines: Vec<f64> = labels.map(|label| number_after(label, " y=\"")).collect();
             assert_eq!(baselines.len(), nodes);

@@ -4,36 +4,36 @@
 //! (`assets/`) add only the interactive parts, such as the timeline.
 //!
 //! Text from a history is never interpreted as markup. `markup` escapes it, the scripts insert the
-//! output of `data` and `encode` only as text nodes, and the policy in `assets` forbids any other
-//! script.
+//! output of `script_data` and `encode` only as text nodes, and the Content Security Policy in
+//! `assets` forbids any other script.
 
-mod allowed;
+mod allowed_anomaly;
 mod assets;
 mod axis;
-mod bands;
+mod axis_unit;
 pub mod campaign;
-mod clients;
-mod clock;
 pub mod comparison;
+mod counterexample_svg;
 mod cycle;
-mod data;
 mod diagnosis;
-mod diagram;
+mod displayed_operations;
 mod encode;
+mod fault_bands;
 pub mod home;
 mod logs;
 mod markup;
 mod memory;
-mod messages;
+mod message_diagram;
+mod message_excerpts;
+mod message_record;
+mod nonlinear_axis;
 mod operations;
-mod picture;
 mod plot;
-mod record;
-mod shown;
-mod steps;
+mod process_stride;
+mod script_data;
+mod simulated_messages;
+mod step_table;
 mod tables;
-mod traffic;
-mod warp;
 
 #[cfg(test)]
 mod tests;
@@ -41,11 +41,11 @@ mod tests;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
-use allowed::AllowedAnomaly;
-pub use clients::stride;
-use markup::{text, word};
+use allowed_anomaly::AllowedAnomaly;
+use displayed_operations::DisplayedOperation;
+use markup::{escape_html, with_glossary_tooltip};
 pub use operations::Operations;
-use shown::Shown;
+pub use process_stride::stride;
 
 use crate::unclaimed;
 use rashomon_harness::cause::Cause;
@@ -67,7 +67,7 @@ pub struct Page<'a> {
     pub why: &'a str,
     /// A possible explanation of the violation other than a bug in the store.
     pub hint: Option<&'a str>,
-    /// The checker's results as text, for details that no figure shows. May be empty.
+    /// The checker's results for all isolation levels, as preformatted text. May be empty.
     pub proof: &'a str,
     /// Name of the model that the history was checked against.
     pub model: &'a str,
@@ -77,11 +77,12 @@ pub struct Page<'a> {
     pub cause: Option<&'a Cause>,
     /// The result for each guarantee that was checked.
     pub guarantees: &'a [Row],
-    /// The faults, leader changes and reads that the history covers.
+    /// What happened during the test: faults, leader changes, memory use and the number of
+    /// successful reads.
     pub coverage: &'a Coverage,
     /// Outcome counts and latencies for each operation type.
     pub functions: &'a [FunctionSummary],
-    /// Difference between a client's successive process numbers.
+    /// Amount by which a client's process number increases after an indeterminate operation.
     pub stride: u16,
     /// The run's results, including its plan and recovery. `None` for an external history.
     pub run: Option<&'a Results>,
@@ -121,7 +122,8 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Returns `false` if linearizability was checked but the store does not claim it.
+    /// Returns whether the store claims linearizability. Also returns `true` if linearizability is
+    /// not among the listed guarantees.
     fn claims_linearizability(&self) -> bool {
         self.guarantees.iter().all(|row| row.given || row.guarantee != LINEARIZABLE)
     }
@@ -144,45 +146,45 @@ pub fn render_page(page: &Page<'_>, operations: &Operations) -> String {
         ..page.clone()
     };
     let shown = match (page.finding, guarantees::first_violated(page.guarantees)) {
-        (Some(finding), _) => shown::of_finding(finding),
-        (None, Some(row)) => shown::of_row(row),
+        (Some(finding), _) => displayed_operations::from_linearizability_finding(finding),
+        (None, Some(row)) => displayed_operations::from_guarantee_row(row),
         (None, None) => Vec::new(),
     };
     let mut html = String::new();
-    head(&mut html, page);
-    html += &bands::definitions();
-    header(&mut html, page);
+    write_report_start(&mut html, page);
+    html += &fault_bands::svg_definitions();
+    write_header(&mut html, page);
     html += "<main>";
     let is_violation = page.verdict == VerdictKind::Violation;
     let evidence = shown.iter().map(|it| it.line).filter(|_| is_violation).collect();
-    let logs = logs::Logs::read(page, evidence, operations);
-    explanation(
+    let logs = logs::SelectedLogs::read(page, evidence, operations);
+    write_explanation(
         &mut html,
         page,
         &shown,
-        &logs.as_ref().map_or(String::new(), logs::Logs::highlights),
+        &logs.as_ref().map_or(String::new(), logs::SelectedLogs::render_highlights),
     );
-    html.extend(allowed.as_ref().map(AllowedAnomaly::note));
-    html += &tables::findings(page);
+    html.extend(allowed.as_ref().map(AllowedAnomaly::render_note));
+    html += &tables::render_findings(page);
     // For a violation, the timeline matters more than the statistics, so it comes first.
-    let facts = tables::facts(page);
+    let facts = tables::render_statistics(page);
     html += if is_violation { "" } else { &facts };
-    timeline(&mut html, operations);
-    html += &logs.as_ref().map_or(String::new(), logs::Logs::section);
-    html += &traffic::section(page, &shown, operations);
+    write_timeline_container(&mut html, operations);
+    html += &logs.as_ref().map_or(String::new(), logs::SelectedLogs::render_section);
+    html += &message_excerpts::render_recorded_messages(page, &shown, operations);
     html += if is_violation { &facts } else { "" };
-    html += &tables::guarantees(page);
-    html.extend(allowed.map(|anomaly| anomaly.section(page)));
-    details(&mut html, page, &shown, operations);
+    html += &tables::render_guarantees(page);
+    html.extend(allowed.map(|anomaly| anomaly.render_section(page)));
+    write_details(&mut html, page, &shown, operations);
     html += "</main>";
-    scripts(&mut html, page, &shown, operations);
+    write_scripts(&mut html, page, &shown, operations);
     html += "</body></html>\n";
     html
 }
 
 /// Returns a verdict's CSS class and SVG icon. The icon serves readers who cannot distinguish the
 /// colours.
-fn sign(verdict: VerdictKind) -> (&'static str, &'static str) {
+fn verdict_class_and_icon(verdict: VerdictKind) -> (&'static str, &'static str) {
     match verdict {
         VerdictKind::Valid => {
             ("valid", r#"<circle cx="12" cy="12" r="11"/><path d="m6.5 12.5 4 4 7-8"/>"#)
@@ -198,14 +200,15 @@ fn sign(verdict: VerdictKind) -> (&'static str, &'static str) {
     }
 }
 
-fn head(html: &mut String, page: &Page<'_>) {
+fn write_report_start(html: &mut String, page: &Page<'_>) {
     let title = format!("{} · {}", page.verdict.as_str(), page.name);
-    begin(html, &title, page.verdict, &assets::script());
+    write_page_start(html, &title, page.verdict, &assets::report_script());
 }
 
-/// Writes the start of a page, with a policy that allows only `script` and the style sheet.
-fn begin(html: &mut String, title: &str, verdict: VerdictKind, script: &str) {
-    let (class, _) = sign(verdict);
+/// Writes the start of an HTML page, with a Content Security Policy that allows only `script` and
+/// the style sheet.
+fn write_page_start(html: &mut String, title: &str, verdict: VerdictKind, script: &str) {
+    let (class, _) = verdict_class_and_icon(verdict);
     // Writing to a string cannot fail.
     let _ = write!(
         html,
@@ -214,81 +217,93 @@ fn begin(html: &mut String, title: &str, verdict: VerdictKind, script: &str) {
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
          <meta name=\"color-scheme\" content=\"light dark\"><link rel=\"icon\" href=\"data:,\">\
          <title>{} · Rashomon</title><style>{}</style></head><body class=\"{class}\">\n",
-        assets::policy(script, assets::STYLE),
-        text(title),
+        assets::content_security_policy(script, assets::STYLE),
+        escape_html(title),
         assets::STYLE,
     );
 }
 
 /// Writes the sticky header: the verdict, its cause, and the name of the run.
-fn header(html: &mut String, page: &Page<'_>) {
-    let (_, sign) = sign(page.verdict);
+fn write_header(html: &mut String, page: &Page<'_>) {
+    let (_, sign) = verdict_class_and_icon(page.verdict);
     let cause = match (guarantees::first_violated(page.guarantees), page.finding) {
         (Some(row), _) if row.guarantee != LINEARIZABLE => Some(&*row.guarantee),
         (_, Some(finding)) => Some(finding.explanation.cause.as_str()),
         _ => None,
     };
     let cause = cause.map_or(String::new(), |cause| {
-        format!(" <span class=\"cause\">{}</span>", word(&cause.replace('-', " "), cause))
+        format!(
+            " <span class=\"cause\">{}</span>",
+            with_glossary_tooltip(&cause.replace('-', " "), cause)
+        )
     });
     let _ = write!(
         html,
         "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{sign}</svg>{}{cause}</h1>\
          <p class=\"run\">{}<br><span>{}</span></p></header>",
-        word(page.verdict.as_str(), page.verdict.as_str()),
-        text(&page.name),
-        text(&page.about),
+        with_glossary_tooltip(page.verdict.as_str(), page.verdict.as_str()),
+        escape_html(&page.name),
+        escape_html(&page.about),
     );
 }
 
 /// Writes the verdict's explanation and, for a violation, the counterexample and the command to
 /// reproduce it.
-fn explanation(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], log_lines: &str) {
-    let _ = write!(html, "<p class=\"why\">{}</p>", text(page.why));
+fn write_explanation(
+    html: &mut String,
+    page: &Page<'_>,
+    shown: &[DisplayedOperation<'_>],
+    log_lines: &str,
+) {
+    let _ = write!(html, "<p class=\"why\">{}</p>", escape_html(page.why));
     if let Some(hint) = page.hint {
-        let _ = write!(html, "<p>Hint: {}.</p>", text(hint));
+        let _ = write!(html, "<p>Hint: {}.</p>", escape_html(hint));
     }
-    *html += &diagnosis::render(page.cause);
+    *html += &diagnosis::render_diagnosis(page.cause);
     *html += log_lines;
-    transactions(html, page);
+    write_transactions(html, page);
     if let Some(signal) = page.run.and_then(|run| run.stopped_by.as_ref()) {
-        let _ = write!(html, "<p>The run was stopped early by {}.</p>", text(signal));
+        let _ = write!(html, "<p>The run was stopped early by {}.</p>", escape_html(signal));
     }
     if !shown.is_empty() {
-        *html += &counterexample_figure(page, page.finding, shown);
+        *html += &render_counterexample_figure(page, page.finding, shown);
     }
-    crash_points(html, page, shown);
+    write_crash_points(html, page, shown);
     if page.verdict != VerdictKind::Valid {
-        reproduce_command(html, page);
+        write_reproduce_command(html, page);
     }
-    *html += &page.finding.map_or(String::new(), steps::table);
-    *html += &page.run.map_or(String::new(), |run| messages::section(&run.messages, shown));
+    *html += &page.finding.map_or(String::new(), step_table::render_step_table);
+    *html += &page.run.map_or(String::new(), |run| {
+        simulated_messages::render_simulated_messages(&run.messages, shown)
+    });
 }
 
-/// Writes the last crash points that were hit before a violation, with their stacks.
-fn crash_points(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>]) {
+/// Writes the last crash points (faults injected at a place in a node's code) that were hit before
+/// a violation, with their call stacks.
+fn write_crash_points(html: &mut String, page: &Page<'_>, shown: &[DisplayedOperation<'_>]) {
     const MAX_HITS: usize = 5;
     if page.verdict != VerdictKind::Violation {
         return;
     }
     let proof = shown.iter().map(|shown| shown.line);
-    for (fault, stack) in crate::stacks::last_hits(page.coverage, proof, MAX_HITS) {
-        let (at, point) = (figures::instant(fault.from_ns), text(&fault.sentence));
+    for (fault, stack) in crate::crash_points::last_crash_point_hits(page.coverage, proof, MAX_HITS)
+    {
+        let (at, point) = (figures::instant(fault.from_ns), escape_html(&fault.sentence));
         let _ = write!(html, "<p>Crash point at {at}: <code>{point}</code></p>");
         if !stack.is_empty() {
-            let _ = write!(html, "<pre>{}</pre>", text(&stack.join("\n")));
+            let _ = write!(html, "<pre>{}</pre>", escape_html(&stack.join("\n")));
         }
     }
 }
 
 /// Writes the transactions that violate a claimed isolation level, and the results for all levels.
-fn transactions(html: &mut String, page: &Page<'_>) {
+fn write_transactions(html: &mut String, page: &Page<'_>) {
     let mut claimed = page.guarantees.iter().filter(|row| row.given);
     if let Some(violation) = claimed.find_map(|row| row.transactions.as_ref()) {
-        *html += &cycle::figure(violation);
+        *html += &cycle::render_cycle_figure(violation);
     }
     if !page.proof.is_empty() {
-        let proof = text(page.proof);
+        let proof = escape_html(page.proof);
         let _ = write!(
             html,
             "<details><summary>Results for all isolation levels</summary><pre>{proof}</pre></details>"
@@ -296,36 +311,42 @@ fn transactions(html: &mut String, page: &Page<'_>) {
     }
 }
 
-fn reproduce_command(html: &mut String, page: &Page<'_>) {
+fn write_reproduce_command(html: &mut String, page: &Page<'_>) {
     if let Some(run) = page.run {
         let _ = write!(
             html,
             "<p class=\"again\"><span>Reproduce</span> <code id=\"command\">{}</code></p>",
-            text(&run.reproduce)
+            escape_html(&run.reproduce)
         );
     }
 }
 
 /// Renders the figure of a counterexample. `finding` is `None` for guarantees other than
 /// linearizability.
-fn counterexample_figure(
+fn render_counterexample_figure(
     page: &Page<'_>,
     finding: Option<&Finding>,
-    shown: &[Shown<'_>],
+    shown: &[DisplayedOperation<'_>],
 ) -> String {
-    let caption = finding.map_or(SCALE_NOTE.to_owned(), |finding| caption(finding, shown, page));
+    let caption = finding.map_or(NOT_TO_SCALE_CAPTION.to_owned(), |finding| {
+        counterexample_caption(finding, shown, page)
+    });
     format!(
         "<figure class=\"wide\"><div class=\"scroll\">{}</div>\
          <figcaption>{caption}</figcaption></figure>",
-        picture::draw(shown, page.coverage),
+        counterexample_svg::draw_counterexample(shown, page.coverage),
     )
 }
 
 /// Caption that explains the time axis of a counterexample.
-const SCALE_NOTE: &str =
+const NOT_TO_SCALE_CAPTION: &str =
     "The order and overlap of the bars are exact, but their lengths are not to scale.";
 
-fn caption(finding: &Finding, shown: &[Shown<'_>], page: &Page<'_>) -> String {
+fn counterexample_caption(
+    finding: &Finding,
+    shown: &[DisplayedOperation<'_>],
+    page: &Page<'_>,
+) -> String {
     let explanation = &finding.explanation;
     let mut sentences = String::new();
     let key = shown.iter().find(|shown| shown.culprit).and_then(|shown| shown.line.key.as_ref());
@@ -333,15 +354,15 @@ fn caption(finding: &Finding, shown: &[Shown<'_>], page: &Page<'_>) -> String {
         let _ = write!(
             sentences,
             "Key <code>{}</code>, checked against the <code>{}</code> model. ",
-            text(key),
-            text(page.model)
+            escape_html(key),
+            escape_html(page.model)
         );
     }
     if let Some(start) = &explanation.start {
-        let _ = write!(sentences, "Starting state: <code>{}</code>. ", text(&start.state));
+        let _ = write!(sentences, "Starting state: <code>{}</code>. ", escape_html(&start.state));
     }
     let list = |list: &[String]| {
-        let codes = list.iter().map(|item| format!("<code>{}</code>", text(item)));
+        let codes = list.iter().map(|item| format!("<code>{}</code>", escape_html(item)));
         codes.collect::<Vec<_>>().join(", ")
     };
     let (label, values) = match explanation.legal.is_empty() {
@@ -357,14 +378,14 @@ fn caption(finding: &Finding, shown: &[Shown<'_>], page: &Page<'_>) -> String {
     }
     sentences +=
         &describe_minimality(explanation.minimal.len(), shown.len(), explanation.is_minimal);
-    sentences += SCALE_NOTE;
+    sentences += NOT_TO_SCALE_CAPTION;
     if !explanation.also_violated.is_empty() {
         let link = |key: &String| {
             let filter = format!("key:{key}");
             format!(
                 "<a href=\"#filter={}\"><code>{}</code></a>",
                 percent_encode(&filter),
-                text(key)
+                escape_html(key)
             )
         };
         let keys: Vec<String> = explanation.also_violated.iter().map(link).collect();
@@ -389,8 +410,9 @@ fn percent_encode(text: &str) -> String {
     encoded
 }
 
-/// Describes how the `shown` operations relate to the `minimal` ones of the counterexample. The
-/// figure may add operations that explain the cause, or omit some if there are too many.
+/// Returns the caption sentence that states whether the drawn operations form a minimal
+/// counterexample. `shown` operations are drawn, and the counterexample has `minimal`. The figure
+/// may add operations that explain the cause, or omit some if there are too many.
 fn describe_minimality(minimal: usize, shown: usize, is_minimal: bool) -> String {
     let operations = figures::many(minimal, "operation");
     let subject = match minimal.cmp(&shown) {
@@ -409,7 +431,7 @@ fn describe_minimality(minimal: usize, shown: usize, is_minimal: bool) -> String
 }
 
 /// Writes the container for the timeline, which the script fills.
-fn timeline(html: &mut String, operations: &Operations) {
+fn write_timeline_container(html: &mut String, operations: &Operations) {
     let range = operations.range();
     *html += "<section id=\"timeline\"><h2>Timeline</h2>";
     if range.len() < operations.count() {
@@ -425,15 +447,20 @@ fn timeline(html: &mut String, operations: &Operations) {
               The rest of this page works without it.</p></section>";
 }
 
-fn details(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) {
+fn write_details(
+    html: &mut String,
+    page: &Page<'_>,
+    shown: &[DisplayedOperation<'_>],
+    operations: &Operations,
+) {
     if !shown.is_empty() {
-        let table = tables::operations(shown);
+        let table = tables::render_operation_table(shown);
         let _ = write!(
             html,
             "<section><h2>Operations in the counterexample</h2><div class=\"scroll\">{table}</div></section>"
         );
     }
-    if let Some(plot) = plot::draw(operations.buckets(), page.coverage) {
+    if let Some(plot) = plot::draw_latency_and_throughput(operations.buckets(), page.coverage) {
         let _ = write!(
             html,
             "<section id=\"plot\"><h2>Latency and throughput</h2><figure><div class=\"scroll\">{plot}</div><figcaption>\
@@ -442,7 +469,7 @@ fn details(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: 
              Shaded bands are faults, and dashed vertical lines are leader changes.</figcaption></figure></section>"
         );
     }
-    if let Some(plot) = memory::draw(&page.coverage.memory) {
+    if let Some(plot) = memory::draw_memory_plot(&page.coverage.memory) {
         let _ = write!(
             html,
             "<section id=\"memory\"><h2>Memory</h2><figure><div class=\"scroll\">{plot}</div><figcaption>\
@@ -454,16 +481,16 @@ fn details(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: 
         html,
         "<section><h2>Operations</h2><div class=\"scroll\">{}</div></section>\
          <section><h2>Faults</h2><div class=\"scroll\">{}</div></section>",
-        tables::functions(page),
-        tables::faults(page.coverage),
+        tables::render_outcome_table(page),
+        tables::render_fault_table(page.coverage),
     );
     if let Some(run) = page.run {
         *html += "<section><h2>Plan</h2>";
         if page.verdict == VerdictKind::Valid {
-            reproduce_command(html, page);
+            write_reproduce_command(html, page);
         }
         if let Ok(plan) = toml::to_string(&run.plan) {
-            let _ = write!(html, "<pre>{}</pre>", text(plan));
+            let _ = write!(html, "<pre>{}</pre>", escape_html(plan));
         }
         let history = run.history_name();
         let _ = write!(
@@ -475,15 +502,20 @@ fn details(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: 
 }
 
 /// Writes the data blocks and the script. Browsers never execute blocks of a non-JavaScript type.
-fn scripts(html: &mut String, page: &Page<'_>, shown: &[Shown<'_>], operations: &Operations) {
+fn write_scripts(
+    html: &mut String,
+    page: &Page<'_>,
+    shown: &[DisplayedOperation<'_>],
+    operations: &Operations,
+) {
     let (lines, clock) = (operations.lines(), operations.clock());
     let _ = write!(
         html,
         "<script type=\"application/json\" id=\"report\">{}</script>\n\
          <script type=\"text/plain\" id=\"operations\">{}</script>\n\
          <script type=\"module\">{}</script>\n",
-        markup::json(&data::Data::new(page, shown, lines, clock)),
-        encode::encode(lines.iter(), clock),
-        assets::script(),
+        markup::script_safe_json(&script_data::ScriptData::new(page, shown, lines, clock)),
+        encode::encode_operations(lines.iter(), clock),
+        assets::report_script(),
     );
 }

@@ -10,8 +10,8 @@ use rashomon_checker::history::{History, OpId, Operation, Outcome};
 use rashomon_harness::results::{Finding, OperationLine};
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::clock::Clock;
-use super::plot::Buckets;
+use super::axis_unit::AxisUnit;
+use super::plot::TimeBuckets;
 
 /// Maximum number of operations on a page. With more, browsers take seconds to open it.
 const MAX_OPERATIONS: usize = 1_200_000;
@@ -25,8 +25,8 @@ pub struct Operations {
     first_index: usize,
     /// Total number of operations in the history.
     count: usize,
-    clock: Clock,
-    buckets: Option<Buckets>,
+    clock: AxisUnit,
+    buckets: Option<TimeBuckets>,
     /// Directory of the run whose logs and messages the report includes.
     directory: Option<RunDir>,
 }
@@ -36,14 +36,15 @@ impl Operations {
     /// the counterexample, or else the first ones.
     pub fn of(history: &History, finding: Option<&Finding>) -> Self {
         let culprit = finding.map_or(0, |finding| finding.explanation.operation.0 as usize);
-        let range = window(history.len(), culprit, MAX_OPERATIONS);
+        let range = centred_window(history.len(), culprit, MAX_OPERATIONS);
         let line = |index: usize| OperationLine::of(history, OpId(index as u32));
         let lines = range.clone().map(line).collect();
-        let times = || history.operations().map(Times::of);
+        let times = || history.operations().map(OperationTimes::of);
         Self::new(lines, range.start, times)
     }
 
-    /// Adds the nodes' logs and the message record in `directory` to the page, if there are any.
+    /// Makes the report include the nodes' logs and recorded network messages from `directory`, if
+    /// there are any.
     #[must_use]
     pub fn with_messages(self, directory: &RunDir) -> Self {
         Operations { directory: Some(directory.clone()), ..self }
@@ -53,7 +54,7 @@ impl Operations {
         self.directory.as_ref()
     }
 
-    fn new<All: ExactSizeIterator<Item = Times>>(
+    fn new<All: ExactSizeIterator<Item = OperationTimes>>(
         lines: Vec<OperationLine>,
         first_index: usize,
         all: impl Fn() -> All,
@@ -64,8 +65,8 @@ impl Operations {
             first_index,
             directory: None,
             count: all().len(),
-            clock: if is_timed { Clock::Time } else { Clock::Rank },
-            buckets: is_timed.then(|| Buckets::of(all)).flatten(),
+            clock: if is_timed { AxisUnit::Time } else { AxisUnit::EventOrder },
+            buckets: is_timed.then(|| TimeBuckets::of(all)).flatten(),
         }
     }
 
@@ -85,19 +86,20 @@ impl Operations {
     }
 
     /// Returns the time axis, which uses timestamps only if all operations have them.
-    pub(super) fn clock(&self) -> Clock {
+    pub(super) fn clock(&self) -> AxisUnit {
         self.clock
     }
 
     /// Returns the latencies and rates of all operations, or `None` if timestamps are missing or
     /// there are too few operations.
-    pub(super) fn buckets(&self) -> Option<&Buckets> {
+    pub(super) fn buckets(&self) -> Option<&TimeBuckets> {
         self.buckets.as_ref()
     }
 }
 
-/// Returns a range of at most `limit` of the indices `0..all`, centred on `middle` where possible.
-pub(super) fn window(total: usize, middle: usize, limit: usize) -> Range<usize> {
+/// Returns a range of at most `limit` of the indices `0..total`, centred on `middle` where
+/// possible.
+pub(super) fn centred_window(total: usize, middle: usize, limit: usize) -> Range<usize> {
     let length = total.min(limit);
     let start = middle.saturating_sub(length / 2).min(total - length);
     start..start + length
@@ -105,17 +107,17 @@ pub(super) fn window(total: usize, middle: usize, limit: usize) -> Range<usize> 
 
 /// An operation's outcome, and its invocation and completion times if they were recorded.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Times {
+pub(super) struct OperationTimes {
     pub(super) outcome: Outcome,
     pub(super) from: Option<u64>,
     pub(super) to: Option<u64>,
 }
 
-impl Times {
+impl OperationTimes {
     fn of(operation: Operation<'_>) -> Self {
         let outcome = operation.outcome();
         let to = operation.return_time().filter(|_| outcome != Outcome::Info);
-        Times { outcome, from: operation.call_time(), to }
+        OperationTimes { outcome, from: operation.call_time(), to }
     }
 
     fn are_known(self) -> bool {
@@ -126,7 +128,7 @@ impl Times {
 #[doc(hidden)]
 impl From<&[OperationLine]> for Operations {
     fn from(lines: &[OperationLine]) -> Self {
-        let times = |line: &OperationLine| Times {
+        let times = |line: &OperationLine| OperationTimes {
             outcome: line.outcome,
             from: line.from_ns,
             to: line.to_ns,

@@ -5,21 +5,26 @@ use std::fmt::Write;
 
 use rashomon_checker::history::Outcome;
 
-use super::axis::{self, LEFT, RIGHT, WIDTH};
-use super::bands::band;
-use super::markup::text;
-use super::operations::Times;
+use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
+use super::fault_bands::fault_band;
+use super::markup::escape_html;
+use super::operations::OperationTimes;
 use rashomon_harness::figures;
 use rashomon_harness::results::Coverage;
 
-const LATENCY: Panel = Panel { top: 8.0, height: 132.0 };
-const RATE: Panel = Panel { top: 156.0, height: 56.0 };
+const LATENCY_PANEL: PlotPanel = PlotPanel { top: 8.0, height: 132.0 };
+const THROUGHPUT_PANEL: PlotPanel = PlotPanel { top: 156.0, height: 56.0 };
 const HEIGHT: f64 = 236.0;
-/// Target number of operations per bucket. With fewer, the percentiles are not meaningful.
-const PER_BUCKET: usize = 20;
+/// Target number of operations per time bucket. With fewer, the latency percentiles are not
+/// meaningful.
+const OPERATIONS_PER_BUCKET: usize = 20;
 
-/// Draws the plot. Returns `None` if there are no buckets or no ok operations.
-pub(super) fn draw(buckets: Option<&Buckets>, coverage: &Coverage) -> Option<String> {
+/// Draws the plot of latency and throughput. Returns `None` if `buckets` is `None` or no operation
+/// succeeded.
+pub(super) fn draw_latency_and_throughput(
+    buckets: Option<&TimeBuckets>,
+    coverage: &Coverage,
+) -> Option<String> {
     let buckets = buckets?;
     let latency = LatencyScale::of(buckets)?;
     let mut svg = String::new();
@@ -27,22 +32,22 @@ pub(super) fn draw(buckets: Option<&Buckets>, coverage: &Coverage) -> Option<Str
         svg,
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Latency and operations per second over time; the tables below give the totals">"#
     );
-    faults(&mut svg, buckets, coverage);
-    latency.grid(&mut svg);
-    latency.line(&mut svg, "p99", buckets, |bucket| bucket.quantile(99));
-    latency.line(&mut svg, "p50", buckets, |bucket| bucket.quantile(50));
-    rates(&mut svg, buckets);
-    axis::draw(&mut svg, buckets.end, RATE.bottom());
+    draw_faults_and_leaders(&mut svg, buckets, coverage);
+    latency.draw_grid(&mut svg);
+    latency.draw_percentile_line(&mut svg, "p99", buckets, |bucket| bucket.quantile(99));
+    latency.draw_percentile_line(&mut svg, "p50", buckets, |bucket| bucket.quantile(50));
+    draw_throughput(&mut svg, buckets);
+    axis::draw_time_axis(&mut svg, buckets.end, THROUGHPUT_PANEL.bottom());
     svg += "</svg>";
     Some(svg)
 }
 
-struct Panel {
+struct PlotPanel {
     top: f64,
     height: f64,
 }
 
-impl Panel {
+impl PlotPanel {
     const fn bottom(&self) -> f64 {
         self.top + self.height
     }
@@ -50,14 +55,14 @@ impl Panel {
 
 /// The operations invoked during one time interval.
 #[derive(Clone, Debug, Default)]
-struct Bucket {
+struct TimeBucket {
     /// Latencies of the ok operations in nanoseconds, sorted.
     latencies: Vec<u64>,
     fail: usize,
     info: usize,
 }
 
-impl Bucket {
+impl TimeBucket {
     /// Returns a latency percentile by the nearest-rank method, or `None` if no operation
     /// succeeded.
     fn quantile(&self, percent: usize) -> Option<u64> {
@@ -71,27 +76,27 @@ impl Bucket {
 
 /// All operations, grouped into equal time intervals.
 #[derive(Debug)]
-pub(super) struct Buckets {
-    buckets: Vec<Bucket>,
+pub(super) struct TimeBuckets {
+    buckets: Vec<TimeBucket>,
     /// The end of the last bucket, in nanoseconds.
     end: u64,
 }
 
-impl Buckets {
+impl TimeBuckets {
     /// Groups `operations` by invocation time. Returns `None` if there are fewer than
-    /// [`PER_BUCKET`].
-    pub(super) fn of<All: ExactSizeIterator<Item = Times>>(
+    /// [`OPERATIONS_PER_BUCKET`].
+    pub(super) fn of<All: ExactSizeIterator<Item = OperationTimes>>(
         operations: impl Fn() -> All,
     ) -> Option<Self> {
         let count = operations().len();
-        if count < PER_BUCKET {
+        if count < OPERATIONS_PER_BUCKET {
             return None;
         }
         let ends = operations().flat_map(|times| [times.from, times.to]).flatten();
         let end = ends.max().unwrap_or(0).max(1);
-        let bucket_count = (count / PER_BUCKET).clamp(20, 160);
-        let mut buckets = vec![Bucket::default(); bucket_count];
-        for Times { outcome, from, to } in operations() {
+        let bucket_count = (count / OPERATIONS_PER_BUCKET).clamp(20, 160);
+        let mut buckets = vec![TimeBucket::default(); bucket_count];
+        for OperationTimes { outcome, from, to } in operations() {
             let from = from.unwrap_or(0);
             let index = (u128::from(from) * bucket_count as u128 / u128::from(end)) as usize;
             let bucket = &mut buckets[index.min(bucket_count - 1)];
@@ -102,37 +107,44 @@ impl Buckets {
             }
         }
         buckets.iter_mut().for_each(|bucket| bucket.latencies.sort_unstable());
-        Some(Buckets { buckets, end })
+        Some(TimeBuckets { buckets, end })
     }
 
-    fn x(&self, time: u64) -> f64 {
-        axis::x(time, self.end)
+    fn x_of_time(&self, time: u64) -> f64 {
+        axis::x_of_time(time, self.end)
     }
 
     /// Returns the x coordinate of a bucket's left edge.
-    fn edge(&self, bucket: usize) -> f64 {
-        LEFT + (WIDTH - LEFT - RIGHT) * (bucket as f64 / self.buckets.len() as f64)
+    fn left_edge(&self, bucket: usize) -> f64 {
+        LEFT_MARGIN
+            + (WIDTH - LEFT_MARGIN - RIGHT_MARGIN) * (bucket as f64 / self.buckets.len() as f64)
     }
 
-    fn seconds(&self) -> f64 {
+    fn seconds_per_bucket(&self) -> f64 {
         self.end as f64 / 1e9 / self.buckets.len() as f64
     }
 }
 
-fn faults(svg: &mut String, buckets: &Buckets, coverage: &Coverage) {
+fn draw_faults_and_leaders(svg: &mut String, buckets: &TimeBuckets, coverage: &Coverage) {
     for fault in &coverage.faults {
-        let from = buckets.x(fault.from_ns);
-        let to = fault.to_ns.map_or(WIDTH - RIGHT, |to| buckets.x(to));
-        svg.push_str(&band(fault, from, LATENCY.top, to - from, RATE.bottom() - LATENCY.top));
+        let from = buckets.x_of_time(fault.from_ns);
+        let to = fault.to_ns.map_or(WIDTH - RIGHT_MARGIN, |to| buckets.x_of_time(to));
+        svg.push_str(&fault_band(
+            fault,
+            from,
+            LATENCY_PANEL.top,
+            to - from,
+            THROUGHPUT_PANEL.bottom() - LATENCY_PANEL.top,
+        ));
     }
     for leader in coverage.leaders.iter().filter(|leader| leader.time_ns <= buckets.end) {
-        let x = buckets.x(leader.time_ns);
+        let x = buckets.x_of_time(leader.time_ns);
         let _ = write!(
             svg,
             r#"<g class="leader"><path d="M{x:.1} {}V{}"/><title>{} is leader, term {}, from {}</title></g>"#,
-            LATENCY.top,
-            RATE.bottom(),
-            text(&leader.node),
+            LATENCY_PANEL.top,
+            THROUGHPUT_PANEL.bottom(),
+            escape_html(&leader.node),
             leader.term,
             figures::instant(leader.time_ns),
         );
@@ -146,20 +158,20 @@ struct LatencyScale {
 }
 
 impl LatencyScale {
-    fn of(buckets: &Buckets) -> Option<Self> {
+    fn of(buckets: &TimeBuckets) -> Option<Self> {
         let median = buckets.buckets.iter().filter_map(|bucket| bucket.quantile(50)).min()?;
         let slowest = buckets.buckets.iter().filter_map(|bucket| bucket.quantile(99)).max()?;
         let low = (median.max(1) as f64).log10() - 0.1;
         Some(LatencyScale { low, high: ((slowest.max(1) as f64).log10() + 0.1).max(low + 0.5) })
     }
 
-    fn y(&self, ns: u64) -> f64 {
+    fn y_of_latency(&self, ns: u64) -> f64 {
         let share = ((ns.max(1) as f64).log10() - self.low) / (self.high - self.low);
-        LATENCY.bottom() - LATENCY.height * share
+        LATENCY_PANEL.bottom() - LATENCY_PANEL.height * share
     }
 
     /// Draws grid lines at powers of ten, and also at 2 and 5 times those if the range is narrow.
-    fn grid(&self, svg: &mut String) {
+    fn draw_grid(&self, svg: &mut String) {
         let fine = self.high - self.low < 1.5;
         let steps: &[u64] = if fine { &[1, 2, 5] } else { &[1] };
         for power in 0..15 {
@@ -169,7 +181,7 @@ impl LatencyScale {
                 if log < self.low || log > self.high {
                     continue;
                 }
-                let (y, right) = (self.y(ns), WIDTH - RIGHT);
+                let (y, right) = (self.y_of_latency(ns), WIDTH - RIGHT_MARGIN);
                 let label = match ns {
                     1_000_000_000.. => format!("{} s", ns / 1_000_000_000),
                     1_000_000.. => format!("{} ms", ns / 1_000_000),
@@ -177,8 +189,8 @@ impl LatencyScale {
                 };
                 let _ = write!(
                     svg,
-                    r#"<path class="grid" d="M{LEFT} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{label}</text>"#,
-                    LEFT - 6.0,
+                    r#"<path class="grid" d="M{LEFT_MARGIN} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{label}</text>"#,
+                    LEFT_MARGIN - 6.0,
                     y + 4.0,
                 );
             }
@@ -186,12 +198,12 @@ impl LatencyScale {
     }
 
     /// Draws the line of one percentile, with gaps where no operation succeeded.
-    fn line(
+    fn draw_percentile_line(
         &self,
         svg: &mut String,
         name: &str,
-        buckets: &Buckets,
-        quantile: impl Fn(&Bucket) -> Option<u64>,
+        buckets: &TimeBuckets,
+        quantile: impl Fn(&TimeBucket) -> Option<u64>,
     ) {
         let mut path = String::new();
         let mut last = None;
@@ -199,7 +211,8 @@ impl LatencyScale {
         for (index, bucket) in buckets.buckets.iter().enumerate() {
             let value = quantile(bucket);
             if let Some(ns) = value {
-                let (from, to, y) = (buckets.edge(index), buckets.edge(index + 1), self.y(ns));
+                let (from, to, y) =
+                    (buckets.left_edge(index), buckets.left_edge(index + 1), self.y_of_latency(ns));
                 let command = if pen_down { 'L' } else { 'M' };
                 // Draw each bucket as a horizontal step, so that an isolated bucket is visible.
                 let _ = write!(path, "{command}{from:.1} {y:.1}H{to:.1}");
@@ -220,14 +233,14 @@ impl LatencyScale {
 }
 
 /// Draws operations per second as bars, stacked by outcome.
-fn rates(svg: &mut String, buckets: &Buckets) {
-    let max_count = buckets.buckets.iter().map(Bucket::count).max().unwrap_or(0).max(1);
+fn draw_throughput(svg: &mut String, buckets: &TimeBuckets) {
+    let max_count = buckets.buckets.iter().map(TimeBucket::count).max().unwrap_or(0).max(1);
     for (index, bucket) in buckets.buckets.iter().enumerate() {
-        let (from, to) = (buckets.edge(index), buckets.edge(index + 1));
-        let mut y = RATE.bottom();
+        let (from, to) = (buckets.left_edge(index), buckets.left_edge(index + 1));
+        let mut y = THROUGHPUT_PANEL.bottom();
         let parts = [("ok", bucket.latencies.len()), ("fail", bucket.fail), ("info", bucket.info)];
         for (class, count) in parts.into_iter().filter(|&(_, count)| count > 0) {
-            let height = RATE.height * count as f64 / max_count as f64;
+            let height = THROUGHPUT_PANEL.height * count as f64 / max_count as f64;
             y -= height;
             let _ = write!(
                 svg,
@@ -236,13 +249,13 @@ fn rates(svg: &mut String, buckets: &Buckets) {
             );
         }
     }
-    let rate = max_count as f64 / buckets.seconds();
+    let rate = max_count as f64 / buckets.seconds_per_bucket();
     let _ = write!(
         svg,
         r#"<text class="tick end" x="{x:.1}" y="{:.1}">{rate:.0}/s</text><text class="tick end" x="{x:.1}" y="{:.1}">0</text>"#,
-        RATE.top + 9.0,
-        RATE.bottom(),
-        x = LEFT - 6.0,
+        THROUGHPUT_PANEL.top + 9.0,
+        THROUGHPUT_PANEL.bottom(),
+        x = LEFT_MARGIN - 6.0,
     );
 }
 
@@ -252,8 +265,8 @@ mod tests {
 
     #[test]
     fn quantiles_use_the_nearest_rank() {
-        let bucket = Bucket { latencies: (1..=200).collect(), ..Bucket::default() };
+        let bucket = TimeBucket { latencies: (1..=200).collect(), ..TimeBucket::default() };
         assert_eq!((bucket.quantile(50), bucket.quantile(99)), (Some(100), Some(198)));
-        assert_eq!(Bucket::default().quantile(50), None);
+        assert_eq!(TimeBucket::default().quantile(50), None);
     }
 }

@@ -6,8 +6,8 @@ use rashomon_checker::history::Outcome;
 use rashomon_checker::verdict::Finding;
 
 use super::Page;
-use super::markup::{clip, text, word};
-use super::shown::Shown;
+use super::displayed_operations::DisplayedOperation;
+use super::markup::{escape_html, truncate_with_ellipsis, with_glossary_tooltip};
 use crate::{client_name, unclaimed};
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
@@ -19,7 +19,7 @@ use rashomon_nemesis::verbs;
 const MAX_LABEL_CHARS: usize = 200;
 
 /// Renders a line of statistics that shows how much the run tested.
-pub(super) fn facts(page: &Page<'_>) -> String {
+pub(super) fn render_statistics(page: &Page<'_>) -> String {
     let total = |of: fn(&FunctionSummary) -> usize| page.functions.iter().map(of).sum::<usize>();
     let (ok, fail, info) = (total(|it| it.ok), total(|it| it.fail), total(|it| it.info));
     let operations = ok + fail + info;
@@ -29,8 +29,8 @@ pub(super) fn facts(page: &Page<'_>) -> String {
         0 => "no faults".to_owned(),
         faults => format!("{effective} of {} took effect", many(faults, "fault")),
     };
-    // Ignore leader changes after the workload, because the final reads transfer leadership to each
-    // node in turn.
+    // Ignore leader changes after the workload ends, because the final reads deliberately transfer
+    // leadership to each node in turn.
     let workload_ns = page.run.map_or(u128::MAX, |run| run.plan.time_limit().as_nanos());
     let leaders = coverage.leaders.iter().filter(|it| u128::from(it.time_ns) <= workload_ns);
     let elections = match leaders.count().checked_sub(1) {
@@ -46,19 +46,24 @@ pub(super) fn facts(page: &Page<'_>) -> String {
         elections,
         (many(coverage.successful_reads, "read"), "succeeded".to_owned()),
     ];
-    facts.extend(page.run.map(recovery));
+    facts.extend(page.run.map(recovery_statistic));
     let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
     facts.extend(warnings.map(|warning| ("documented".to_owned(), warning.clone())));
     let figures = page.run.into_iter().flat_map(|run| &run.figures);
     facts.extend(figures.map(|figure| ("measured".to_owned(), figure.clone())));
     let mut html = String::from("<ul class=\"facts\">");
     for (figure, rest) in facts {
-        let _ = write!(html, "<li><b>{}</b> <span>{}</span></li>", text(figure), text(rest));
+        let _ = write!(
+            html,
+            "<li><b>{}</b> <span>{}</span></li>",
+            escape_html(figure),
+            escape_html(rest)
+        );
     }
     html + "</ul>"
 }
 
-fn recovery(results: &Results) -> (String, String) {
+fn recovery_statistic(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),
         (None, Some(missing)) => ("not recovered".to_owned(), missing.clone()),
@@ -68,8 +73,8 @@ fn recovery(results: &Results) -> (String, String) {
     }
 }
 
-/// Lists the findings that are not about a guarantee, with their details.
-pub(super) fn findings(page: &Page<'_>) -> String {
+/// Lists the findings that are not about a guarantee, such as a crashed node, with their details.
+pub(super) fn render_findings(page: &Page<'_>) -> String {
     let rows = page.guarantees.iter().filter(|row| row.is_finding());
     let findings: Vec<Finding> = rows.filter_map(Finding::of_row).collect();
     if findings.iter().all(|it| it.message == page.why && it.details.is_empty()) {
@@ -78,9 +83,14 @@ pub(super) fn findings(page: &Page<'_>) -> String {
     let mut html = String::from("<section id=\"findings\"><h2>Findings</h2>");
     for Finding { kind, message, details, waived, .. } in findings {
         let (kind, waived) = (kind.as_str(), if waived { " (waived)" } else { "" });
-        let _ = write!(html, "<p><b>{}</b>{waived}: {}</p>", word(kind, kind), text(message));
+        let _ = write!(
+            html,
+            "<p><b>{}</b>{waived}: {}</p>",
+            with_glossary_tooltip(kind, kind),
+            escape_html(message)
+        );
         if !details.is_empty() {
-            let _ = write!(html, "<pre>{}</pre>", text(details.join("\n")));
+            let _ = write!(html, "<pre>{}</pre>", escape_html(details.join("\n")));
         }
     }
     html + "</section>"
@@ -88,7 +98,7 @@ pub(super) fn findings(page: &Page<'_>) -> String {
 
 /// Renders the result for each guarantee, with counterexamples. Returns an empty string if only one
 /// guarantee was checked, because the verdict already covers it.
-pub(super) fn guarantees(page: &Page<'_>) -> String {
+pub(super) fn render_guarantees(page: &Page<'_>) -> String {
     let rows = || page.guarantees.iter().filter(|row| !row.is_finding());
     if rows().count() < 2 {
         return String::new();
@@ -129,57 +139,57 @@ fn guarantee_table(rows: &[&Row]) -> String {
         let _ = write!(
             html,
             "<tr><td>{}</td><td>{claimed}</td><td>{}</td><td>{}{}</td></tr>",
-            word(&row.guarantee, &row.guarantee),
-            unclaimed::status(row),
-            text(why),
-            evidence(row),
+            with_glossary_tooltip(&row.guarantee, &row.guarantee),
+            unclaimed::guarantee_status(row),
+            escape_html(why),
+            render_counterexample_list(row),
         );
     }
     html + "</tbody></table></div>"
 }
 
 /// Renders a cycle of ordering constraints, each with its reason.
-pub(super) fn cycle(cycle: &[OrderConstraint]) -> String {
+pub(super) fn render_order_cycle(cycle: &[OrderConstraint]) -> String {
     if cycle.is_empty() {
         return String::new();
     }
     let mut html = String::from("<ol class=\"cycle\">");
     for OrderConstraint { from, to, reason } in cycle {
         let describe = |line: &OperationLine| {
-            let label = clip(&line.label, MAX_LABEL_CHARS);
+            let label = truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS);
             let key = line.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
             format!("{label}{key} ({}, line {})", client_name(line), line.display_line())
         };
         let _ = write!(
             html,
             "<li>{} <em>{}</em> {}</li>",
-            text(describe(from)),
+            escape_html(describe(from)),
             reason.as_str(),
-            text(describe(to)),
+            escape_html(describe(to)),
         );
     }
     html + "</ol>"
 }
 
-/// Lists the operations of a counterexample. Those for linearizability and isolation levels are
-/// omitted, because they have a figure.
-fn evidence(row: &Row) -> String {
+/// Lists the operations of a guarantee's counterexample. Returns an empty string for
+/// linearizability and isolation levels, whose counterexamples have a figure.
+fn render_counterexample_list(row: &Row) -> String {
     if row.guarantee == LINEARIZABLE || row.transactions.is_some() || row.operations.is_empty() {
         return String::new();
     }
     let mut html = String::from("<ul>");
     for line in &row.operations {
         let node = line.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
-        let label = clip(&line.label, MAX_LABEL_CHARS);
+        let label = truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS);
         let description =
             format!("{}{node}: {label} (line {})", client_name(line), line.display_line());
-        let _ = write!(html, "<li>{}</li>", text(description));
+        let _ = write!(html, "<li>{}</li>", escape_html(description));
     }
-    html + "</ul>" + &cycle(&row.cycle)
+    html + "</ul>" + &render_order_cycle(&row.cycle)
 }
 
 /// Renders the table of faults, with their effects and the leaders elected during them.
-pub(super) fn faults(coverage: &Coverage) -> String {
+pub(super) fn render_fault_table(coverage: &Coverage) -> String {
     if coverage.faults.is_empty() {
         return "<p>No faults were injected.</p>".to_owned();
     }
@@ -198,16 +208,16 @@ pub(super) fn faults(coverage: &Coverage) -> String {
             html,
             "<tr><td class=\"number\">{}</td><td class=\"number\">{to}</td><td>{} <code>{}</code></td><td>{took_effect}</td><td>{}</td><td>{}</td></tr>",
             instant(fault.from_ns),
-            text(&fault.sentence),
-            text(verbs::to_current(&fault.done)),
-            text(&fault.observed),
-            text(elected(fault, coverage)),
+            escape_html(&fault.sentence),
+            escape_html(verbs::to_current(&fault.done)),
+            escape_html(&fault.observed),
+            escape_html(leaders_elected_during(fault, coverage)),
         );
     }
     html + "</tbody></table>"
 }
 
-fn elected(fault: &FaultSpan, coverage: &Coverage) -> String {
+fn leaders_elected_during(fault: &FaultSpan, coverage: &Coverage) -> String {
     let during = fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX);
     let leaders = coverage.leaders.iter().filter(|leader| during.contains(&leader.time_ns));
     let names = leaders.map(|leader| format!("{} (term {})", leader.node, leader.term));
@@ -215,14 +225,14 @@ fn elected(fault: &FaultSpan, coverage: &Coverage) -> String {
 }
 
 /// Renders outcome counts and latencies for each operation type.
-pub(super) fn functions(page: &Page<'_>) -> String {
+pub(super) fn render_outcome_table(page: &Page<'_>) -> String {
     let mut html = String::from("<table><thead><tr><th>Operation</th>");
     for head in ["ok", "failed", "indeterminate", "p50 latency", "p99 latency", "max latency"] {
         let _ = write!(html, "<th class=\"number\">{head}</th>");
     }
     html += "</tr></thead><tbody>";
     for function in page.functions {
-        let _ = write!(html, "<tr><td>{}</td>", text(&function.f));
+        let _ = write!(html, "<tr><td>{}</td>", escape_html(&function.f));
         let counts = [function.ok, function.fail, function.info].map(count);
         let latency = match function.latency {
             Some(latency) => [latency.p50_ns, latency.p99_ns, latency.max_ns].map(span),
@@ -238,7 +248,7 @@ pub(super) fn functions(page: &Page<'_>) -> String {
 
 /// Renders a counterexample's operations as a table, which is the accessible alternative to its
 /// figure.
-pub(super) fn operations(shown: &[Shown<'_>]) -> String {
+pub(super) fn render_operation_table(shown: &[DisplayedOperation<'_>]) -> String {
     let mut html = String::from(
         "<table><thead><tr><th>Process</th><th>Node</th><th>Key</th><th>Operation</th><th>Outcome</th>\
          <th class=\"number\">Invoked</th><th class=\"number\">Completed</th><th class=\"number\">History lines</th>\
@@ -263,11 +273,11 @@ pub(super) fn operations(shown: &[Shown<'_>]) -> String {
             "<tr id=\"op={}\"{class}><td>{}</td><td>{}</td><td><code>{}</code></td><td><code>{}</code></td><td>{outcome}</td>\
              <td class=\"number\">{from}</td><td class=\"number\">{to}</td><td class=\"number\">{}</td><td>{}</td></tr>",
             line.id.0,
-            text(client_name(line)),
-            text(line.node.as_deref().unwrap_or_default()),
-            text(line.key.as_deref().unwrap_or_default()),
-            text(clip(&line.label, MAX_LABEL_CHARS)),
-            lines(shown),
+            escape_html(client_name(line)),
+            escape_html(line.node.as_deref().unwrap_or_default()),
+            escape_html(line.key.as_deref().unwrap_or_default()),
+            escape_html(truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS)),
+            format_line_numbers(shown),
             shown.caption(),
         );
     }
@@ -275,7 +285,7 @@ pub(super) fn operations(shown: &[Shown<'_>]) -> String {
 }
 
 /// Formats the line numbers of an operation's invocation and completion in the history file.
-fn lines(shown: &Shown<'_>) -> String {
+fn format_line_numbers(shown: &DisplayedOperation<'_>) -> String {
     match (shown.line.line, shown.line.end_line) {
         (0, _) => String::new(),
         (from, 0) => from.to_string(),

@@ -18,13 +18,13 @@ use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_nemesis::FaultPlan;
 use serde_json::json;
 
-use super::operations::window;
-use super::{Operations, shown};
+use super::operations::centred_window;
+use super::{Operations, displayed_operations};
 
-const HOSTILE: &str = "</script><img src=x onerror=alert(1)>\"'&\u{202e}\u{0}{{";
-const MS: u64 = 1_000_000;
+const INJECTED_MARKUP: &str = "</script><img src=x onerror=alert(1)>\"'&\u{202e}\u{0}{{";
+const NANOS_PER_MS: u64 = 1_000_000;
 
-fn plan() -> Plan {
+fn sample_plan() -> Plan {
     let steps = "seed 7
 at 3s cut leader | rest
 at 9s heal
@@ -59,13 +59,13 @@ fn render(results: &Results, operations: &[OperationLine]) -> String {
 
 /// Generates `count` operations by ten clients over about 30 seconds, in invocation order. A
 /// process's operations never overlap.
-fn operations(count: u32, seed: u64) -> Vec<OperationLine> {
+fn random_operations(count: u32, seed: u64) -> Vec<OperationLine> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut free = [0_u64; 10];
     let mut process: Vec<u64> = (0..10).collect();
     let mut now = 0;
     let operation = |id: u32| {
-        now += rng.random_range(0..60_000 * MS / u64::from(count));
+        now += rng.random_range(0..60_000 * NANOS_PER_MS / u64::from(count));
         let client = (0..10).min_by_key(|&client| free[client]).unwrap();
         let from = now.max(free[client]);
         let took = rng.random_range(900_000..4_000_000);
@@ -106,7 +106,7 @@ fn operations(count: u32, seed: u64) -> Vec<OperationLine> {
     operations
 }
 
-fn results(verdict: VerdictKind, why: &str, operations: &[OperationLine]) -> Results {
+fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine]) -> Results {
     let fault =
         |id, kind: &str, done: &str, sentence: &str, from, to, took_effect, observed: &str| {
             FaultSpan {
@@ -115,14 +115,15 @@ fn results(verdict: VerdictKind, why: &str, operations: &[OperationLine]) -> Res
                 asked: "kill random 1".into(),
                 done: done.into(),
                 sentence: sentence.into(),
-                from_ns: from * MS,
-                to_ns: Some(to * MS),
+                from_ns: from * NANOS_PER_MS,
+                to_ns: Some(to * NANOS_PER_MS),
                 took_effect,
-                took_effect_ns: took_effect.then_some((from + 2) * MS),
+                took_effect_ns: took_effect.then_some((from + 2) * NANOS_PER_MS),
                 observed: observed.into(),
             }
         };
-    let leader = |ms, node: &str, term| LeaderChange { time_ns: ms * MS, node: node.into(), term };
+    let leader =
+        |ms, node: &str, term| LeaderChange { time_ns: ms * NANOS_PER_MS, node: node.into(), term };
     let of = |f: &str| {
         let own = operations.iter().filter(|line| line.f == f);
         let mut summary = FunctionSummary::new(f);
@@ -182,25 +183,28 @@ fn results(verdict: VerdictKind, why: &str, operations: &[OperationLine]) -> Res
         functions: vec![of("read"), of("write")],
         messages: Vec::new(),
         stopped_by: None,
-        reproduce: plan().command(),
+        reproduce: sample_plan().command(),
         run: PathBuf::from("runs/20260301T120000Z-raft-register"),
-        plan: plan(),
+        plan: sample_plan(),
     }
 }
 
-fn valid() -> (Results, Vec<OperationLine>) {
-    let operations = operations(1_500, 1);
-    (results(VerdictKind::Valid, "1,500 operations are linearizable", &operations), operations)
+fn valid_run() -> (Results, Vec<OperationLine>) {
+    let operations = random_operations(1_500, 1);
+    (
+        sample_results(VerdictKind::Valid, "1,500 operations are linearizable", &operations),
+        operations,
+    )
 }
 
 /// The store does not claim linearizability, but violates a guarantee that it does claim.
 #[test]
 fn guarantees_are_listed_with_their_counterexamples() {
-    let (mut results, operations) = stale_read(HOSTILE);
+    let (mut results, operations) = stale_read_run(INJECTED_MARKUP);
     results.verdict = VerdictKind::Violation;
     let row = |guarantee, given, verdict| Row {
         tested: (verdict == Status::Held).then_some(12),
-        why: (verdict != Status::Held).then(|| HOSTILE.to_owned()),
+        why: (verdict != Status::Held).then(|| INJECTED_MARKUP.to_owned()),
         operations: match verdict {
             Status::Violated => operations[..2].to_vec(),
             Status::Held | Status::Unknown => Vec::new(),
@@ -230,7 +234,8 @@ fn guarantees_are_listed_with_their_counterexamples() {
         assert!(page.contains(part), "{part}");
     }
     assert!(!page.contains("<img src=x"), "hostile text is escaped");
-    // The stale read is allowed, so it is omitted where it could be mistaken for the violation.
+    // The store allows stale reads, so the page omits this one, which could be mistaken for the
+    // violation.
     assert!(!page.contains("id=\"allowed\""));
     results.guarantees.pop();
     results.verdict = VerdictKind::Valid;
@@ -239,7 +244,7 @@ fn guarantees_are_listed_with_their_counterexamples() {
 
 #[test]
 fn an_allowed_anomaly_is_not_presented_as_a_failure() {
-    let (mut results, operations) = stale_read("");
+    let (mut results, operations) = stale_read_run("");
     results.verdict = VerdictKind::Valid;
     results.why = "convergence held".into();
     results.messages.clear();
@@ -254,15 +259,16 @@ fn an_allowed_anomaly_is_not_presented_as_a_failure() {
     assert!(!summary.contains("culprit") && !summary.contains("read 41"), "{summary}");
     assert!(example.contains("read 41") && example.contains("class=\"picture\""), "{example}");
     assert!(!main.to_lowercase().contains("violat"), "{main}");
-    // The timeline marks nothing, and the style sheet replaces the colour of violations.
+    // The timeline highlights no operation, and the style sheet gives the allowed anomaly a neutral
+    // colour.
     assert!(page.contains("\"culprit\":null,\"shown\":{}"));
     assert!(page.contains("#allowed { --culprit: var(--ink);"));
 }
 
 /// Returns a run in which a deposed leader serves a stale read. `text` is appended to every string
 /// that can come from a history.
-fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
-    let mut operations = operations(1_500, 2);
+fn stale_read_run(text: &str) -> (Results, Vec<OperationLine>) {
+    let mut operations = random_operations(1_500, 2);
     let mut rows = [
         (3_210, "write 41", 1),
         (5_480, "write 52", 4),
@@ -277,7 +283,7 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
         let open = label == "write 57";
         if line.process % 10 == client
             && line.outcome == Outcome::Ok
-            && line.from_ns >= Some(ms * MS)
+            && line.from_ns >= Some(ms * NANOS_PER_MS)
         {
             line.label = format!("{label}{text}");
             line.key = Some(format!("x7{text}"));
@@ -295,7 +301,7 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
         "key x7{text}: process 13 read 41 (line 748), but before that began, process 4 wrote 52 (line 549), and before that, \
          for the last time, process 1 wrote 41 (line 322). It could only have returned 52 or 57."
     );
-    let mut results = results(VerdictKind::Violation, &why, &operations);
+    let mut results = sample_results(VerdictKind::Violation, &why, &operations);
     let proof = [(1, "newer"), (0, "made"), (3, "unplaced")]
         .map(|(place, role): (usize, &str)| json!({"operation": chosen[place], "role": role}));
     let explanation: Explanation = serde_json::from_value(json!({
@@ -321,7 +327,7 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
     let minimal = operations.iter().filter(|line| chosen.contains(&line.id)).cloned().collect();
     results.finding = Some(Finding { explanation, minimal, beside: Vec::new() });
     let message = |ms, from: &str, fate, body: &str| MessageLine {
-        time_ns: ms * MS,
+        time_ns: ms * NANOS_PER_MS,
         from: format!("{from}{text}"),
         to: format!("n4{text}"),
         fate,
@@ -349,7 +355,7 @@ fn stale_read(text: &str) -> (Results, Vec<OperationLine>) {
 }
 
 /// Returns the names of a page's tags in order, skipping the contents of scripts and styles.
-fn tags(page: &str) -> Vec<&str> {
+fn tag_names(page: &str) -> Vec<&str> {
     let mut tags = Vec::new();
     let mut rest = page;
     while let Some(start) = rest.find('<') {
@@ -366,10 +372,10 @@ fn tags(page: &str) -> Vec<&str> {
 
 #[test]
 fn elements_are_properly_nested() {
-    let (results, operations) = stale_read("");
+    let (results, operations) = stale_read_run("");
     let page = render(&results, &operations);
     let mut open = Vec::new();
-    for tag in tags(&page) {
+    for tag in tag_names(&page) {
         let empty = ["!doctype", "meta", "link", "br", "path", "circle", "rect", "stop"];
         match tag.strip_prefix('/') {
             Some(closed) => assert_eq!(open.pop(), Some(closed), "in {open:?}"),
@@ -381,18 +387,20 @@ fn elements_are_properly_nested() {
 }
 
 #[test]
-fn nothing_from_a_history_becomes_markup() {
-    // Use text of the same length, because figures omit labels that do not fit.
-    let (results, operations) = stale_read(&"x".repeat(HOSTILE.chars().count()));
+fn text_from_a_history_is_never_interpreted_as_markup() {
+    // The harmless text must be as long as the injected markup, because figures omit labels that do
+    // not fit.
+    let (results, operations) = stale_read_run(&"x".repeat(INJECTED_MARKUP.chars().count()));
     let harmless = render(&results, &operations);
-    let (results, operations) = stale_read(HOSTILE);
+    let (results, operations) = stale_read_run(INJECTED_MARKUP);
     let page = render(&results, &operations);
-    let differ = tags(&page).into_iter().zip(tags(&harmless)).find(|(left, right)| left != right);
+    let differ =
+        tag_names(&page).into_iter().zip(tag_names(&harmless)).find(|(left, right)| left != right);
     assert_eq!(differ, None);
-    assert_eq!(tags(&page).len(), tags(&harmless).len());
+    assert_eq!(tag_names(&page).len(), tag_names(&harmless).len());
     assert!(!page.contains("<img") && page.contains("&lt;img src=x onerror=alert(1)&gt;"));
     assert_eq!(page.matches("</script").count(), 3);
-    // The text also appears once in a filter link, where it is percent-encoded.
+    // The injected markup also appears once in a filter link, where it is percent-encoded.
     let (page, address) =
         (page.replace("%20onerror%3D", ""), page.matches("%20onerror%3D").count());
     assert_eq!(address, 1);
@@ -400,8 +408,8 @@ fn nothing_from_a_history_becomes_markup() {
 }
 
 #[test]
-fn the_essentials_are_present_without_scripts() {
-    let (results, operations) = stale_read("");
+fn verdict_and_counterexample_are_shown_without_javascript() {
+    let (results, operations) = stale_read_run("");
     let page = render(&results, &operations);
     let first_script = page.find("<script").unwrap();
     let page = &page[..first_script];
@@ -434,7 +442,7 @@ fn the_essentials_are_present_without_scripts() {
 
 #[test]
 fn a_history_without_timestamps_is_drawn_in_event_order() {
-    let (mut results, mut operations) = stale_read("");
+    let (mut results, mut operations) = stale_read_run("");
     let remove_times = |line: &mut OperationLine| (line.from_ns, line.to_ns) = (None, None);
     operations.iter_mut().for_each(remove_times);
     results.finding.as_mut().unwrap().minimal.iter_mut().for_each(remove_times);
@@ -444,23 +452,23 @@ fn a_history_without_timestamps_is_drawn_in_event_order() {
 }
 
 #[test]
-fn the_window_is_centred_on_the_violation() {
-    assert_eq!(window(3, 1, 10), 0..3);
-    assert_eq!(window(100, 50, 10), 45..55);
-    assert_eq!(window(100, 2, 10), 0..10);
-    assert_eq!(window(100, 99, 10), 90..100);
-    assert_eq!(window(0, 0, 10), 0..0);
+fn timeline_window_is_centred_on_the_violation() {
+    assert_eq!(centred_window(3, 1, 10), 0..3);
+    assert_eq!(centred_window(100, 50, 10), 45..55);
+    assert_eq!(centred_window(100, 2, 10), 0..10);
+    assert_eq!(centred_window(100, 99, 10), 90..100);
+    assert_eq!(centred_window(0, 0, 10), 0..0);
 }
 
 #[test]
 fn a_large_counterexample_keeps_its_proof_and_latest_operations() {
-    let (mut results, operations) = stale_read("");
+    let (mut results, operations) = stale_read_run("");
     let finding = results.finding.as_mut().unwrap();
     let others =
         operations[..200].iter().filter(|line| !finding.explanation.minimal.contains(&line.id));
     finding.minimal.extend(others.cloned());
     finding.explanation.minimal = finding.minimal.iter().map(|line| line.id).collect();
-    let drawn = shown::of_finding(finding);
+    let drawn = displayed_operations::from_linearizability_finding(finding);
     assert_eq!(drawn.len(), 60);
     assert_eq!(drawn.iter().filter(|shown| shown.role.is_some()).count(), 3);
     assert!(drawn.iter().any(|shown| shown.culprit));
@@ -472,7 +480,8 @@ fn a_large_counterexample_keeps_its_proof_and_latest_operations() {
 
 #[test]
 fn an_empty_history_can_be_rendered() {
-    let results = results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
+    let results =
+        sample_results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
     let page = render(&results, &[]);
     assert!(page.contains("UNKNOWN") && page.contains("nothing was tested"));
     assert!(!page.contains("class=\"picture\"") && !page.contains("class=\"plot\""));
@@ -482,13 +491,14 @@ fn an_empty_history_can_be_rendered() {
 #[test]
 fn pages_stay_within_their_size_limits() {
     let output_directory = std::env::var_os("RASHOMON_REPORT_PAGES").map(PathBuf::from);
-    let many = operations(100_000, 3);
-    let large = results(VerdictKind::Valid, "100,000 operations are linearizable", &many);
-    let unknown = results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
+    let many = random_operations(100_000, 3);
+    let large = sample_results(VerdictKind::Valid, "100,000 operations are linearizable", &many);
+    let unknown =
+        sample_results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
     let pages = [
-        ("valid", valid(), 150_000),
-        ("violation", stale_read(""), 150_000),
-        ("hostile", stale_read(HOSTILE), 150_000),
+        ("valid", valid_run(), 150_000),
+        ("violation", stale_read_run(""), 150_000),
+        ("hostile", stale_read_run(INJECTED_MARKUP), 150_000),
         ("unknown", (unknown, Vec::new()), 100_000),
         ("large", (large, many), 1_500_000),
     ];

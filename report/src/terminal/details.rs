@@ -14,22 +14,22 @@ use rashomon_harness::run::fault_log::{LeaderChange, MemoryUse};
 use rashomon_nemesis::verbs;
 
 /// Maximum width of a diagram, in columns. If it would be wider, the operations are listed instead.
-const WIDTH: usize = 120;
+const MAX_DIAGRAM_WIDTH: usize = 120;
 
 /// Formats all details of a run as plain text, except the verdict line.
-pub(super) fn all(results: &Results) -> String {
+pub(super) fn format_details(results: &Results) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
-    let _ = write_all(&mut text, results);
+    let _ = write_details(&mut text, results);
     text
 }
 
-fn write_all(out: &mut String, results: &Results) -> fmt::Result {
+fn write_details(out: &mut String, results: &Results) -> fmt::Result {
     let [operations, ok, fail, info] = results.totals();
     let plan = &results.plan;
     writeln!(out)?;
     let outcomes = format!("{ok} ok, {fail} failed, {info} indeterminate");
-    field(out, "operations", &format!("{operations}: {outcomes}"))?;
+    write_field(out, "operations", &format!("{operations}: {outcomes}"))?;
     for function in &results.functions {
         let (ok, fail, info) = (function.ok, function.fail, function.info);
         let counts = format!("{ok} ok, {fail} failed, {info} indeterminate");
@@ -38,9 +38,9 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
             let (p50, p99, max) = (ms(latency.p50_ns), ms(latency.p99_ns), ms(latency.max_ns));
             format!("; p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.0} ms")
         });
-        field(out, "", &format!("{:7} {counts}{latency}", function.f))?;
+        write_field(out, "", &format!("{:7} {counts}{latency}", function.f))?;
     }
-    coverage(out, &results.coverage, plan.time_limit())?;
+    write_faults_and_elections(out, &results.coverage, plan.time_limit())?;
     let recovery = match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => format!(
             "all nodes were serving and in agreement {:.1} s after the workload ended",
@@ -49,20 +49,20 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
         (None, Some(missing)) => format!("did not recover: {missing}"),
         (None, None) => "unknown: the run ended before recovery was checked".to_owned(),
     };
-    field(out, "recovery", &recovery)?;
-    if let Some(memory) = memory(&results.coverage.memory) {
-        field(out, "memory", &memory)?;
+    write_field(out, "recovery", &recovery)?;
+    if let Some(memory) = format_memory_use(&results.coverage.memory) {
+        write_field(out, "memory", &memory)?;
     }
     for warning in &results.warnings {
-        field(out, "documented", warning)?;
+        write_field(out, "documented", warning)?;
     }
     for (index, figure) in results.figures.iter().enumerate() {
-        field(out, figure_label(index, figure), figure)?;
+        write_field(out, measurement_label(index, figure), figure)?;
     }
     if let Some(signal) = &results.stopped_by {
-        field(out, "stopped", &format!("early, by {signal}"))?;
+        write_field(out, "stopped", &format!("early, by {signal}"))?;
     }
-    guarantees(out, results)?;
+    write_guarantees(out, results)?;
     let shown = counterexample(results);
     if !shown.is_empty() {
         writeln!(out, "\n{}", shown.trim_end())?;
@@ -71,17 +71,18 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
     if results.verdict == VerdictKind::Violation {
         writeln!(out, "\n{}", results.why)?;
     }
-    // The counterexample to an isolation level already names its anomaly.
+    // Print the explanation of an allowed anomaly, except for an isolation level, whose
+    // counterexample already names the anomaly.
     let allowed = results.explained().filter(|row| !row.given && row.transactions.is_none());
     if let Some(why) = allowed.and_then(|row| row.why.as_ref()) {
         writeln!(out)?;
-        field(out, "allowed", why)?;
+        write_field(out, "allowed", why)?;
     }
     Ok(())
 }
 
 /// Formats each process's memory use at the first and the last sample: `n1 9.1 to 9.6 MiB`.
-fn memory(readings: &[MemoryUse]) -> Option<String> {
+fn format_memory_use(readings: &[MemoryUse]) -> Option<String> {
     let [first, .., last] = readings else { return None };
     let process = |(name, bytes): (&String, &u64)| {
         let size = |bytes: u64| size(usize::try_from(bytes).unwrap_or(usize::MAX));
@@ -93,30 +94,30 @@ fn memory(readings: &[MemoryUse]) -> Option<String> {
     Some(last.bytes.iter().filter_map(process).collect::<Vec<_>>().join(", "))
 }
 
-fn field(out: &mut String, name: &str, text: &str) -> fmt::Result {
+fn write_field(out: &mut String, name: &str, text: &str) -> fmt::Result {
     writeln!(out, "{name:11}{text}")
 }
 
 /// Lists the guarantees that are claimed or were not met. Writes nothing if only one guarantee was
 /// checked.
-fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
+fn write_guarantees(out: &mut String, results: &Results) -> fmt::Result {
     let mut name = "guarantees";
     let explained = results.explained();
     let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
     let is_listed =
         |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Status::Violated);
     for row in rows().filter(is_listed) {
-        // This row's explanation is printed after the table.
+        // The explanation for this guarantee is printed after the table, so do not repeat it here.
         let is_repeated = Some(row) == explained;
         let claim = if row.given { "" } else { " (not claimed)" };
-        let status = format!("{}{claim}", unclaimed::status(row));
+        let status = format!("{}{claim}", unclaimed::guarantee_status(row));
         let remark = match &row.why {
             _ if is_repeated => format!("{status}, see below"),
             Some(why) => format!("{status}: {why}"),
             None if row.verdict == Status::Held => row.summary(),
             None => status,
         };
-        field(out, name, &format!("{:22} {remark}", row.guarantee))?;
+        write_field(out, name, &format!("{:22} {remark}", row.guarantee))?;
         name = "";
     }
     Ok(())
@@ -125,8 +126,8 @@ fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
 /// Maximum number of faults that are listed individually.
 const MAX_FAULTS_LISTED: usize = 20;
 
-/// Returns the label of the entry at `index` in [`Results::figures`].
-pub(super) fn figure_label(index: usize, figure: &str) -> &'static str {
+/// Returns the label to print before a measurement, which is at `index` in [`Results::figures`].
+pub(super) fn measurement_label(index: usize, figure: &str) -> &'static str {
     match index {
         _ if figure.starts_with(NODE_DATA_NOTE) => "data",
         0 => "measured",
@@ -135,7 +136,7 @@ pub(super) fn figure_label(index: usize, figure: &str) -> &'static str {
 }
 
 /// Formats the kinds of fault that were injected: `cut 2 times, kill`.
-pub(super) fn kinds(coverage: &Coverage) -> String {
+pub(super) fn format_fault_kinds(coverage: &Coverage) -> String {
     let mut kinds: Vec<(&str, usize)> = Vec::new();
     for fault in &coverage.faults {
         let verb = verbs::current(&fault.kind);
@@ -152,7 +153,7 @@ pub(super) fn kinds(coverage: &Coverage) -> String {
 }
 
 /// Formats the number of faults and how many took effect: `4, all took effect`.
-pub(super) fn faults(coverage: &Coverage) -> String {
+pub(super) fn format_fault_count(coverage: &Coverage) -> String {
     let effective = coverage.faults.iter().filter(|fault| fault.took_effect).count();
     match (effective, coverage.faults.len()) {
         (_, 0) => "none".to_owned(),
@@ -164,19 +165,24 @@ pub(super) fn faults(coverage: &Coverage) -> String {
 
 /// Returns the number of leader changes during the workload, or `None` if no leader was observed.
 /// Later changes are ignored, because the final reads transfer leadership to each node in turn.
-pub(super) fn elections(coverage: &Coverage, workload_time: Duration) -> Option<usize> {
+pub(super) fn count_elections(coverage: &Coverage, workload_time: Duration) -> Option<usize> {
     let is_during_workload =
         |leader: &&LeaderChange| u128::from(leader.time_ns) <= workload_time.as_nanos();
     coverage.leaders.iter().filter(is_during_workload).count().checked_sub(1)
 }
 
-/// Writes the faults and elections, so that a passing run can be told from one that tested nothing.
-fn coverage(out: &mut String, coverage: &Coverage, workload_time: Duration) -> fmt::Result {
+/// Writes the faults and elections, which show whether a passing run really stressed the store.
+fn write_faults_and_elections(
+    out: &mut String,
+    coverage: &Coverage,
+    workload_time: Duration,
+) -> fmt::Result {
     let overlapping = format!("; {} operations overlapped a fault", coverage.overlapping);
     let overlapping = if coverage.faults.is_empty() { String::new() } else { overlapping };
-    let text = faults(coverage) + &overlapping;
-    field(out, "faults", &text)?;
-    // Faults without effect, and those beyond the limit, appear only in the HTML report.
+    let text = format_fault_count(coverage) + &overlapping;
+    write_field(out, "faults", &text)?;
+    // Faults that had no effect, and any beyond `MAX_FAULTS_LISTED`, appear only in the HTML
+    // report.
     let shown = coverage.faults.iter().filter(|fault| fault.took_effect).take(MAX_FAULTS_LISTED);
     let omitted = coverage.faults.len() - shown.clone().count();
     for fault in shown {
@@ -196,26 +202,29 @@ fn coverage(out: &mut String, coverage: &Coverage, workload_time: Duration) -> f
             elected => format!("; elected: {}", elected.join(", ")),
         };
         let from = seconds(fault.from_ns);
-        field(out, "", &format!("{from:.1}s-{until} {}{elected}", fault.sentence))?;
+        write_field(out, "", &format!("{from:.1}s-{until} {}{elected}", fault.sentence))?;
     }
     if omitted > 0 {
-        field(out, "", &format!("and {omitted} more in the report"))?;
+        write_field(out, "", &format!("and {omitted} more in the report"))?;
     }
-    let elections = elections(coverage, workload_time)
+    let elections = count_elections(coverage, workload_time)
         .map_or("unknown".to_owned(), |elections| format!("{elections} after the initial one"));
-    field(out, "elections", &elections)
+    write_field(out, "elections", &elections)
 }
 
 /// Formats a linearizability counterexample: a diagram, and the results that would have been valid.
 pub fn linearizability_counterexample(finding: &Finding) -> String {
-    let bars: Vec<Bar> =
-        finding.shown().into_iter().map(|line| bar(line, finding.is_stuck(line))).collect();
+    let bars: Vec<Bar> = finding
+        .shown()
+        .into_iter()
+        .map(|line| operation_bar(line, finding.is_stuck(line)))
+        .collect();
     let mut text = String::new();
     if let Some(start) = &finding.explanation.start {
         text += &format!("starting state: {}\n", start.state);
     }
-    text += &diagram::draw(&bars, WIDTH).unwrap_or_else(|| {
-        list(finding.shown().into_iter().map(|line| (line, finding.is_stuck(line))))
+    text += &diagram::draw(&bars, MAX_DIAGRAM_WIDTH).unwrap_or_else(|| {
+        list_operations(finding.shown().into_iter().map(|line| (line, finding.is_stuck(line))))
     });
     let legal = &finding.explanation.legal;
     if !legal.is_empty() {
@@ -237,28 +246,32 @@ pub fn counterexample(results: &Results) -> String {
     if let Some(finding) = &results.finding {
         return match results.guarantees_linearizable() {
             true => linearizability_counterexample(finding),
-            false => allowed_heading(LINEARIZABLE) + &linearizability_counterexample(finding),
+            false => {
+                allowed_anomaly_heading(LINEARIZABLE) + &linearizability_counterexample(finding)
+            }
         };
     }
     let row = results.guarantees.iter().find(|row| row.transactions.is_some());
-    row.map_or(String::new(), |row| allowed_heading(&row.guarantee) + &evidence(row))
+    row.map_or(String::new(), |row| allowed_anomaly_heading(&row.guarantee) + &evidence(row))
 }
 
 /// Returns the line that introduces a counterexample to the unclaimed `guarantee`.
-fn allowed_heading(guarantee: &str) -> String {
-    format!("allowed anomaly: {}\n", unclaimed::note(guarantee))
+fn allowed_anomaly_heading(guarantee: &str) -> String {
+    format!("allowed anomaly: {}\n", unclaimed::unmet_guarantee_note(guarantee))
 }
 
-/// Formats the counterexample in `row` as a diagram, or as text if it consists of transactions.
+/// Formats the counterexample to the guarantee in `row` as a diagram, or as text if it consists of
+/// transactions.
 pub fn evidence(row: &Row) -> String {
     if let Some(violation) = &row.transactions {
         return violation.to_string();
     }
-    let bars: Vec<Bar> = row.operations.iter().map(|line| bar(line, false)).collect();
-    diagram::draw(&bars, WIDTH).unwrap_or_else(|| list(row.operations.iter().map(|it| (it, false))))
+    let bars: Vec<Bar> = row.operations.iter().map(|line| operation_bar(line, false)).collect();
+    diagram::draw(&bars, MAX_DIAGRAM_WIDTH)
+        .unwrap_or_else(|| list_operations(row.operations.iter().map(|it| (it, false))))
 }
 
-fn bar(line: &OperationLine, culprit: bool) -> Bar {
+fn operation_bar(line: &OperationLine, culprit: bool) -> Bar {
     Bar {
         lane: match &line.node {
             Some(node) => format!("{} at {}", client_name(line), super::one_line(node)),
@@ -272,7 +285,7 @@ fn bar(line: &OperationLine, culprit: bool) -> Bar {
 }
 
 /// Lists operations one per line, for counterexamples that are too wide to draw.
-fn list<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -> String {
+fn list_operations<'a>(lines: impl Iterator<Item = (&'a OperationLine, bool)>) -> String {
     let mut text = String::new();
     for (line, culprit) in lines {
         let mark = if culprit { "  <- cannot be linearized" } else { "" };
@@ -301,12 +314,12 @@ mod tests {
             bytes: ["n1", "n2"].map(String::from).into_iter().zip(bytes).collect(),
         };
         let readings = [[9 << 20, 1 << 19], [70 << 20, 9], [10 << 20, 1 << 20]].map(reading);
-        let text = memory(&readings);
+        let text = format_memory_use(&readings);
         assert_eq!(text.as_deref(), Some("n1 9.0 to 10.0 MiB, n2 512.0 KiB to 1.0 MiB"));
-        assert_eq!(memory(&readings[..1]), None);
+        assert_eq!(format_memory_use(&readings[..1]), None);
     }
 
-    fn fault(id: u64, took_effect: bool) -> FaultSpan {
+    fn pause_fault(id: u64, took_effect: bool) -> FaultSpan {
         FaultSpan {
             id,
             kind: "pause".into(),
@@ -332,19 +345,19 @@ mod tests {
                 overlapping: 5,
                 successful_reads: 0,
             };
-            coverage(&mut text, &tested, Duration::from_secs(1))
+            write_faults_and_elections(&mut text, &tested, Duration::from_secs(1))
                 .expect("writing to a string cannot fail");
             text
         };
-        let text = render((1..=60).map(|id| fault(id, id % 2 == 0)).collect());
+        let text = render((1..=60).map(|id| pause_fault(id, id % 2 == 0)).collect());
         assert!(text.contains("60, 30 took effect; 5 operations overlapped a fault"), "{text}");
         assert_eq!(text.matches("is paused").count(), 20, "{text}");
         assert!(text.contains("n40 ") && !text.contains("n41 ") && !text.contains("n3 "), "{text}");
         assert!(text.contains("and 40 more in the report"), "{text}");
-        assert!(!render(vec![fault(1, true)]).contains("more"));
-        let all = render(vec![fault(1, true), fault(2, true)]);
+        assert!(!render(vec![pause_fault(1, true)]).contains("more"));
+        let all = render(vec![pause_fault(1, true), pause_fault(2, true)]);
         assert!(all.contains("2, all took effect;"), "{all}");
-        let none = render(vec![fault(1, false)]);
+        let none = render(vec![pause_fault(1, false)]);
         assert!(none.contains("1, none took effect;"), "{none}");
     }
 }

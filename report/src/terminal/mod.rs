@@ -2,13 +2,13 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `look` | colours, wrapping and the level of detail |
-//! | `drawing` | the counterexample as a timeline, with nodes and faults |
+//! | `style` | colours, wrapping and the level of detail |
+//! | `counterexample_diagram` | the counterexample as a timeline, with nodes and faults |
 //! | `details` | the additional output of `--verbose` |
 
+mod counterexample_diagram;
 mod details;
-mod drawing;
-mod look;
+mod style;
 #[cfg(test)]
 mod tests;
 
@@ -20,24 +20,25 @@ use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::name_final_readers;
 use rashomon_harness::shell::quote;
 
-use crate::stacks::last_hits;
+use crate::crash_points::last_crash_point_hits;
 use crate::unclaimed;
 
 pub use details::{counterexample, evidence, linearizability_counterexample};
-pub use look::{Detail, Ink, Look};
 pub use rashomon_checker::text::one_line;
+pub use style::{Detail, Ink, Look};
 
 #[doc(hidden)]
 pub use crate::deprecated::terminal::*;
 
-/// Escapes control characters and direction controls in a whole message. Newlines and tabs are kept.
+/// Escapes control characters and Unicode bidirectional controls, so that a message is safe to
+/// print. Newlines and tabs are kept.
 pub fn printable(text: &str) -> std::borrow::Cow<'_, str> {
     rashomon_checker::text::printable(text)
 }
 
 /// Target length of a violation's summary, in lines, so that it fits on one screen. Narrow
 /// terminals may need more.
-const TARGET_LINES: usize = 12;
+const TARGET_SUMMARY_LINES: usize = 12;
 
 /// Formats the summary of a run without colours or wrapping, for programs that use Rashomon as a
 /// library.
@@ -48,46 +49,52 @@ pub fn print(results: &Results) -> String {
 /// Formats the summary of a run. The text ends in a newline and contains no escape sequences other
 /// than colours.
 pub fn render(results: &Results, look: &Look) -> String {
-    let headline = look.field(ink(results.verdict), results.verdict.as_str(), &headline(results));
+    let headline = look.field(
+        verdict_colour(results.verdict),
+        results.verdict.as_str(),
+        &verdict_headline(results),
+    );
     if look.detail == Detail::Quiet {
         return headline;
     }
     let mut text = String::new();
     if look.detail == Detail::Verbose {
-        text += &printable(&details::all(results));
+        text += &printable(&details::format_details(results));
         text.push('\n');
     }
     text += &headline;
     text += &allowed_anomaly_note(results, look);
-    let footer = footer(results, look);
+    let footer = format_footer(results, look);
     match (look.detail, results.verdict) {
         (Detail::Normal, VerdictKind::Violation) => {
-            let room = TARGET_LINES.saturating_sub(line_count(&headline) + line_count(&footer));
+            let room =
+                TARGET_SUMMARY_LINES.saturating_sub(line_count(&headline) + line_count(&footer));
             text += &counterexample_and_cause(results, look, room);
         }
         _ => text.extend(results.cause.iter().map(|cause| diagnosis(cause, look))),
     }
-    text + &crash_points(results, look) + &footer
+    text + &format_crash_points(results, look) + &footer
 }
 
-/// Formats the `note` line of a valid run that does not meet a guarantee which its store does not
-/// claim. The example itself is printed only with `--verbose`.
+/// Formats the `note` line for a valid run that has a counterexample to an unclaimed guarantee. The
+/// counterexample itself is printed only with `--verbose`.
 fn allowed_anomaly_note(results: &Results, look: &Look) -> String {
     let Some(row) = results.explained().filter(|_| results.verdict == VerdictKind::Valid) else {
         return String::new();
     };
     let hint = if look.detail == Detail::Verbose { "" } else { " (see --verbose)" };
-    look.field(Ink::Faint, "note", &(unclaimed::note(&row.guarantee) + hint))
+    look.field(Ink::Faint, "note", &(unclaimed::unmet_guarantee_note(&row.guarantee) + hint))
 }
 
-/// Formats the last crash points that were hit before a violation, with their stacks.
-fn crash_points(results: &Results, look: &Look) -> String {
+/// Formats the last crash points (faults injected at a place in a node's code) that were hit before
+/// a violation, with their call stacks.
+fn format_crash_points(results: &Results, look: &Look) -> String {
     if results.verdict != VerdictKind::Violation {
         return String::new();
     }
     let (hits, frames) = if look.detail == Detail::Verbose { (5, usize::MAX) } else { (2, 8) };
     let mut text = String::new();
-    for (fault, stack) in last_hits(&results.coverage, results.proof(), hits) {
+    for (fault, stack) in last_crash_point_hits(&results.coverage, results.proof(), hits) {
         let point =
             format!("crash point hit at {}: {}", instant(fault.from_ns), one_line(&fault.sentence));
         text += &look.field(Ink::Name, "point", &point);
@@ -102,16 +109,18 @@ fn crash_points(results: &Results, look: &Look) -> String {
 
 /// Formats the counterexample and its diagnosis in about `room` lines.
 fn counterexample_and_cause(results: &Results, look: &Look, room: usize) -> String {
-    let Some(cause) = &results.cause else { return picture(results, look, room) };
-    let why = why(cause, look);
+    let Some(cause) = &results.cause else {
+        return format_counterexample_diagram(results, look, room);
+    };
+    let why = format_likely_cause(cause, look);
     let room = room.saturating_sub(line_count(&why));
-    // The behaviour is documented, so there is no bug to look for.
+    // The store's documentation warns about this behaviour, so do not suggest bugs to look for.
     if !results.warnings.is_empty() {
-        return picture(results, look, room) + &why;
+        return format_counterexample_diagram(results, look, room) + &why;
     }
-    // Reserve at least one line for `look for`.
-    let picture = picture(results, look, room.saturating_sub(1));
-    let look_for = look_for(cause, look, room.saturating_sub(line_count(&picture)));
+    // Reserve at least one line for the suggested bugs (the `look for` line).
+    let picture = format_counterexample_diagram(results, look, room.saturating_sub(1));
+    let look_for = format_suspected_bugs(cause, look, room.saturating_sub(line_count(&picture)));
     picture + &why + &look_for
 }
 
@@ -120,13 +129,14 @@ fn line_count(text: &str) -> usize {
 }
 
 /// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
-fn footer(results: &Results, look: &Look) -> String {
-    let mut text = findings(&results.findings(), look) + &other_violations(results, look);
+fn format_footer(results: &Results, look: &Look) -> String {
+    let mut text = findings(&results.findings(), look) + &format_other_violations(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictKind::Violation) {
         text += &look.field(Ink::Name, "documented", warning);
     }
-    let (tested, faults) = (tested(results), faults(results));
-    // Share one line, so that a violation's summary fits on one screen.
+    let (tested, faults) = (describe_test(results), describe_faults(results));
+    // Put the test's description and its faults on one line, so that a violation's summary fits on
+    // one screen.
     if results.verdict == VerdictKind::Violation {
         text += &look.field(Ink::Faint, "tested", &format!("{tested}; faults: {faults}"));
     } else {
@@ -135,14 +145,15 @@ fn footer(results: &Results, look: &Look) -> String {
     }
     for (index, figure) in results.figures.iter().enumerate() {
         if look.detail == Detail::Normal {
-            text += &look.field(Ink::Name, details::figure_label(index, figure), figure);
+            text += &look.field(Ink::Name, details::measurement_label(index, figure), figure);
         }
     }
-    text + &next_steps(results, look)
+    text + &format_next_steps(results, look)
 }
 
-/// Formats the findings that the verdict line and the table of guarantees omit: the details of the
-/// decisive finding, such as the tail of a crashed node's log, and all other findings.
+/// Formats the findings that the verdict line and the table of guarantees omit. These are the
+/// details of the finding that decided the verdict, such as the tail of a crashed node's log, and
+/// all other findings.
 pub fn findings(findings: &Findings, look: &Look) -> String {
     const MAX_LISTED: usize = 5;
     let details = |finding: &Finding| -> String {
@@ -157,12 +168,13 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
     let is_listed = |finding: &&Finding| match finding.kind {
         _ if Some(*finding) == decisive => false,
         FindingKind::Invariant if finding.waived => true,
-        // These already appear in the table of guarantees or in the diagnosis.
+        // Findings of these kinds already appear in the table of guarantees or in the diagnosis.
         FindingKind::Guarantee | FindingKind::Undecided | FindingKind::Invariant => false,
         FindingKind::RunFailed => true,
-        // A violation makes gaps in the evidence irrelevant.
+        // Once there is a violation, findings that would only make the verdict UNKNOWN are
+        // irrelevant.
         kind if is_violation => kind.verdict() == VerdictKind::Violation,
-        // These usually restate a finding of higher priority.
+        // Findings of these kinds usually restate a more important finding.
         FindingKind::AlwaysFailed | FindingKind::NotExercised => look.detail == Detail::Verbose,
         _ => true,
     };
@@ -179,7 +191,7 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
 }
 
 /// Returns the colour of a verdict.
-fn ink(verdict: VerdictKind) -> Ink {
+fn verdict_colour(verdict: VerdictKind) -> Ink {
     match verdict {
         VerdictKind::Valid => Ink::Good,
         VerdictKind::Violation => Ink::Bad,
@@ -188,7 +200,7 @@ fn ink(verdict: VerdictKind) -> Ink {
 }
 
 /// Returns the text of the verdict line.
-fn headline(results: &Results) -> String {
+fn verdict_headline(results: &Results) -> String {
     let decisive = results.findings().decisive().map(|finding| finding.kind);
     match (&results.finding, results.first_violated()) {
         _ if decisive.is_some_and(|kind| kind != FindingKind::Guarantee) => results.why.clone(),
@@ -200,7 +212,7 @@ fn headline(results: &Results) -> String {
 }
 
 /// Draws the counterexample in about `room` lines, preferring the operations that prove its cause.
-fn picture(results: &Results, look: &Look, room: usize) -> String {
+fn format_counterexample_diagram(results: &Results, look: &Look, room: usize) -> String {
     let Some(row) = results.first_violated() else { return String::new() };
     if let Some(violation) = &row.transactions {
         return printable(&violation.to_string()).into_owned();
@@ -214,30 +226,33 @@ fn picture(results: &Results, look: &Look, room: usize) -> String {
             if !explanation.proof.is_empty() {
                 lines.retain(|(line, _)| is_proof(line.id));
             }
-            // Keep the marked operation first, then the latest ones, which are the most relevant.
+            // Put the operation that cannot be linearized first, then the latest operations, which
+            // are the most relevant.
             lines.sort_by_key(|(line, is_marked)| (!is_marked, std::cmp::Reverse(line.call)));
         }
         _ => lines.extend(row.operations.iter().rev().map(|line| (line, false))),
     }
     match lines.is_empty() {
         true => String::new(),
-        false => drawing::draw(&lines, &results.coverage, (look, room)),
+        false => {
+            counterexample_diagram::draw_counterexample(&lines, &results.coverage, (look, room))
+        }
     }
 }
 
-/// Formats a violation's diagnosis: the `why` and `look for` lines.
+/// Formats a violation's diagnosis: its likely cause (`why`) and the bugs to look for (`look for`).
 pub fn diagnosis(cause: &Cause, look: &Look) -> String {
-    why(cause, look) + &look_for(cause, look, usize::MAX)
+    format_likely_cause(cause, look) + &format_suspected_bugs(cause, look, usize::MAX)
 }
 
-fn why(cause: &Cause, look: &Look) -> String {
+fn format_likely_cause(cause: &Cause, look: &Look) -> String {
     let why = one_line(cause.explanation());
     if why.is_empty() { why } else { look.field(Ink::Name, "why", &why) }
 }
 
-/// Formats the `look for` line. If space is short, first drops the references to known bugs, then
-/// all but the most likely suspect.
-fn look_for(cause: &Cause, look: &Look, room: usize) -> String {
+/// Formats the `look for` line, which suggests bugs that could explain the violation. If space is
+/// short, it first drops the references to known bugs, and then all but the most likely suggestion.
+fn format_suspected_bugs(cause: &Cause, look: &Look, room: usize) -> String {
     let suspects: Vec<&str> = cause.look_for.iter().map(|suspect| &*suspect.what).collect();
     let Some(likeliest) = suspects.first() else { return String::new() };
     if look.detail == Detail::Verbose || look.fits_on_one_line(&cause.hints()) {
@@ -247,8 +262,9 @@ fn look_for(cause: &Cause, look: &Look, room: usize) -> String {
     if line_count(&all) <= room { all } else { look.field(Ink::Name, "look for", likeliest) }
 }
 
-/// Formats the `also` line: other claimed guarantees and other keys with violations.
-fn other_violations(results: &Results, look: &Look) -> String {
+/// Formats the `also` line, which lists further claimed guarantees that were violated, and further
+/// keys that are not linearizable.
+fn format_other_violations(results: &Results, look: &Look) -> String {
     const MAX_KEYS: usize = 5;
     let Some(broken) = results.first_violated() else { return String::new() };
     let is_other = |row: &&Row| {
@@ -271,7 +287,7 @@ fn other_violations(results: &Results, look: &Look) -> String {
 }
 
 /// Returns the text of the `tested` line: the store, the seed and the number of operations.
-fn tested(results: &Results) -> String {
+fn describe_test(results: &Results) -> String {
     let plan = &results.plan;
     let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(" with bug {bug}"));
     let undecided = guarantees::undecided(&results.guarantees).is_some();
@@ -280,27 +296,32 @@ fn tested(results: &Results) -> String {
         None if undecided => "; some guarantees are undecided (see --verbose)".to_owned(),
         None => String::new(),
     };
-    format!("{}{bug}, seed {}; {}{early}", plan.store_title(), plan.seed, operations(results))
+    format!(
+        "{}{bug}, seed {}; {}{early}",
+        plan.store_title(),
+        plan.seed,
+        format_operation_counts(results)
+    )
 }
 
-/// Returns the text of the `faults` line, which distinguishes a passing run from one in which no
-/// fault took effect.
-fn faults(results: &Results) -> String {
+/// Returns the text of the `faults` line: the number of faults, how many took effect, and the
+/// number of new leaders.
+fn describe_faults(results: &Results) -> String {
     let coverage = &results.coverage;
-    let kinds = match &*details::kinds(coverage) {
+    let kinds = match &*details::format_fault_kinds(coverage) {
         "" => String::new(),
         kinds => format!(" ({kinds})"),
     };
-    let elections = match details::elections(coverage, results.plan.time_limit()) {
+    let elections = match details::count_elections(coverage, results.plan.time_limit()) {
         Some(elections) if elections > 0 => format!("; {}", many(elections, "new leader")),
         _ => String::new(),
     };
-    format!("{}{kinds}{elections}", details::faults(coverage))
+    format!("{}{kinds}{elections}", details::format_fault_count(coverage))
 }
 
 /// Formats the number of operations. Adds their outcomes unless the verdict is a violation, because
 /// a run with mostly failed or indeterminate operations has tested little.
-fn operations(results: &Results) -> String {
+fn format_operation_counts(results: &Results) -> String {
     let [operations, outcomes @ ..] = results.totals();
     let outcomes: Vec<String> = outcomes
         .into_iter()
@@ -314,7 +335,7 @@ fn operations(results: &Results) -> String {
 }
 
 /// Formats the path of the report and the command that reproduces the run.
-fn next_steps(results: &Results, look: &Look) -> String {
+fn format_next_steps(results: &Results, look: &Look) -> String {
     // A simulated run has a directory only if the user requested one.
     if !results.run.as_os_str().is_empty() {
         let report = one_line(results.run.join("report.html").display());

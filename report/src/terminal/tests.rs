@@ -16,9 +16,9 @@ use rashomon_nemesis::FaultPlan;
 use super::*;
 
 /// A realistic history in which a deposed leader serves a stale read.
-const STALE: &str = include_str!("expected/stale.jsonl");
+const STALE_READ_HISTORY: &str = include_str!("expected/stale.jsonl");
 
-fn results(history: &str, store: &str, guarantees: &str) -> Results {
+fn check_history(history: &str, store: &str, guarantees: &str) -> Results {
     let steps = "at 1.5s cut leader | rest; at 4s heal";
     let plan = Plan {
         version: "0.1.0".into(),
@@ -61,27 +61,36 @@ fn assert_snapshot(name: &str, text: &str) {
     assert_eq!(text, expected, "{name}: run with UPDATE_EXPECTED=1 to accept the change");
 }
 
-fn look(width: Option<usize>, detail: Detail) -> Look {
+fn colourless_look(width: Option<usize>, detail: Detail) -> Look {
     Look { colour: false, width, detail }
 }
 
 #[test]
 fn a_violation_fits_on_one_screen() {
-    let results = results(STALE, "raft", "linearizable");
-    let text = render(&results, &look(Some(100), Detail::Normal));
+    let results = check_history(STALE_READ_HISTORY, "raft", "linearizable");
+    let text = render(&results, &colourless_look(Some(100), Detail::Normal));
     assert!(text.lines().count() <= 12, "{text}");
     assert_snapshot("violation.txt", &text);
-    assert_snapshot("violation-60.txt", &render(&results, &look(Some(60), Detail::Normal)));
+    assert_snapshot(
+        "violation-60.txt",
+        &render(&results, &colourless_look(Some(60), Detail::Normal)),
+    );
     assert_snapshot("violation-file.txt", &render(&results, &Look::default()));
-    assert_snapshot("violation-verbose.txt", &render(&results, &look(Some(100), Detail::Verbose)));
-    assert_snapshot("violation-quiet.txt", &render(&results, &look(Some(100), Detail::Quiet)));
-    let colour = Look { colour: true, ..look(Some(100), Detail::Normal) };
+    assert_snapshot(
+        "violation-verbose.txt",
+        &render(&results, &colourless_look(Some(100), Detail::Verbose)),
+    );
+    assert_snapshot(
+        "violation-quiet.txt",
+        &render(&results, &colourless_look(Some(100), Detail::Quiet)),
+    );
+    let colour = Look { colour: true, ..colourless_look(Some(100), Detail::Normal) };
     assert_snapshot("violation-colour.txt", &render(&results, &colour).replace('\u{1b}', "^"));
 }
 
-/// Returns `STALE` with the same operations repeated concurrently on seven more keys, by other
-/// clients.
-fn many_keys() -> String {
+/// Returns the stale-read history, with its operations repeated concurrently by other clients on
+/// seven more keys.
+fn stale_reads_on_many_keys() -> String {
     let on_key = |line: &str, key: u64| {
         let (before, after) = line.split_once("\"process\":")?;
         let (process, rest) = after.split_once(',')?;
@@ -89,7 +98,7 @@ fn many_keys() -> String {
         let rest = rest.replace("\"x3\"", &format!("\"x{key}\""));
         Some(format!("{before}\"process\":{process},{rest}\n"))
     };
-    let lines = STALE.lines().flat_map(|line| {
+    let lines = STALE_READ_HISTORY.lines().flat_map(|line| {
         let others = (11..18).filter_map(move |key| on_key(line, key));
         [format!("{line}\n")].into_iter().chain(others)
     });
@@ -98,39 +107,42 @@ fn many_keys() -> String {
 
 #[test]
 fn violations_on_many_keys_fit_on_one_screen() {
-    let results = results(&many_keys(), "raft", "linearizable, sequential");
-    let text = render(&results, &look(Some(100), Detail::Normal));
+    let results = check_history(&stale_reads_on_many_keys(), "raft", "linearizable, sequential");
+    let text = render(&results, &colourless_look(Some(100), Detail::Normal));
     assert!(text.lines().count() <= 12, "{text}");
     assert_snapshot("violation-keys.txt", &text);
 }
 
 #[test]
 fn documented_behaviour_is_shown_with_the_violation() {
-    let mut results = results(STALE, "etcd:reads=serializable", "linearizable");
+    let mut results = check_history(STALE_READ_HISTORY, "etcd:reads=serializable", "linearizable");
     results.warnings =
         vec!["reads may be stale; others are not (https://example.org/reads)".into()];
-    let text = render(&results, &look(Some(100), Detail::Normal));
+    let text = render(&results, &colourless_look(Some(100), Detail::Normal));
     assert!(text.lines().count() <= 12, "{text}");
     assert_snapshot("violation-documented.txt", &text);
 }
 
 #[test]
 fn a_valid_run_has_a_short_summary() {
-    let upto = |lines: usize| STALE.lines().take(lines).map(|line| line.to_owned() + "\n");
-    let results = results(&upto(9).collect::<String>(), "raft", "linearizable");
-    assert_snapshot("valid.txt", &render(&results, &look(Some(100), Detail::Normal)));
+    let upto =
+        |lines: usize| STALE_READ_HISTORY.lines().take(lines).map(|line| line.to_owned() + "\n");
+    let results = check_history(&upto(9).collect::<String>(), "raft", "linearizable");
+    assert_snapshot("valid.txt", &render(&results, &colourless_look(Some(100), Detail::Normal)));
 }
 
 #[test]
-fn a_weaker_store_is_checked_against_its_own_claims() {
-    let results = results(STALE, "raft:reads=local", "sequential, monotonic-reads");
-    assert_snapshot("weaker.txt", &render(&results, &look(Some(100), Detail::Normal)));
+fn store_with_weaker_guarantees_is_checked_against_its_own_claims() {
+    let results =
+        check_history(STALE_READ_HISTORY, "raft:reads=local", "sequential, monotonic-reads");
+    assert_snapshot("weaker.txt", &render(&results, &colourless_look(Some(100), Detail::Normal)));
 }
 
 #[test]
-fn an_allowed_anomaly_is_only_a_note() {
-    let results = results(STALE, "raft:reads=local", "sequential, monotonic-reads");
-    let quiet = render(&results, &look(None, Detail::Quiet));
+fn anomaly_of_an_unclaimed_guarantee_is_only_mentioned_in_a_note() {
+    let results =
+        check_history(STALE_READ_HISTORY, "raft:reads=local", "sequential, monotonic-reads");
+    let quiet = render(&results, &colourless_look(None, Detail::Quiet));
     assert!(quiet.starts_with("VALID") && quiet.ends_with("monotonic-reads\n"), "{quiet}");
 
     let normal = print(&results);
@@ -140,7 +152,7 @@ fn an_allowed_anomaly_is_only_a_note() {
     let coloured = render(&results, &Look { colour: true, ..Look::default() });
     assert!(coloured.contains("\u{1b}[2mthe history is not linearizable"), "{coloured}");
 
-    let verbose = render(&results, &look(None, Detail::Verbose));
+    let verbose = render(&results, &colourless_look(None, Detail::Verbose));
     for part in ["not met (not claimed)", "allowed anomaly: ", "\nallowed    key x3: ", note] {
         assert!(verbose.contains(part), "{part} is missing from {verbose}");
     }
@@ -148,14 +160,14 @@ fn an_allowed_anomaly_is_only_a_note() {
 }
 
 #[test]
-fn a_violation_has_no_note() {
-    let text = print(&results(STALE, "raft", "linearizable"));
+fn violation_summary_does_not_mention_unclaimed_guarantees() {
+    let text = print(&check_history(STALE_READ_HISTORY, "raft", "linearizable"));
     assert!(!text.contains("does not claim"), "{text}");
 }
 
 #[test]
 fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
-    let mut results = results(STALE, "raft", "linearizable");
+    let mut results = check_history(STALE_READ_HISTORY, "raft", "linearizable");
     for (from_ns, observed) in [(0, "stack: wal.<sync> < wal.Save"), (u64::MAX, "stack: too.late")]
     {
         results.coverage.faults.push(rashomon_harness::run::fault_log::FaultSpan {

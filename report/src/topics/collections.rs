@@ -1,4 +1,4 @@
-//! Collection checkers and the properties that they check.
+//! Glossary entries for the collection checkers and the properties that they check.
 
 use super::{Topic, topics};
 

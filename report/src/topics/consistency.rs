@@ -1,4 +1,4 @@
-//! Consistency models for single objects, and the anomalies that violate them.
+//! Glossary entries for single-object consistency models, and the anomalies that violate them.
 
 use super::{Topic, topics};
 

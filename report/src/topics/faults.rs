@@ -1,4 +1,4 @@
-//! Faults, and the terms for injecting them.
+//! Glossary entries for faults and fault injection.
 
 use super::{Topic, topics};
 

@@ -1,4 +1,5 @@
-//! Invariants that the simulator checks on the internal state of the built-in stores.
+//! Glossary entries for the invariants that the simulator checks on the internal state of the
+//! built-in stores.
 
 use super::{Topic, topics};
 

@@ -33,8 +33,8 @@ macro_rules! topics {
 }
 use topics;
 
-/// The topics of each subject, in the order in which they are listed.
-const SUBJECTS: [&[Topic]; 7] = [
+/// The glossary entries, grouped by subject, in the order in which they are listed.
+const TOPICS_BY_SUBJECT: [&[Topic]; 7] = [
     runs::TOPICS,
     consistency::TOPICS,
     transactions::TOPICS,
@@ -44,13 +44,13 @@ const SUBJECTS: [&[Topic]; 7] = [
     invariants::TOPICS,
 ];
 
-/// All topics, grouped by subject.
+/// All glossary entries, grouped by subject.
 pub const ALL: &[Topic] = &concatenate_subjects();
 
 const TOPIC_COUNT: usize = {
     let (mut count, mut subject) = (0, 0);
-    while subject < SUBJECTS.len() {
-        count += SUBJECTS[subject].len();
+    while subject < TOPICS_BY_SUBJECT.len() {
+        count += TOPICS_BY_SUBJECT[subject].len();
         subject += 1;
     }
     count
@@ -59,10 +59,10 @@ const TOPIC_COUNT: usize = {
 const fn concatenate_subjects() -> [Topic; TOPIC_COUNT] {
     let mut all = [Topic { name: "", text: "" }; TOPIC_COUNT];
     let (mut next, mut subject) = (0, 0);
-    while subject < SUBJECTS.len() {
+    while subject < TOPICS_BY_SUBJECT.len() {
         let mut index = 0;
-        while index < SUBJECTS[subject].len() {
-            all[next] = SUBJECTS[subject][index];
+        while index < TOPICS_BY_SUBJECT[subject].len() {
+            all[next] = TOPICS_BY_SUBJECT[subject][index];
             next += 1;
             index += 1;
         }
@@ -74,21 +74,23 @@ const fn concatenate_subjects() -> [Topic; TOPIC_COUNT] {
 /// Looks up a term or one of its aliases. Case is ignored, and spaces, hyphens and underscores are
 /// equivalent, so `Stale read` finds `stale-read`.
 pub fn find(word: &str) -> Option<Topic> {
-    let term = normalise(word);
+    let term = normalise_term(word);
     find_entry(&term).or_else(|| find_isolation_level(&term)).or_else(|| find_suspect(&term))
 }
 
-fn normalise(term: &str) -> String {
+fn normalise_term(term: &str) -> String {
     term.trim().to_lowercase().replace([' ', '_'], "-")
 }
 
 fn find_entry(term: &str) -> Option<Topic> {
-    let term = normalise(term);
-    ALL.iter().find(|topic| topic.name.split(", ").any(|name| normalise(name) == term)).copied()
+    let term = normalise_term(term);
+    ALL.iter()
+        .find(|topic| topic.name.split(", ").any(|name| normalise_term(name) == term))
+        .copied()
 }
 
-/// Looks up any name that parses as an isolation level. A prefixed level that has no entry of its
-/// own, such as `session-serializable`, gets the entry for its prefix.
+/// Looks up the glossary entry for an isolation level. A level with a prefix and no entry of its
+/// own, such as `session-serializable`, gets the entry that explains the prefix.
 fn find_isolation_level(term: &str) -> Option<Topic> {
     let level: Level = term.parse().ok()?;
     find_entry(&level.to_string()).or_else(|| match level.order {
@@ -98,7 +100,7 @@ fn find_isolation_level(term: &str) -> Option<Topic> {
     })
 }
 
-/// Looks up a mechanism that a diagnosis can suggest under `look for`.
+/// Looks up the description of a kind of bug that a diagnosis can suggest in its `look for` line.
 fn find_suspect(term: &str) -> Option<Topic> {
     let suspect = suspects::ALL.iter().find(|suspect| suspect.name == term)?;
     match (&suspect.name, &suspect.what) {

@@ -1,4 +1,4 @@
-//! Replication, and the measurements that compare stores.
+//! Glossary entries for replication, and for the measurements that compare stores.
 
 use super::{Topic, topics};
 

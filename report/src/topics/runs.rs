@@ -1,4 +1,4 @@
-//! Verdicts, findings, histories and kinds of test run.
+//! Glossary entries for verdicts, findings, histories and kinds of test run.
 
 use super::{Topic, topics};
 

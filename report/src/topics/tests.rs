@@ -73,7 +73,8 @@ fn collections_and_their_properties_are_defined() {
         assert!(!properties.is_empty(), "{name} reports no properties");
         assert_defined(properties.iter().map(|property| property.name));
     }
-    // These are reported only for histories with certain operations.
+    // These properties are reported only for histories with certain operations, so the empty
+    // history above misses them.
     assert_defined(["no-events-from-nowhere", "no-forgotten-commits"]);
 }
 
@@ -140,6 +141,6 @@ fn lookup_accepts_other_spellings() {
 fn no_term_is_defined_twice() {
     let mut seen = BTreeSet::new();
     for name in ALL.iter().flat_map(|topic| topic.name.split(", ")) {
-        assert!(!name.is_empty() && seen.insert(normalise(name)), "`{name}` is defined twice");
+        assert!(!name.is_empty() && seen.insert(normalise_term(name)), "`{name}` is defined twice");
     }
 }

@@ -1,4 +1,4 @@
-//! Isolation levels, and the anomalies that violate them.
+//! Glossary entries for isolation levels, and the anomalies that violate them.
 
 use super::{Topic, topics};
 

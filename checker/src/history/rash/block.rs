@@ -2,62 +2,65 @@
 
 use std::sync::Arc;
 
-use super::END;
-use super::value::{put_value, value};
-use super::varint::{Cursor, DecodeError, put, put_text, unzigzag, zigzag};
-use crate::history::batch::{Actor, Batch, Row, Tables};
+use super::END_MARKER;
+use super::value::{decode_value, put_value};
+use super::varint::{Cursor, DecodeError, put_text, put_varint, unzigzag, zigzag};
+use crate::history::batch::{EventBatch, EventRow, InternTables, InternedProcess};
 use crate::history::event::EventType;
 use crate::history::intern::{NameId, ValueId};
 use crate::history::value::Value;
 
-const KINDS: [EventType; 4] = [EventType::Invoke, EventType::Ok, EventType::Fail, EventType::Info];
-/// Flag in the `what` column for an event of a named process.
-const NAMED: u64 = 4;
+const EVENT_TYPES: [EventType; 4] =
+    [EventType::Invoke, EventType::Ok, EventType::Fail, EventType::Info];
+/// Bit that marks an event of a non-client process, in the column that packs each event's function
+/// and type (`what`).
+const NAMED_PROCESS_FLAG: u64 = 4;
 
 /// Maximum number of events accepted in a block, 64 times the writer's limit.
-const MAX_EVENTS: u32 = 1 << 20;
+const MAX_DECODED_EVENTS: u32 = 1 << 20;
 
 const CONSTANT_COLUMN: u8 = 0;
 const PER_ROW_COLUMN: u8 = 1;
 
 /// Encodes `batch` as a block payload.
-pub(super) fn encode(batch: &Batch) -> Vec<u8> {
-    let Batch { rows, tables, .. } = batch;
+pub(super) fn encode_block(batch: &EventBatch) -> Vec<u8> {
+    let EventBatch { rows, tables, .. } = batch;
     let mut out = Vec::with_capacity(16 * rows.len());
-    put(&mut out, tables.names.len() as u64);
+    put_varint(&mut out, tables.names.len() as u64);
     tables.names.iter().for_each(|name| put_text(&mut out, name));
-    let mut values = Values::new(tables);
-    let codes = rows.iter().map(|row| [row.key, row.value, row.error].map(|id| values.code(id)));
+    let mut values = ValueDictionary::new(tables);
+    let codes =
+        rows.iter().map(|row| [row.key, row.value, row.error].map(|id| values.encode_value(id)));
     let codes: Vec<[u64; 3]> = codes.collect();
-    put(&mut out, values.dictionary.len() as u64);
+    put_varint(&mut out, values.dictionary.len() as u64);
     values.dictionary.iter().for_each(|value| put_value(&mut out, value));
-    rows.iter().for_each(|row| put(&mut out, encode_what(row)));
-    put_column(&mut out, differences(rows.iter().map(|row| row.index), u64::MAX));
+    rows.iter().for_each(|row| put_varint(&mut out, encode_function_and_type(row)));
+    put_column(&mut out, delta_encode(rows.iter().map(|row| row.index), u64::MAX));
     put_column(&mut out, rows.iter().map(|row| u64::from(row.time.is_none())));
-    put_column(&mut out, differences(rows.iter().filter_map(|row| row.time), 0));
-    put_column(&mut out, rows.iter().map(|row| process(row.actor)));
+    put_column(&mut out, delta_encode(rows.iter().filter_map(|row| row.time), 0));
+    put_column(&mut out, rows.iter().map(|row| encode_process(row.actor)));
     put_column(&mut out, codes.iter().map(|codes| codes[0]));
     put_column(&mut out, codes.iter().map(|codes| codes[1]));
     put_column(&mut out, rows.iter().map(|row| row.node.map_or(0, |node| 1 + u64::from(node.0))));
     put_column(&mut out, codes.iter().map(|codes| codes[2]));
-    out.push(END);
+    out.push(END_MARKER);
     out
 }
 
-fn encode_what(row: &Row) -> u64 {
-    let named = if row.client().is_some() { 0 } else { NAMED };
-    let kind = KINDS.iter().position(|kind| *kind == row.kind).expect("all kinds are listed");
+fn encode_function_and_type(row: &EventRow) -> u64 {
+    let named = if row.client().is_some() { 0 } else { NAMED_PROCESS_FLAG };
+    let kind = EVENT_TYPES.iter().position(|kind| *kind == row.kind).expect("all kinds are listed");
     u64::from(row.f.0) << 3 | named | kind as u64
 }
 
-fn process(actor: Actor) -> u64 {
+fn encode_process(actor: InternedProcess) -> u64 {
     match actor {
-        Actor::Client(number) => number,
-        Actor::Named(name) => u64::from(name.0),
+        InternedProcess::Client(number) => number,
+        InternedProcess::Named(name) => u64::from(name.0),
     }
 }
 
-fn differences(
+fn delta_encode(
     numbers: impl Iterator<Item = u64> + Clone,
     mut last: u64,
 ) -> impl Iterator<Item = u64> + Clone {
@@ -72,34 +75,35 @@ fn put_column(out: &mut Vec<u8>, mut numbers: impl Iterator<Item = u64> + Clone)
     let first = numbers.next().unwrap_or(0);
     if numbers.all(|number| number == first) {
         out.push(CONSTANT_COLUMN);
-        put(out, first);
+        put_varint(out, first);
     } else {
         out.push(PER_ROW_COLUMN);
-        all.for_each(|number| put(out, number));
+        all.for_each(|number| put_varint(out, number));
     }
 }
 
 /// Dictionary of a block's values, except small integers, in order of first use.
-struct Values<'a> {
-    tables: &'a Tables,
+struct ValueDictionary<'a> {
+    tables: &'a InternTables,
     dictionary: Vec<Value>,
-    /// Code of each value, indexed by [`ValueId`]; 0 if it is not in the dictionary yet.
+    /// Encoded form of each value, indexed by [`ValueId`], or 0 if the value is not in the
+    /// dictionary yet.
     codes: Vec<u64>,
 }
 
-impl<'a> Values<'a> {
-    fn new(tables: &'a Tables) -> Self {
+impl<'a> ValueDictionary<'a> {
+    fn new(tables: &'a InternTables) -> Self {
         let mut codes = vec![0; tables.values.len()];
         codes[ValueId::NIL.0 as usize] = 1;
-        Values { tables, dictionary: Vec::new(), codes }
+        ValueDictionary { tables, dictionary: Vec::new(), codes }
     }
 
-    fn code(&mut self, id: ValueId) -> u64 {
+    fn encode_value(&mut self, id: ValueId) -> u64 {
         match self.codes.get_mut(id.0 as usize) {
             Some(0) => {}
             Some(code) => return *code,
             None => {
-                // An id without a table entry is an inline integer.
+                // An id without a table entry encodes a small integer directly.
                 let int = self.tables.values.get(id).as_int().unwrap_or_default();
                 return zigzag(int) << 1;
             }
@@ -112,23 +116,23 @@ impl<'a> Values<'a> {
 }
 
 /// Decodes a payload that holds `events` events.
-pub(super) fn decode(payload: &[u8], events: u32) -> Result<Batch, DecodeError> {
-    if events > MAX_EVENTS {
+pub(super) fn decode_block(payload: &[u8], events: u32) -> Result<EventBatch, DecodeError> {
+    if events > MAX_DECODED_EVENTS {
         return Err(DecodeError("it has more events than a block may have"));
     }
     let mut cursor = Cursor { rest: payload };
-    let mut batch = Batch::with_capacity(cursor.bounded_count(u64::from(events))?);
-    let Batch { rows, tables, .. } = &mut batch;
-    let names = Names::take(&mut cursor, tables)?;
+    let mut batch = EventBatch::with_capacity(cursor.bounded_count(u64::from(events))?);
+    let EventBatch { rows, tables, .. } = &mut batch;
+    let names = NameDictionary::decode(&mut cursor, tables)?;
     let mut dictionary = vec![ValueId::NIL];
-    for _ in 0..cursor.count()? {
-        dictionary.push(tables.values.intern(&value(&mut cursor, 0)?));
+    for _ in 0..cursor.read_count()? {
+        dictionary.push(tables.values.intern(&decode_value(&mut cursor, 0)?));
     }
     for _ in 0..events {
-        rows.push(row(cursor.number()?, &names)?);
+        rows.push(decode_function_and_type(cursor.read_varint()?, &names)?);
     }
     decode_indices_and_times(&mut cursor, rows)?;
-    decode_contents(&mut cursor, rows, &names, |code| match code & 1 {
+    decode_remaining_columns(&mut cursor, rows, &names, |code| match code & 1 {
         0 => Ok(tables.values.intern_int(unzigzag(code >> 1))),
         _ => {
             let dictionary =
@@ -137,63 +141,70 @@ pub(super) fn decode(payload: &[u8], events: u32) -> Result<Batch, DecodeError> 
         }
     })?;
     match cursor.rest {
-        [END] => Ok(batch),
+        [END_MARKER] => Ok(batch),
         _ => Err(DecodeError("its end marker does not follow the last column")),
     }
 }
 
-/// Decodes the `index`, `untimed` and `time` columns.
-fn decode_indices_and_times(cursor: &mut Cursor<'_>, rows: &mut [Row]) -> Result<(), DecodeError> {
+/// Decodes the columns that hold each event's index, whether it has a time, and that time.
+fn decode_indices_and_times(
+    cursor: &mut Cursor<'_>,
+    rows: &mut [EventRow],
+) -> Result<(), DecodeError> {
     let mut index = u64::MAX;
-    column(cursor, rows.iter_mut(), |row, difference| {
+    decode_column(cursor, rows.iter_mut(), |row, difference| {
         index = index.wrapping_add(unzigzag(difference) as u64);
         row.index = index;
         Ok(())
     })?;
-    column(cursor, rows.iter_mut(), |row, untimed| {
+    decode_column(cursor, rows.iter_mut(), |row, untimed| {
         row.time = (untimed == 0).then_some(0);
         Ok(())
     })?;
     let mut now = 0u64;
-    column(cursor, rows.iter_mut().filter(|row| row.time.is_some()), |row, difference| {
+    decode_column(cursor, rows.iter_mut().filter(|row| row.time.is_some()), |row, difference| {
         now = now.wrapping_add(unzigzag(difference) as u64);
         row.time = Some(now);
         Ok(())
     })
 }
 
-/// Decodes the `process`, `key`, `value`, `node` and `error` columns. `id` converts value codes to
-/// ids.
-fn decode_contents(
+/// Decodes the `process`, `key`, `value`, `node` and `error` columns. `id` converts an encoded
+/// value to its interned id.
+fn decode_remaining_columns(
     cursor: &mut Cursor<'_>,
-    rows: &mut [Row],
-    names: &Names,
+    rows: &mut [EventRow],
+    names: &NameDictionary,
     mut id: impl FnMut(u64) -> Result<ValueId, DecodeError>,
 ) -> Result<(), DecodeError> {
-    column(cursor, rows.iter_mut(), |row, process| {
+    decode_column(cursor, rows.iter_mut(), |row, process| {
         row.actor = match row.actor {
-            Actor::Client(_) => Actor::Client(process),
-            Actor::Named(_) => Actor::Named(names.get(process)?),
+            InternedProcess::Client(_) => InternedProcess::Client(process),
+            InternedProcess::Named(_) => InternedProcess::Named(names.get(process)?),
         };
         Ok(())
     })?;
-    column(cursor, rows.iter_mut(), |row, code| id(code).map(|key| row.key = key))?;
-    column(cursor, rows.iter_mut(), |row, code| id(code).map(|value| row.value = value))?;
-    column(cursor, rows.iter_mut(), |row, node| {
+    decode_column(cursor, rows.iter_mut(), |row, code| id(code).map(|key| row.key = key))?;
+    decode_column(cursor, rows.iter_mut(), |row, code| id(code).map(|value| row.value = value))?;
+    decode_column(cursor, rows.iter_mut(), |row, node| {
         row.node = node.checked_sub(1).map(|node| names.get(node)).transpose()?;
         Ok(())
     })?;
-    column(cursor, rows.iter_mut(), |row, code| id(code).map(|error| row.error = error))
+    decode_column(cursor, rows.iter_mut(), |row, code| id(code).map(|error| row.error = error))
 }
 
-/// Creates a row from an entry of the `what` column. The other columns fill in the remaining
-/// fields.
-fn row(what: u64, names: &Names) -> Result<Row, DecodeError> {
-    Ok(Row {
+/// Creates an event from `what`, which packs its function, its type and whether its process is a
+/// client. Later columns fill in the other fields.
+fn decode_function_and_type(what: u64, names: &NameDictionary) -> Result<EventRow, DecodeError> {
+    Ok(EventRow {
         index: 0,
         time: None,
-        actor: if what & NAMED == 0 { Actor::Client(0) } else { Actor::Named(NameId(0)) },
-        kind: KINDS[(what & 3) as usize],
+        actor: if what & NAMED_PROCESS_FLAG == 0 {
+            InternedProcess::Client(0)
+        } else {
+            InternedProcess::Named(NameId(0))
+        },
+        kind: EVENT_TYPES[(what & 3) as usize],
         f: names.get(what >> 3)?,
         node: None,
         key: ValueId::NIL,
@@ -203,35 +214,35 @@ fn row(what: u64, names: &Names) -> Result<Row, DecodeError> {
     })
 }
 
-/// Decodes one column, calling `set` with each row and its number.
+/// Decodes one column, calling `set` with each event and that event's entry in the column.
 #[inline]
-fn column<'a>(
+fn decode_column<'a>(
     cursor: &mut Cursor<'_>,
-    mut rows: impl Iterator<Item = &'a mut Row>,
-    mut set: impl FnMut(&mut Row, u64) -> Result<(), DecodeError>,
+    mut rows: impl Iterator<Item = &'a mut EventRow>,
+    mut set: impl FnMut(&mut EventRow, u64) -> Result<(), DecodeError>,
 ) -> Result<(), DecodeError> {
-    match cursor.byte()? {
+    match cursor.read_byte()? {
         CONSTANT_COLUMN => {
-            let number = cursor.number()?;
+            let number = cursor.read_varint()?;
             rows.try_for_each(|row| set(row, number))
         }
-        PER_ROW_COLUMN => rows.try_for_each(|row| set(row, cursor.number()?)),
+        PER_ROW_COLUMN => rows.try_for_each(|row| set(row, cursor.read_varint()?)),
         _ => Err(DecodeError("a column has an unknown encoding")),
     }
 }
 
 /// A block's name dictionary, in stored order.
-struct Names(Vec<NameId>);
+struct NameDictionary(Vec<NameId>);
 
-impl Names {
-    fn take(cursor: &mut Cursor<'_>, tables: &mut Tables) -> Result<Self, DecodeError> {
-        let count = cursor.count()?;
+impl NameDictionary {
+    fn decode(cursor: &mut Cursor<'_>, tables: &mut InternTables) -> Result<Self, DecodeError> {
+        let count = cursor.read_count()?;
         let mut names = Vec::with_capacity(count);
         for _ in 0..count {
-            let length = cursor.number()?;
-            names.push(tables.names.intern(&Arc::from(cursor.text(length)?)));
+            let length = cursor.read_varint()?;
+            names.push(tables.names.intern(&Arc::from(cursor.read_text(length)?)));
         }
-        Ok(Names(names))
+        Ok(NameDictionary(names))
     }
 
     fn get(&self, index: u64) -> Result<NameId, DecodeError> {
@@ -263,8 +274,8 @@ mod tests {
         }
     }
 
-    fn random_batch(rng: &mut impl Rng) -> Batch {
-        let mut batch = Batch::with_capacity(0);
+    fn random_batch(rng: &mut impl Rng) -> EventBatch {
+        let mut batch = EventBatch::with_capacity(0);
         for index in 0..rng.random_range(1..20) {
             let present = |rng: &mut dyn Rng| rng.random_ratio(1, 2);
             let node = present(rng).then(|| "n1".into());
@@ -276,7 +287,7 @@ mod tests {
                     true => Process::Client(rng.random_range(0..300)),
                     false => Process::nemesis(),
                 },
-                kind: KINDS[rng.random_range(0..4)],
+                kind: EVENT_TYPES[rng.random_range(0..4)],
                 f: "write".into(),
                 key: present(rng).then(|| random_value(rng, 0)),
                 value: random_value(rng, 0),
@@ -289,20 +300,20 @@ mod tests {
         batch
     }
 
-    fn events(batch: &Batch) -> Vec<Event> {
-        batch.rows.iter().map(|row| batch.tables.event(row)).collect()
+    fn events_of(batch: &EventBatch) -> Vec<Event> {
+        batch.rows.iter().map(|row| batch.tables.resolve_event(row)).collect()
     }
 
-    /// Checksums catch accidental corruption, but not a crafted file.
+    /// A crafted file can have valid checksums, so the decoder must not rely on them.
     #[test]
     fn corrupt_payloads_never_panic() {
         let mut rng = ChaCha8Rng::seed_from_u64(3);
         let mut accepted = 0;
         for _ in 0..20_000 {
             let batch = random_batch(&mut rng);
-            let mut payload = encode(&batch);
+            let mut payload = encode_block(&batch);
             let count = batch.rows.len() as u32;
-            assert_eq!(events(&decode(&payload, count).unwrap()), events(&batch));
+            assert_eq!(events_of(&decode_block(&payload, count).unwrap()), events_of(&batch));
             for _ in 0..rng.random_range(1..4) {
                 let at = rng.random_range(0..payload.len());
                 match rng.random_range(0..4) {
@@ -312,8 +323,8 @@ mod tests {
                     _ => payload.truncate(at + 1),
                 }
             }
-            if let Ok(batch) = decode(&payload, rng.random_range(count - 1..=count + 1)) {
-                accepted += usize::from(!events(&batch).is_empty());
+            if let Ok(batch) = decode_block(&payload, rng.random_range(count - 1..=count + 1)) {
+                accepted += usize::from(!events_of(&batch).is_empty());
             }
         }
         assert!(accepted > 100, "{accepted}");
@@ -325,12 +336,12 @@ mod tests {
             let value = (0..lists).fold(Value::Nil, |inner, _| Value::list([inner]));
             let mut bytes = Vec::new();
             put_value(&mut bytes, &value);
-            super::value(&mut Cursor { rest: &bytes }, 0).map(|read| assert_eq!(read, value))
+            decode_value(&mut Cursor { rest: &bytes }, 0).map(|read| assert_eq!(read, value))
         };
         assert_eq!(deep(128), Ok(()));
         assert!(deep(129).is_err());
         let mut bytes = Vec::new();
-        (0..1_000_000).for_each(|_| put(&mut bytes, 1 << 3 | 4));
-        assert!(super::value(&mut Cursor { rest: &bytes }, 0).is_err());
+        (0..1_000_000).for_each(|_| put_varint(&mut bytes, 1 << 3 | 4));
+        assert!(decode_value(&mut Cursor { rest: &bytes }, 0).is_err());
     }
 }

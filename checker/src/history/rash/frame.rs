@@ -3,8 +3,8 @@
 use std::io::{self, Read};
 
 use super::varint::DecodeError;
-use super::{END, MAGIC, VERSION, block};
-use crate::history::batch::Batch;
+use super::{END_MARKER, MAGIC, VERSION, block};
+use crate::history::batch::EventBatch;
 use crate::history::error::{Problem, Warning};
 use crate::history::format::Format;
 
@@ -47,44 +47,44 @@ fn u32_at(header: &[u8; HEADER_LEN], at: usize) -> u32 {
 
 /// A block whose checksums have been verified.
 #[derive(Debug)]
-pub(super) struct Frame {
+pub(super) struct VerifiedBlock {
     payload: Vec<u8>,
     events: u32,
     number: u64,
     offset: u64,
 }
 
-impl Frame {
+impl VerifiedBlock {
     /// Decodes the block's events.
-    pub(super) fn decode(&self) -> Result<Batch, Problem> {
-        let damaged = |DecodeError(what)| damaged(self.number, self.offset, what);
-        block::decode(&self.payload, self.events).map_err(damaged)
+    pub(super) fn decode(&self) -> Result<EventBatch, Problem> {
+        let damaged = |DecodeError(what)| damaged_block_error(self.number, self.offset, what);
+        block::decode_block(&self.payload, self.events).map_err(damaged)
     }
 }
 
-fn damaged(number: u64, offset: u64, what: &'static str) -> Problem {
+fn damaged_block_error(number: u64, offset: u64, what: &'static str) -> Problem {
     Problem::Damaged { block: number + 1, offset, what }
 }
 
 /// Reads the blocks of a stream in sequence.
 #[derive(Debug)]
-pub(super) struct Frames<R> {
+pub(super) struct BlockReader<R> {
     reader: R,
     /// Number of complete blocks read so far.
     number: u64,
     /// Byte offset of the end of the last complete block.
     offset: u64,
-    /// Length of the torn block at the end of the stream, once one is found.
+    /// Length of the partially written (torn) block at the end of the stream, once one is found.
     torn: Option<u64>,
 }
 
-impl<R: Read> Frames<R> {
+impl<R: Read> BlockReader<R> {
     /// Reads and validates the file header.
     pub(super) fn new(mut reader: R) -> Result<Self, Problem> {
         let mut header = [0; HEADER_LEN];
-        let length = fill(&mut reader, &mut header)?;
+        let length = read_up_to(&mut reader, &mut header)?;
         if !header.starts_with(&MAGIC) {
-            let message = "it does not start with the format's magic number".to_owned();
+            let message = "the file does not start with the format's magic number".to_owned();
             return Err(Problem::Syntax { format: Format::Rash, message });
         }
         if length < HEADER_LEN {
@@ -97,29 +97,32 @@ impl<R: Read> Frames<R> {
             });
         }
         match u32_at(&header, 8) {
-            VERSION => Ok(Frames { reader, number: 0, offset: HEADER_LEN as u64, torn: None }),
+            VERSION => Ok(BlockReader { reader, number: 0, offset: HEADER_LEN as u64, torn: None }),
             version => Err(Problem::Version { version }),
         }
     }
 
-    /// Returns the next block, or `None` at the end of the stream or at a torn block.
-    pub(super) fn next(&mut self) -> Result<Option<Frame>, Problem> {
+    /// Returns the next block, or `None` at the end of the stream or at a partially written block.
+    pub(super) fn next(&mut self) -> Result<Option<VerifiedBlock>, Problem> {
         if self.torn.is_some() {
             return Ok(None);
         }
         let mut header = [0; HEADER_LEN];
-        match fill(&mut self.reader, &mut header)? {
+        match read_up_to(&mut self.reader, &mut header)? {
             0 => return Ok(None),
             HEADER_LEN => {}
             length => return Ok(self.mark_torn(length as u64)),
         }
         if header_checksum(&header, self.number) != u32_at(&header, 12) {
-            // A bad header followed only by zeros or the end of the file is torn, not corrupt.
-            return match zeros(&mut self.reader)? {
+            // A bad header that is followed only by zeros, or by the end of the file, is a torn
+            // write and not corruption.
+            return match count_trailing_zeros(&mut self.reader)? {
                 Some(zeros) => Ok(self.mark_torn(HEADER_LEN as u64 + zeros)),
-                None => {
-                    Err(damaged(self.number, self.offset, "the checksum of its header is wrong"))
-                }
+                None => Err(damaged_block_error(
+                    self.number,
+                    self.offset,
+                    "the checksum of its header is wrong",
+                )),
             };
         }
         let length = u32_at(&header, 0);
@@ -131,25 +134,25 @@ impl<R: Read> Frames<R> {
         }
         if crc32fast::hash(&payload) != u32_at(&header, 8) {
             if payload.last() == Some(&0)
-                && let Some(zeros) = zeros(&mut self.reader)?
+                && let Some(zeros) = count_trailing_zeros(&mut self.reader)?
             {
                 return Ok(self.mark_torn(total_len + zeros));
             }
-            return Err(damaged(self.number, self.offset, "its checksum is wrong"));
+            return Err(damaged_block_error(self.number, self.offset, "its checksum is wrong"));
         }
         let (number, offset) = (self.number, self.offset);
         self.number += 1;
         self.offset += total_len;
-        Ok(Some(Frame { payload, events: u32_at(&header, 4), number, offset }))
+        Ok(Some(VerifiedBlock { payload, events: u32_at(&header, 4), number, offset }))
     }
 
-    fn mark_torn(&mut self, bytes: u64) -> Option<Frame> {
+    fn mark_torn(&mut self, bytes: u64) -> Option<VerifiedBlock> {
         self.torn = Some(bytes);
         None
     }
 
-    /// Returns a warning if the stream ended in a torn block.
-    pub(super) fn torn(&self) -> Option<Warning> {
+    /// Returns a warning if the stream ended in a partially written block.
+    pub(super) fn torn_block_warning(&self) -> Option<Warning> {
         self.torn.map(|bytes| Warning::Torn { offset: self.offset, bytes })
     }
 
@@ -160,7 +163,7 @@ impl<R: Read> Frames<R> {
 }
 
 /// Reads until `buffer` is full or the stream ends, and returns the number of bytes read.
-fn fill(reader: &mut impl Read, mut buffer: &mut [u8]) -> io::Result<usize> {
+fn read_up_to(reader: &mut impl Read, mut buffer: &mut [u8]) -> io::Result<usize> {
     let wanted = buffer.len();
     while !buffer.is_empty() {
         match reader.read(buffer) {
@@ -174,11 +177,11 @@ fn fill(reader: &mut impl Read, mut buffer: &mut [u8]) -> io::Result<usize> {
 }
 
 /// Returns the number of remaining bytes if all of them are zero, and otherwise `None`.
-fn zeros(reader: &mut impl Read) -> io::Result<Option<u64>> {
+fn count_trailing_zeros(reader: &mut impl Read) -> io::Result<Option<u64>> {
     let mut buffer = [0; 4096];
     let mut count = 0;
     loop {
-        match fill(reader, &mut buffer)? {
+        match read_up_to(reader, &mut buffer)? {
             0 => return Ok(Some(count)),
             length if buffer[..length].iter().all(|byte| *byte == 0) => count += length as u64,
             _ => return Ok(None),
@@ -187,4 +190,4 @@ fn zeros(reader: &mut impl Read) -> io::Result<Option<u64>> {
 }
 
 // The end marker must be non-zero to distinguish a complete block from a zero-filled one.
-const _: () = assert!(END != 0);
+const _: () = assert!(END_MARKER != 0);

@@ -47,32 +47,32 @@ mod writer;
 
 use std::io::Read;
 
-use super::batch::Batch;
+use super::batch::EventBatch;
 use super::blocks;
 use super::error::{LocatedProblem, Problem, Warning};
 use crate::threads;
-use frame::{Frame, Frames};
+use frame::{BlockReader, VerifiedBlock};
 
 pub use writer::Writer;
 
-/// Magic number of the format. It is not valid text, and line-ending conversion corrupts it
-/// detectably.
+/// Magic number of the binary format. As in PNG, it is not valid text, and it reveals line-ending
+/// conversion.
 pub(super) const MAGIC: [u8; 8] = *b"\x89RASH\r\n\x1a";
 /// Current format version.
 const VERSION: u32 = 1;
-/// The last byte of each block.
-const END: u8 = 0xA5;
+/// Marker byte that ends each block.
+const END_MARKER: u8 = 0xA5;
 /// Number of blocks read ahead per thread: enough to keep it busy while using little memory.
 const BLOCKS_PER_THREAD: usize = 2;
 
-/// Reads `stream` to its end and passes its batches to `take` in order. Returns a warning if the
-/// last block is torn.
-pub(super) fn read(
+/// Reads `stream` to its end and passes its batches of events to `take` in order. Returns a warning
+/// if the last block was only partially written.
+pub(super) fn read_stream(
     stream: impl Read + Send,
-    take: impl FnMut(Batch) + Send,
+    take: impl FnMut(EventBatch) + Send,
 ) -> Result<Option<Warning>, LocatedProblem> {
     let unlocated = |problem: Problem| (None, problem);
-    let mut frames = Frames::new(stream).map_err(unlocated)?;
+    let mut frames = BlockReader::new(stream).map_err(unlocated)?;
     let read_ahead = BLOCKS_PER_THREAD * threads::count();
     let next = |_| {
         let mut group = Vec::with_capacity(read_ahead);
@@ -83,7 +83,9 @@ pub(super) fn read(
         }
         Ok((!group.is_empty()).then_some(group))
     };
-    let parse = |group: &Vec<Frame>| blocks::read_all(group, Frame::decode).map_err(unlocated);
-    blocks::read_pieces(next, parse, take)?;
-    Ok(frames.torn())
+    let parse = |group: &Vec<VerifiedBlock>| {
+        blocks::parse_in_parallel(group, VerifiedBlock::decode).map_err(unlocated)
+    };
+    blocks::parse_chunks(next, parse, take)?;
+    Ok(frames.torn_block_warning())
 }

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 
 use super::block;
-use super::frame::{Frames, block_header, file_header};
-use super::value::size;
-use crate::history::batch::Batch;
+use super::frame::{BlockReader, block_header, file_header};
+use super::value::estimated_size;
+use crate::history::batch::EventBatch;
+use crate::history::edn_writer::too_deep_error;
 use crate::history::error::Problem;
 use crate::history::event::Event;
-use crate::history::printing::too_deep;
 use crate::history::syntax::MAX_DEPTH;
 
 /// Maximum number of events per block: enough to amortise its dictionaries, few enough for parallel
@@ -25,10 +25,10 @@ const MAX_BLOCK_BYTES: usize = 4 << 20;
 #[derive(Debug)]
 pub struct Writer<W> {
     out: W,
-    batch: Batch,
+    batch: EventBatch,
     /// Estimated encoded size of `batch`, in bytes.
     bytes: usize,
-    /// The number of the next block.
+    /// Sequence number of the next block, starting at 0.
     number: u64,
 }
 
@@ -40,11 +40,11 @@ impl<W: Write> Writer<W> {
     /// Any error from `out`.
     pub fn new(mut out: W) -> io::Result<Self> {
         out.write_all(&file_header())?;
-        Ok(Writer::at(out, 0))
+        Ok(Writer::starting_at_block(out, 0))
     }
 
-    fn at(out: W, number: u64) -> Self {
-        Writer { out, batch: Batch::with_capacity(0), bytes: 0, number }
+    fn starting_at_block(out: W, number: u64) -> Self {
+        Writer { out, batch: EventBatch::with_capacity(0), bytes: 0, number }
     }
 
     /// Adds an event. The event round-trips, except that [`Event::line`] is not stored and a key or
@@ -58,11 +58,11 @@ impl<W: Write> Writer<W> {
         let values = [Some(&event.value), event.key.as_ref(), event.error.as_ref()];
         for value in values.into_iter().flatten() {
             if value.depth() > MAX_DEPTH {
-                return Err(too_deep());
+                return Err(too_deep_error());
             }
-            self.bytes += size(value);
+            self.bytes += estimated_size(value);
         }
-        let row = self.batch.tables.row(event);
+        let row = self.batch.tables.intern_event(event);
         self.batch.rows.push(row);
         if self.batch.rows.len() >= MAX_BLOCK_EVENTS || self.bytes >= MAX_BLOCK_BYTES {
             self.end_block()?;
@@ -80,9 +80,9 @@ impl<W: Write> Writer<W> {
         if self.batch.rows.is_empty() {
             return Ok(());
         }
-        let batch = std::mem::replace(&mut self.batch, Batch::with_capacity(0));
+        let batch = std::mem::replace(&mut self.batch, EventBatch::with_capacity(0));
         self.bytes = 0;
-        let payload = block::encode(&batch);
+        let payload = block::encode_block(&batch);
         let header =
             block_header(self.number, &payload, batch.rows.len() as u32).ok_or_else(|| {
                 let message = "a value takes more than four gigabytes";
@@ -105,8 +105,9 @@ impl<W: Write> Writer<W> {
 }
 
 impl Writer<File> {
-    /// Continues an existing file after its last complete block. `file` must be open for reading
-    /// and writing. Also returns the number of bytes of a torn block that were removed.
+    /// Opens an existing file for appending after its last complete block. `file` must be open for
+    /// reading and writing. A partially written last block is removed, and its length in bytes is
+    /// returned with the writer.
     ///
     /// # Errors
     ///
@@ -118,12 +119,12 @@ impl Writer<File> {
             Problem::Io(error) => error,
             other => io::Error::new(io::ErrorKind::InvalidData, other.to_string()),
         };
-        let mut frames = Frames::new(io::BufReader::new(&file)).map_err(to_io_error)?;
+        let mut frames = BlockReader::new(io::BufReader::new(&file)).map_err(to_io_error)?;
         while frames.next().map_err(to_io_error)?.is_some() {}
         let (number, end) = frames.position();
         let torn = file.metadata()?.len() - end;
         file.set_len(end)?;
         file.seek(SeekFrom::Start(end))?;
-        Ok((Writer::at(file, number), torn))
+        Ok((Writer::starting_at_block(file, number), torn))
     }
 }

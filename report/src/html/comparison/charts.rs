@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::html::bands::band;
-use crate::html::markup::text;
+use crate::html::fault_bands::fault_band;
+use crate::html::markup::escape_html;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::summary::StoreSummary;
 use rashomon_harness::figures::span;
@@ -11,24 +11,26 @@ use rashomon_harness::run::fault_log::FaultSpan;
 use rashomon_nemesis::verbs;
 
 pub(super) const WIDTH: f64 = 1180.0;
-const LEFT: f64 = 150.0;
-const RIGHT: f64 = 24.0;
+const LEFT_MARGIN: f64 = 150.0;
+const RIGHT_MARGIN: f64 = 24.0;
 
 /// A chart's horizontal scale.
-struct Axis {
+struct HorizontalScale {
     low: f64,
     high: f64,
 }
 
-impl Axis {
-    fn x(&self, value: f64) -> f64 {
-        LEFT + (WIDTH - LEFT - RIGHT)
-            * ((value - self.low) / (self.high - self.low)).clamp(0.0, 1.0)
+impl HorizontalScale {
+    fn x_of(&self, value: f64) -> f64 {
+        LEFT_MARGIN
+            + (WIDTH - LEFT_MARGIN - RIGHT_MARGIN)
+                * ((value - self.low) / (self.high - self.low)).clamp(0.0, 1.0)
     }
 }
 
-/// Draws one curve per store: for each age, the share of reads that were at least that stale.
-pub(super) fn staleness(page: &mut String, summaries: &[StoreSummary]) {
+/// Draws the distribution of staleness, one curve per store. For each duration, the curve gives the
+/// fraction of reads that were at least that stale.
+pub(super) fn draw_staleness(page: &mut String, summaries: &[StoreSummary]) {
     let max_age = summaries.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
     *page += "<section><h2>Staleness of reads</h2>";
     let Some(max_age) = max_age.filter(|max_age| *max_age > 0) else {
@@ -37,7 +39,7 @@ pub(super) fn staleness(page: &mut String, summaries: &[StoreSummary]) {
     };
     const HEIGHT: f64 = 230.0;
     let (top, bottom) = (10.0, HEIGHT - 34.0);
-    let axis = Axis { low: 5.0, high: ((max_age as f64).log10() + 0.05).max(6.5) };
+    let axis = HorizontalScale { low: 5.0, high: ((max_age as f64).log10() + 0.05).max(6.5) };
     let share = |store_summary: &StoreSummary| {
         store_summary.behind_ns.len() as f64 / (store_summary.age.reads as f64).max(1.0)
     };
@@ -47,7 +49,7 @@ pub(super) fn staleness(page: &mut String, summaries: &[StoreSummary]) {
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Share of reads by staleness; the figures are in the table above">"#
     );
     for power in 5..=axis.high.floor() as u32 {
-        let x = axis.x(f64::from(power));
+        let x = axis.x_of(f64::from(power));
         let _ = write!(
             svg,
             r#"<path class="grid" d="M{x:.1} {top}V{bottom}"/><text class="tick middle" x="{x:.1}" y="{:.1}">{}</text>"#,
@@ -56,19 +58,20 @@ pub(super) fn staleness(page: &mut String, summaries: &[StoreSummary]) {
         );
     }
     for part in [0.5, 1.0] {
-        let (value, right) = (highest * part / 1.08, WIDTH - RIGHT);
+        let (value, right) = (highest * part / 1.08, WIDTH - RIGHT_MARGIN);
         let _ = write!(
             svg,
-            r#"<path class="grid" d="M{LEFT} {y0:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{:.2} % of reads</text>"#,
-            LEFT - 8.0,
+            r#"<path class="grid" d="M{LEFT_MARGIN} {y0:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{:.2} % of reads</text>"#,
+            LEFT_MARGIN - 8.0,
             y(value) + 4.0,
             value * 100.0,
             y0 = y(value),
         );
     }
-    let _ = write!(svg, r#"<path class="axis" d="M{LEFT} {bottom}H{}"/>"#, WIDTH - RIGHT);
+    let _ =
+        write!(svg, r#"<path class="axis" d="M{LEFT_MARGIN} {bottom}H{}"/>"#, WIDTH - RIGHT_MARGIN);
     for (index, store_summary) in summaries.iter().enumerate() {
-        curve(&mut svg, index, store_summary, &axis, &y);
+        draw_staleness_curve(&mut svg, index, store_summary, &axis, &y);
     }
     svg += "</svg>";
     let _ = write!(page, "<figure><div class=\"scroll\">{svg}</div><figcaption>");
@@ -76,73 +79,79 @@ pub(super) fn staleness(page: &mut String, summaries: &[StoreSummary]) {
         let _ = write!(
             page,
             "<svg class=\"swatch\" viewBox=\"0 0 30 10\" width=\"30\" height=\"10\" aria-hidden=\"true\"><path class=\"curve s{index}\" d=\"M0 5H30\"/></svg>{}, ",
-            text(&store_summary.name),
+            escape_html(&store_summary.name),
         );
     }
     *page += "the share of reads (vertical) that were at least this stale (horizontal).</figcaption></figure></section>";
 }
 
 /// Draws one store's staleness curve, which falls from left to right.
-fn curve(
+fn draw_staleness_curve(
     svg: &mut String,
     index: usize,
     store_summary: &StoreSummary,
-    axis: &Axis,
+    axis: &HorizontalScale,
     y: &dyn Fn(f64) -> f64,
 ) {
     let mut behind = store_summary.behind_ns.clone();
     behind.sort_unstable();
     let all = (store_summary.age.reads as f64).max(1.0);
-    let mut path = format!("M{LEFT} {:.1}", y(behind.len() as f64 / all));
-    // More than 400 points would not be distinguishable.
+    let mut path = format!("M{LEFT_MARGIN} {:.1}", y(behind.len() as f64 / all));
+    // Plot about 400 points, because more would not be distinguishable.
     let step = (behind.len() / 400).max(1);
     for (older, ns) in behind.iter().enumerate().step_by(step) {
         let left = behind.len() - older;
-        let x = axis.x((*ns as f64).max(1.0).log10());
+        let x = axis.x_of((*ns as f64).max(1.0).log10());
         let _ = write!(path, "L{x:.1} {:.1}", y(left as f64 / all));
     }
     if let Some(last) = behind.last() {
-        let x = axis.x((*last as f64).max(1.0).log10());
+        let x = axis.x_of((*last as f64).max(1.0).log10());
         let _ = write!(path, "L{x:.1} {:.1}", y(0.0));
     }
     let _ = write!(
         svg,
         r#"<path class="curve s{index}" d="{path}"><title>{}</title></path>"#,
-        text(&store_summary.name)
+        escape_html(&store_summary.name)
     );
 }
 
-const LANE: f64 = 58.0;
-const GAP: f64 = 10.0;
-/// Number of time buckets in a lane.
-const BUCKETS: usize = 120;
+const ROW_HEIGHT: f64 = 58.0;
+const ROW_GAP: f64 = 10.0;
+/// Number of time buckets in each store's chart of requests.
+const TIME_BUCKETS: usize = 120;
 
-/// Draws the first run of each store in a separate lane, with the faults in the background.
-pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
+/// Draws the requests of each store's first run over time, one row per store, with the faults in
+/// the background.
+pub(super) fn draw_requests_over_time(page: &mut String, comparison: &Comparison) {
     let summaries = &comparison.standings;
     let lanes = summaries.len() as f64;
-    let bottom = 18.0 + lanes * (LANE + GAP);
+    let bottom = 18.0 + lanes * (ROW_HEIGHT + ROW_GAP);
     let height = bottom + 28.0;
     let seconds = comparison.plan.run_length().as_secs_f64();
-    let axis = Axis { low: 0.0, high: seconds };
+    let axis = HorizontalScale { low: 0.0, high: seconds };
     let mut svg = format!(
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Requests over time, a lane for each store">"#
     );
-    // All stores share the schedule, but some skip steps. Draw the most complete list of faults.
+    // All stores get the same fault schedule, but a store may skip some faults. Draw the longest
+    // list of faults.
     let faults = summaries.iter().map(|it| &it.pace.faults).max_by_key(|faults| faults.len());
     for fault in faults.into_iter().flatten() {
         draw_fault(&mut svg, fault, &axis, bottom);
     }
-    let max_count = summaries.iter().flat_map(buckets).map(|[ok, unserved]| ok + unserved).max();
+    let max_count = summaries
+        .iter()
+        .flat_map(count_requests_per_bucket)
+        .map(|[ok, unserved]| ok + unserved)
+        .max();
     let max_count = max_count.unwrap_or(0).max(1);
     for (index, store_summary) in summaries.iter().enumerate() {
-        let top = 14.0 + index as f64 * (LANE + GAP);
-        lane(&mut svg, store_summary, &axis, (top, max_count), seconds);
+        let top = 14.0 + index as f64 * (ROW_HEIGHT + ROW_GAP);
+        draw_store_row(&mut svg, store_summary, &axis, (top, max_count), seconds);
     }
     let tick = (seconds / 10.0).max(1.0).round();
     let mut at = 0.0;
     while at <= seconds {
-        let x = axis.x(at);
+        let x = axis.x_of(at);
         let _ = write!(
             svg,
             r#"<path class="axis" d="M{x:.1} {bottom}v4"/><text class="tick middle" x="{x:.1}" y="{:.1}">{at:.0} s</text>"#,
@@ -160,42 +169,44 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
     );
 
     /// Counts served and unserved requests in each time bucket.
-    fn buckets(store_summary: &StoreSummary) -> Vec<[usize; 2]> {
+    fn count_requests_per_bucket(store_summary: &StoreSummary) -> Vec<[usize; 2]> {
         let end = store_summary.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as u128 + 1;
-        let mut counts = vec![[0; 2]; BUCKETS];
+        let mut counts = vec![[0; 2]; TIME_BUCKETS];
         for (at, answered) in &store_summary.pace.beats {
-            let index = (u128::from(*at) * BUCKETS as u128 / end) as usize;
+            let index = (u128::from(*at) * TIME_BUCKETS as u128 / end) as usize;
             counts[index][usize::from(!answered)] += 1;
         }
         counts
     }
 
-    fn lane(
+    fn draw_store_row(
         svg: &mut String,
         store_summary: &StoreSummary,
-        axis: &Axis,
+        axis: &HorizontalScale,
         (top, max_count): (f64, usize),
         seconds: f64,
     ) {
         let end =
             store_summary.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as f64 / 1e9;
-        let bottom = top + LANE;
+        let bottom = top + ROW_HEIGHT;
         let _ = write!(
             svg,
-            r#"<text class="lane-title" x="{:.1}" y="{:.1}">{}</text><path class="axis" d="M{LEFT} {bottom}H{}"/>"#,
-            LEFT - 8.0,
-            top + LANE / 2.0 + 4.0,
-            text(&store_summary.name),
-            WIDTH - RIGHT,
+            r#"<text class="lane-title" x="{:.1}" y="{:.1}">{}</text><path class="axis" d="M{LEFT_MARGIN} {bottom}H{}"/>"#,
+            LEFT_MARGIN - 8.0,
+            top + ROW_HEIGHT / 2.0 + 4.0,
+            escape_html(&store_summary.name),
+            WIDTH - RIGHT_MARGIN,
         );
-        let width = end.min(seconds) / BUCKETS as f64;
-        for (index, [ok, unserved]) in buckets(store_summary).into_iter().enumerate() {
-            let from = axis.x(index as f64 * width);
-            let wide = (axis.x((index + 1) as f64 * width) - from - 0.8).max(0.5);
+        let width = end.min(seconds) / TIME_BUCKETS as f64;
+        for (index, [ok, unserved]) in
+            count_requests_per_bucket(store_summary).into_iter().enumerate()
+        {
+            let from = axis.x_of(index as f64 * width);
+            let wide = (axis.x_of((index + 1) as f64 * width) - from - 0.8).max(0.5);
             let mut y = bottom;
             for (class, count) in [("ok", ok), ("info", unserved)] {
                 if count > 0 {
-                    let high = (LANE - 8.0) * count as f64 / max_count as f64;
+                    let high = (ROW_HEIGHT - 8.0) * count as f64 / max_count as f64;
                     y -= high;
                     let _ = write!(
                         svg,
@@ -209,8 +220,8 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
         let mut stale: Vec<u64> = store_summary.pace.stale.clone();
         stale.sort_unstable();
         for at in stale {
-            let x = axis.x(at as f64 / 1e9);
-            // Merge ticks that are less than a pixel apart.
+            let x = axis.x_of(at as f64 / 1e9);
+            // Draw only one mark for stale reads that are less than a pixel apart.
             if x - last >= 1.0 {
                 last = x;
                 let _ = write!(path, "M{x:.1} {top:.1}v7");
@@ -222,14 +233,14 @@ pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
     }
 }
 
-fn draw_fault(svg: &mut String, fault: &FaultSpan, axis: &Axis, bottom: f64) {
-    let from = axis.x(fault.from_ns as f64 / 1e9);
-    let to = axis.x(fault.to_ns.unwrap_or(u64::MAX) as f64 / 1e9);
-    svg.push_str(&band(fault, from, 0.0, (to - from).max(1.0), bottom));
+fn draw_fault(svg: &mut String, fault: &FaultSpan, axis: &HorizontalScale, bottom: f64) {
+    let from = axis.x_of(fault.from_ns as f64 / 1e9);
+    let to = axis.x_of(fault.to_ns.unwrap_or(u64::MAX) as f64 / 1e9);
+    svg.push_str(&fault_band(fault, from, 0.0, (to - from).max(1.0), bottom));
     let _ = write!(
         svg,
         r#"<text class="tick" x="{:.1}" y="10">{}</text>"#,
         from + 3.0,
-        text(verbs::to_current(&fault.asked)),
+        escape_html(verbs::to_current(&fault.asked)),
     );
 }

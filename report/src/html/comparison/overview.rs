@@ -9,8 +9,8 @@ use rashomon_harness::comparison::tradeoff::percent;
 use rashomon_harness::figures::span;
 
 use super::charts::WIDTH;
-use crate::comparison::{has_sides, healthy_latency, strongest};
-use crate::html::markup::{clip, text};
+use crate::comparison::{has_partition_sides, healthy_latency, strongest_held_guarantee};
+use crate::html::markup::{escape_html, truncate_with_ellipsis};
 
 /// Height of the headings, and of each store's row.
 const HEADER_HEIGHT: f64 = 50.0;
@@ -22,31 +22,33 @@ const LATENCY_X: f64 = 820.0;
 /// Length of the longest bar.
 const BAR_WIDTH: f64 = 290.0;
 /// Number of characters of a store's name that fit into its column.
-const NAME_LENGTH: usize = 28;
+const MAX_NAME_CHARS: usize = 28;
 
 /// Appends the chart to `page`.
-pub(super) fn draw(page: &mut String, stores: &[StoreSummary]) {
+pub(super) fn draw_overview(page: &mut String, stores: &[StoreSummary]) {
     let mut rows: Vec<&StoreSummary> = stores.iter().collect();
-    rows.sort_by_key(|store| strongest(store).map_or(usize::MAX, |(index, _)| index));
+    rows.sort_by_key(|store| {
+        strongest_held_guarantee(store).map_or(usize::MAX, |(index, _)| index)
+    });
     let height = HEADER_HEIGHT + ROW_HEIGHT * rows.len() as f64;
     // Writing to a string cannot fail.
     let _ = write!(
         page,
         r#"<section><figure><div class="scroll"><svg class="plot tradeoffs" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Consistency, availability and latency of each store; the figures are also in the tables below">"#
     );
-    let has_sides = has_sides(stores);
-    heading(page, 0.0, "Consistency", &[]);
-    heading(page, STORE_X, "Store", &[]);
+    let has_sides = has_partition_sides(stores);
+    draw_column_heading(page, 0.0, "Consistency", &[]);
+    draw_column_heading(page, STORE_X, "Store", &[]);
     match has_sides {
-        true => heading(
+        true => draw_column_heading(
             page,
             AVAILABILITY_X,
             "Availability during partitions",
             &["majority side", "minority side"],
         ),
-        false => heading(page, AVAILABILITY_X, "Availability during faults", &[]),
+        false => draw_column_heading(page, AVAILABILITY_X, "Availability during faults", &[]),
     }
-    heading(page, LATENCY_X, "Latency without faults", &["p99", "median"]);
+    draw_column_heading(page, LATENCY_X, "Latency without faults", &["p99", "median"]);
 
     let slowest = stores.iter().filter_map(healthy_latency).map(|it| it.p99_ns).max();
     let slowest = slowest.unwrap_or(0).max(1) as f64;
@@ -54,32 +56,37 @@ pub(super) fn draw(page: &mut String, stores: &[StoreSummary]) {
     for (row, store) in rows.into_iter().enumerate() {
         let top = HEADER_HEIGHT + ROW_HEIGHT * row as f64;
         let baseline = top + ROW_HEIGHT / 2.0 + 4.0;
-        let level = strongest(store).map_or("none shown", |(_, held)| &held.name);
+        let level = strongest_held_guarantee(store).map_or("none shown", |(_, held)| &held.name);
         if previous.replace(level) != Some(level) {
             let _ = write!(
                 page,
                 r#"<path class="axis" d="M0 {top}H{WIDTH}"/><text class="level" y="{baseline}">{}</text>"#,
-                text(level),
+                escape_html(level),
             );
         }
         let _ = write!(
             page,
             r#"<text class="name" x="{STORE_X}" y="{baseline}"><title>{}</title>{}</text>"#,
-            text(&store.name),
-            text(clip(&store.name, NAME_LENGTH)),
+            escape_html(&store.name),
+            escape_html(truncate_with_ellipsis(&store.name, MAX_NAME_CHARS)),
         );
         let cost = &store.cost;
         let served =
             |requests: &RequestStats| (requests.availability.unwrap_or(0.0), percent(requests));
         match has_sides {
             true => {
-                bars(page, AVAILABILITY_X, top, &[served(&cost.majority), served(&cost.minority)]);
+                draw_bars(
+                    page,
+                    AVAILABILITY_X,
+                    top,
+                    &[served(&cost.majority), served(&cost.minority)],
+                );
             }
-            false => bars(page, AVAILABILITY_X, top, &[served(&cost.during)]),
+            false => draw_bars(page, AVAILABILITY_X, top, &[served(&cost.during)]),
         }
         if let Some(latency) = healthy_latency(store) {
             let bar = |ns: u64| (ns as f64 / slowest, span(ns));
-            bars(page, LATENCY_X, top, &[bar(latency.p99_ns), bar(latency.p50_ns)]);
+            draw_bars(page, LATENCY_X, top, &[bar(latency.p99_ns), bar(latency.p50_ns)]);
         }
     }
     *page += "</svg></div><figcaption>Stores are grouped by the strongest guarantee that held in \
@@ -87,8 +94,8 @@ pub(super) fn draw(page: &mut String, stores: &[StoreSummary]) {
               </figcaption></figure></section>";
 }
 
-/// Draws a column's title, and below it a key to the colours of its bars.
-fn heading(page: &mut String, x: f64, title: &str, series: &[&str]) {
+/// Draws a column's title, and below it a legend for the colours of its bars.
+fn draw_column_heading(page: &mut String, x: f64, title: &str, series: &[&str]) {
     let _ = write!(page, r#"<text class="title" x="{x}" y="16">{title}</text>"#);
     for (index, name) in series.iter().enumerate() {
         let x = x + 120.0 * index as f64;
@@ -101,11 +108,11 @@ fn heading(page: &mut String, x: f64, title: &str, series: &[&str]) {
 }
 
 /// Draws the bars of one cell, each given as its fraction of the full width and its label.
-fn bars(page: &mut String, x: f64, top: f64, bars: &[(f64, String)]) {
-    const PITCH: f64 = 16.0;
-    let top = top + (ROW_HEIGHT - PITCH * bars.len() as f64) / 2.0;
+fn draw_bars(page: &mut String, x: f64, top: f64, bars: &[(f64, String)]) {
+    const BAR_SPACING: f64 = 16.0;
+    let top = top + (ROW_HEIGHT - BAR_SPACING * bars.len() as f64) / 2.0;
     for (index, (fraction, label)) in bars.iter().enumerate() {
-        let (y, width) = (top + PITCH * index as f64 + 1.0, BAR_WIDTH * fraction);
+        let (y, width) = (top + BAR_SPACING * index as f64 + 1.0, BAR_WIDTH * fraction);
         let _ = write!(
             page,
             r#"<rect class="bar{index}" x="{x}" y="{y}" width="{width:.1}" height="13"/><text class="tick" x="{:.1}" y="{}">{label}</text>"#,

@@ -1,0 +1,71 @@
+//! Support for transaction histories that contain only completions, like many of Elle's examples.
+//!
+//! Such a file does not record when a transaction started. All transactions are therefore treated
+//! as concurrent, each in its own process, so that no order is assumed that the file does not show.
+
+use super::batch::{EventRow, InternTables, InternedProcess};
+use super::event::EventType;
+use super::event_builder::is_transaction;
+use super::intern::ValueId;
+use super::value::Value;
+
+/// Warning for a file without invocations.
+pub(super) const NO_INVOCATIONS_WARNING: &str = "the file has no invocations, so all transactions \
+    count as concurrent; real-time order and the order within a process are not checked";
+
+/// Detects a file that records only transaction completions. Events are buffered until some client
+/// event rules that out.
+#[derive(Debug)]
+pub(super) struct CompletionOnlyFilter {
+    /// Buffered events, or `None` once the file is known to be an ordinary history with
+    /// invocations.
+    buffered: Option<Vec<EventRow>>,
+    has_clients: bool,
+}
+
+impl CompletionOnlyFilter {
+    /// Creates the filter. If `is_enabled` is false, all rows pass through unchanged.
+    pub(super) fn new(is_enabled: bool) -> Self {
+        CompletionOnlyFilter { buffered: is_enabled.then(Vec::new), has_clients: false }
+    }
+
+    /// Processes the next events. Any that must be buffered are removed from `rows`, and any that
+    /// are released are added to it.
+    pub(super) fn filter_rows(&mut self, rows: &mut Vec<EventRow>, tables: &InternTables) {
+        let Some(buffered) = &mut self.buffered else { return };
+        let clients = || rows.iter().filter(|row| row.client().is_some());
+        let is_completion = |row: &EventRow| {
+            row.kind != EventType::Invoke && is_transaction(&tables.values.get(row.value))
+        };
+        if clients().all(is_completion) {
+            self.has_clients |= clients().next().is_some();
+            if self.has_clients {
+                buffered.append(rows);
+            }
+        } else {
+            rows.splice(..0, buffered.drain(..));
+            self.buffered = None;
+        }
+    }
+
+    /// Returns the buffered events, preceded by a synthetic invocation for each completion.
+    pub(super) fn finish(&mut self, tables: &mut InternTables) -> Vec<EventRow> {
+        let (mut rows, mut all) = (self.buffered.take().unwrap_or_default(), Vec::new());
+        for (process, row) in (0..).zip(rows.iter_mut().filter(|row| row.client().is_some())) {
+            (row.actor, row.time) = (InternedProcess::Client(process), None);
+            let value = tables.values.intern(&without_read_results(&tables.values.get(row.value)));
+            all.push(EventRow { kind: EventType::Invoke, value, error: ValueId::NIL, ..*row });
+        }
+        all.append(&mut rows);
+        all
+    }
+}
+
+/// Returns a transaction without the results of its reads.
+fn without_read_results(transaction: &Value) -> Value {
+    let is_read = |f: &Value| ["r", "read"].iter().any(|it| f.name().eq_ignore_ascii_case(it));
+    Value::list(transaction.as_list().unwrap_or_default().iter().map(|step| match step.as_list() {
+        Some([f, key, _]) if is_read(f) => Value::list([f.clone(), key.clone(), Value::Nil]),
+        _ => step.clone(),
+    }))
+}

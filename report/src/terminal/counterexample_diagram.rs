@@ -1,0 +1,169 @@
+//! Draws a counterexample as a text timeline: its operations, the nodes that served them, and
+//! concurrent faults and leader changes.
+
+use std::collections::BTreeSet;
+
+use rashomon_checker::explain::diagram::{self, Bar, Style};
+use rashomon_harness::figures::many;
+use rashomon_harness::results::{Coverage, OperationLine};
+use rashomon_nemesis::verbs;
+
+use super::{Ink, Look, printable};
+use crate::client_name;
+
+/// Maximum width of a diagram, in columns.
+const MAX_DIAGRAM_WIDTH: usize = 120;
+/// Maximum number of operations drawn.
+const MAX_OPERATIONS: usize = 5;
+/// Target number of rows in the diagram. Rows that operations leave free show faults and leader
+/// changes, which always get at least one row.
+const TARGET_ROWS: usize = 4;
+
+/// A point in a history: a timestamp, and the event's position in the real-time order, which orders
+/// events whose timestamps are equal or missing.
+type HistoryPoint = (u64, u32);
+
+/// Draws the operations `lines` in about `room` lines of text. The flag of each entry marks the
+/// operation that cannot be linearized. Operations that do not fit are dropped from the end, so the
+/// most important ones must come first.
+pub(super) fn draw_counterexample(
+    lines: &[(&OperationLine, bool)],
+    coverage: &Coverage,
+    (look, room): (&Look, usize),
+) -> String {
+    // Reserve one line for a fault or leader change, and one for the count of omitted operations.
+    let limit = room.saturating_sub(2).clamp(2, MAX_OPERATIONS);
+    let fits = lines.len() <= MAX_OPERATIONS.min(limit + 1);
+    let omitted = if fits { 0 } else { lines.len() - limit };
+    let shown = &lines[..lines.len() - omitted];
+    let is_timed = shown.iter().all(|(line, _)| line.from_ns.is_some());
+    let mut rows: Vec<DiagramRow> =
+        shown.iter().map(|(line, is_marked)| DiagramRow::of(line, *is_marked, is_timed)).collect();
+    if is_timed {
+        rows.extend(fault_and_leader_rows(shown, coverage));
+    }
+    rows.sort_by_key(|row| row.from);
+    let width = look.width.unwrap_or(MAX_DIAGRAM_WIDTH).min(MAX_DIAGRAM_WIDTH);
+    let instants: BTreeSet<HistoryPoint> =
+        rows.iter().flat_map(|row| [Some(row.from), row.to]).flatten().collect();
+    let column = |instant: HistoryPoint| instants.range(..instant).count() as u64;
+    let bars: Vec<Bar> = rows
+        .iter()
+        .map(|row| Bar {
+            lane: row.name(),
+            label: row.label.clone(),
+            from: column(row.from),
+            to: row.to.map(column),
+            style: row.style,
+        })
+        .collect();
+    let text = diagram::draw(&bars, width)
+        .unwrap_or_else(|| rows.iter().map(DiagramRow::format_without_bar).collect());
+    let mut drawing = String::new();
+    // Rows have distinct names, so the diagram has exactly one line per row.
+    for (line, row) in printable(&text).lines().zip(&rows) {
+        let ink = match row.style {
+            Style::Unplaced => Some(Ink::Bad),
+            Style::Around => Some(Ink::Faint),
+            Style::Plain => None,
+        };
+        drawing += &ink.map_or_else(|| line.to_owned(), |ink| look.paint(ink, line));
+        drawing.push('\n');
+    }
+    if omitted > 0 {
+        drawing += &format!("  and {} (see --verbose)\n", many(omitted, "more operation"));
+    }
+    drawing
+}
+
+/// A row of the diagram: an operation, a fault or a leader change.
+struct DiagramRow {
+    from: HistoryPoint,
+    to: Option<HistoryPoint>,
+    lane: String,
+    label: String,
+    style: Style,
+    is_timed: bool,
+}
+
+impl DiagramRow {
+    fn of(line: &OperationLine, is_marked: bool, is_timed: bool) -> Self {
+        let time = |ns: Option<u64>| if is_timed { ns.unwrap_or(0) } else { 0 };
+        let to = line.ret.map(|rank| (time(line.to_ns), rank));
+        DiagramRow {
+            from: (time(line.from_ns), line.call),
+            // A coarse clock can record a completion that is no later than its invocation.
+            to: to.map(|to| to.max((time(line.from_ns), line.call + 1))),
+            lane: match &line.node {
+                Some(node) => format!("{} at {}", client_name(line), super::one_line(node)),
+                None => client_name(line),
+            },
+            label: elide_middle(&super::one_line(&line.label)),
+            style: Style::of(is_marked),
+            is_timed,
+        }
+    }
+
+    fn name(&self) -> String {
+        match self.is_timed {
+            true => format!("{:>7.3} s  {}", self.from.0 as f64 / 1e9, self.lane),
+            false => self.lane.clone(),
+        }
+    }
+
+    /// Formats the row without a bar, for diagrams that are too wide.
+    fn format_without_bar(&self) -> String {
+        let mark = if self.style == Style::Unplaced { "  <- cannot be linearized" } else { "" };
+        format!("{}  {}{mark}\n", self.name(), self.label)
+    }
+}
+
+/// Elides the middle of a long operation label. Its two ends are enough to recognise a list value,
+/// and the verdict sentence explains the rest.
+fn elide_middle(label: &str) -> String {
+    const LEADING_CHARS: usize = 32;
+    const TRAILING_CHARS: usize = 12;
+    let chars: Vec<char> = label.chars().collect();
+    match chars.len() > LEADING_CHARS + TRAILING_CHARS + 3 {
+        true => {
+            let part = |chars: &[char]| chars.iter().collect::<String>();
+            format!(
+                "{} … {}",
+                part(&chars[..LEADING_CHARS]),
+                part(&chars[chars.len() - TRAILING_CHARS..])
+            )
+        }
+        false => label.to_owned(),
+    }
+}
+
+/// Returns rows for the latest faults and leader changes that overlap the operations.
+fn fault_and_leader_rows(shown: &[(&OperationLine, bool)], coverage: &Coverage) -> Vec<DiagramRow> {
+    let first = shown.iter().filter_map(|(line, _)| line.from_ns).min().unwrap_or(0);
+    let last = shown.iter().filter_map(|(line, _)| line.to_ns.or(line.from_ns)).max().unwrap_or(0);
+    let row = |lane: String, from: u64, to: Option<u64>, label: String| DiagramRow {
+        from: (from, 0),
+        to: to.filter(|to| *to < last).map(|to| (to, 0)),
+        lane,
+        label,
+        style: Style::Around,
+        is_timed: true,
+    };
+    let was_active = |from: u64, to: Option<u64>| from <= last && to.is_none_or(|to| first <= to);
+    let faults =
+        coverage.faults.iter().filter(|it| it.took_effect && was_active(it.from_ns, it.to_ns));
+    let faults = faults.map(|it| {
+        let description = if it.done.is_empty() { &it.kind } else { &it.done };
+        row(format!("fault {}", it.id), it.from_ns, it.to_ns, verbs::to_current(description))
+    });
+    let is_new = |ns: u64| first <= ns && ns <= last;
+    let leaders = coverage.leaders.iter().filter(|leader| is_new(leader.time_ns));
+    let leaders = leaders.map(|it| {
+        row(format!("term {}", it.term), it.time_ns, None, format!("{} is leader", it.node))
+    });
+    // Keep the last rows. Given their order, this prefers faults to leader changes, and later
+    // events to earlier ones.
+    let mut rows: Vec<DiagramRow> = leaders.chain(faults).collect();
+    let room = TARGET_ROWS.saturating_sub(shown.len()).max(1);
+    rows.split_off(rows.len().saturating_sub(room))
+}

@@ -1,0 +1,147 @@
+//! Terminal formatting: colours, word wrapping, and escaping of control characters.
+
+use rashomon_checker::text::printable;
+
+/// Options for terminal output: colours, wrapping and the level of detail.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Look {
+    /// Whether to use colours.
+    pub colour: bool,
+    /// Width at which to wrap, in columns. `None` disables wrapping, as for output to a file.
+    pub width: Option<usize>,
+    /// Level of detail.
+    pub detail: Detail,
+}
+
+/// The level of detail of terminal output.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Detail {
+    /// Only the verdict line.
+    Quiet,
+    /// The verdict, its cause, and how to reproduce the run.
+    #[default]
+    Normal,
+    /// All details.
+    Verbose,
+}
+
+/// A terminal text colour, named by its purpose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ink {
+    /// Green, for success.
+    Good,
+    /// Red, for violations.
+    Bad,
+    /// Yellow, for UNKNOWN verdicts and warnings.
+    Open,
+    /// Cyan, for labels.
+    Name,
+    /// Dimmed, for secondary information.
+    Faint,
+}
+
+impl Ink {
+    /// Returns the colour's ANSI parameters (ECMA-48, Select Graphic Rendition).
+    fn ansi_code(self) -> &'static str {
+        match self {
+            Ink::Good => "1;32",
+            Ink::Bad => "1;31",
+            Ink::Open => "1;33",
+            Ink::Name => "36",
+            Ink::Faint => "2",
+        }
+    }
+}
+
+/// Width of the label column.
+pub(super) const LABEL_COLUMN_WIDTH: usize = 11;
+
+impl Look {
+    /// Returns `text` in the colour `ink`, or unchanged if colours are disabled.
+    pub fn paint(&self, ink: Ink, text: &str) -> String {
+        match self.colour && !text.is_empty() {
+            true => format!("\u{1b}[{}m{text}\u{1b}[0m", ink.ansi_code()),
+            false => text.to_owned(),
+        }
+    }
+
+    /// Wraps `text` and indents it by two spaces.
+    pub fn paragraph(&self, text: &str) -> String {
+        let width = self.width.map_or(usize::MAX, |width| width.saturating_sub(2));
+        wrap_at_spaces(text, width).iter().map(|line| format!("  {line}\n")).collect()
+    }
+
+    /// Returns `true` if `text` fits on one line after a label.
+    pub(super) fn fits_on_one_line(&self, text: &str) -> bool {
+        self.width.is_none_or(|width| text.chars().count() + LABEL_COLUMN_WIDTH <= width)
+    }
+
+    /// Formats a labelled shell command. It is never wrapped, so that it can be pasted.
+    pub fn command(&self, name: &str, command: &str) -> String {
+        Look { width: None, ..*self }.field(Ink::Name, name, command)
+    }
+
+    /// Formats `text` after the label `name`, wrapped with a hanging indent.
+    pub fn field(&self, ink: Ink, name: &str, text: &str) -> String {
+        let name = format!("{name:LABEL_COLUMN_WIDTH$}");
+        let text = wrap_at_spaces(
+            &printable(text),
+            self.width.map_or(usize::MAX, |width| width - LABEL_COLUMN_WIDTH.min(width)),
+        );
+        // Indent embedded newlines too, so that untrusted text cannot forge a line with its own
+        // label.
+        let text = text.join("\n").replace('\n', &format!("\n{:LABEL_COLUMN_WIDTH$}", ""));
+        let text = if ink == Ink::Faint { self.paint(ink, &text) } else { text };
+        let name_ink = if ink == Ink::Faint { Ink::Name } else { ink };
+        format!("{}{text}\n", self.paint(name_ink, &name))
+    }
+}
+
+/// Wraps `text` at spaces. A word longer than `width` gets a line of its own.
+fn wrap_at_spaces(text: &str, width: usize) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    for word in text.split(' ') {
+        let line = lines.last_mut().expect("`lines` starts non-empty");
+        let joined_width = line.chars().count() + 1 + word.chars().count();
+        if line.is_empty() {
+            line.push_str(word);
+        } else if joined_width <= width {
+            line.push(' ');
+            line.push_str(word);
+        } else {
+            lines.push(word.to_owned());
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_escaped() {
+        assert_eq!(printable("key \u{e9}\n\tx"), "key \u{e9}\n\tx");
+        assert_eq!(printable("a\u{1b}[31m\r\u{9b}b\u{7f}"), "a\\u{1b}[31m\\r\\u{9b}b\\u{7f}");
+    }
+
+    #[test]
+    fn lines_wrap_at_spaces() {
+        let look = Look { width: Some(24), ..Look::default() };
+        let text = look.field(Ink::Name, "why", "n2 answered, and it was averylongwordindeed cut");
+        assert_eq!(
+            text,
+            "why        n2 answered,\n           and it was\n           averylongwordindeed\n           cut\n"
+        );
+        let narrow = Look { width: Some(3), ..look };
+        assert_eq!(narrow.field(Ink::Name, "why", "a b").lines().count(), 2);
+        assert_eq!(Look::default().field(Ink::Name, "why", "a b"), "why        a b\n");
+    }
+
+    #[test]
+    fn only_colours_produce_escape_sequences() {
+        let look = Look { colour: true, ..Look::default() };
+        let text = look.field(Ink::Bad, "VIOLATION", "key \u{1b}[2J");
+        assert_eq!(text, "\u{1b}[1;31mVIOLATION  \u{1b}[0mkey \\u{1b}[2J\n");
+    }
+}
