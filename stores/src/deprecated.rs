@@ -13,13 +13,14 @@ use crate::paxos::membership::Configuration;
 use crate::raft::Election;
 use crate::replica::{NodeId, NodeSet, Replica, RequestId, Time};
 
-/// Items that [`crate::node`] re-exports.
+/// Deprecated aliases that [`crate::node`] re-exports.
 pub(crate) mod node {
     use std::net::SocketAddr;
 
     use crate::node::{Config, Node, NodeError, NodeFaults};
 
-    // A type alias could warn, but would break `use Ailment::*`.
+    // This is a re-export because a type alias, which could carry a deprecation warning, would
+    // break `use Ailment::*`.
     pub use crate::node::NodeFault as Ailment;
 
     #[doc(hidden)]
@@ -104,7 +105,8 @@ impl Store {
 
 #[doc(hidden)]
 impl Election {
-    /// Returns a node's timeouts, with at least five heartbeats in the shortest election timeout.
+    /// Returns node timeouts for this election timeout range. The heartbeat interval is at most a
+    /// fifth of the minimum election timeout.
     #[deprecated(note = "use the store setting `raft:election=MIN..MAX`, or build a `Timing`")]
     pub fn timing(self) -> Timing {
         let default = Timing::default();
@@ -117,7 +119,7 @@ impl Election {
     }
 }
 
-/// Items that [`crate::witness`] re-exports.
+/// Deprecated aliases that [`crate::witness`] re-exports.
 pub(crate) mod witness {
     #[doc(hidden)]
     #[deprecated(note = "use `InvariantViolation`")]
@@ -132,7 +134,7 @@ pub(crate) mod witness {
     pub use crate::witness::NoInvariants as NoWitness;
 }
 
-/// Items that [`crate::catalogue`] re-exports.
+/// Deprecated aliases that [`crate::catalogue`] re-exports.
 pub(crate) mod catalogue {
     #[doc(hidden)]
     #[deprecated(note = "use `ClusterSizeError`")]
@@ -143,42 +145,42 @@ pub(crate) mod catalogue {
     pub use crate::catalogue::BugSymptom as Shows;
 }
 
-/// Items that [`crate::kv`] re-exports.
+/// Deprecated aliases that [`crate::kv`] re-exports.
 pub(crate) mod kv {
     #[doc(hidden)]
     #[deprecated(note = "use `ParseContextError`")]
     pub use crate::kv::ParseContextError as NoContext;
 }
 
-/// Items that [`crate::node::server`] re-exports.
+/// Deprecated aliases that [`crate::node::server`] re-exports.
 pub(crate) mod node_server {
     #[doc(hidden)]
     #[deprecated(note = "use `NodeInfo`")]
     pub type About = crate::node::server::NodeInfo;
 }
 
-/// Items that [`crate::raft::log`] re-exports.
+/// Deprecated aliases that [`crate::raft::log`] re-exports.
 pub(crate) mod raft_log {
     #[doc(hidden)]
     #[deprecated(note = "use `EntryId`")]
     pub type Place = crate::raft::log::EntryId;
 }
 
-/// Items that [`crate::paxos::message`] re-exports.
+/// Deprecated aliases that [`crate::paxos::message`] re-exports.
 pub(crate) mod paxos_message {
     #[doc(hidden)]
     #[deprecated(note = "use `KeyOperation`")]
     pub use crate::paxos::message::KeyOperation as Want;
 }
 
-/// Items that [`crate::eventual::settings`] re-exports.
+/// Deprecated aliases that [`crate::eventual::settings`] re-exports.
 pub(crate) mod eventual_settings {
     #[doc(hidden)]
     #[deprecated(note = "use `QuorumTooLarge`")]
     pub type TooMany = crate::eventual::settings::QuorumTooLarge;
 }
 
-/// Items that [`crate::invariants`] re-exports.
+/// Deprecated aliases that [`crate::invariants`] re-exports.
 pub(crate) mod invariants {
     #[doc(hidden)]
     #[deprecated(note = "use `RaftInvariants`")]
@@ -193,14 +195,14 @@ pub(crate) mod invariants {
     pub type EventualWitness = crate::invariants::EventualInvariants;
 }
 
-/// Items that [`crate::observe::cut`] re-exports.
+/// Deprecated aliases that [`crate::observe::cut`] re-exports.
 pub(crate) mod observe_cut {
     #[doc(hidden)]
     #[deprecated(note = "use `CutError`")]
     pub use crate::observe::cut::CutError as Void;
 }
 
-/// Items that [`crate::observe::snapshot`] re-exports.
+/// Deprecated aliases that [`crate::observe::snapshot`] re-exports.
 pub(crate) mod observe_snapshot {
     #[doc(hidden)]
     #[deprecated(note = "use `SnapshotOptions`")]
@@ -211,7 +213,7 @@ pub(crate) mod observe_snapshot {
     pub type Marked = crate::observe::snapshot::ReceivedMarker;
 }
 
-/// Items that [`crate::observe::trace`] re-exports.
+/// Deprecated aliases that [`crate::observe::trace`] re-exports.
 pub(crate) mod observe_trace {
     #[doc(hidden)]
     #[deprecated(note = "use `ParseTraceError`")]
@@ -222,21 +224,21 @@ pub(crate) mod observe_trace {
     pub type Read = crate::observe::trace::ParsedTrace;
 }
 
-/// Items that [`crate::clock::hybrid`] re-exports.
+/// Deprecated aliases that [`crate::clock::hybrid`] re-exports.
 pub(crate) mod clock_hybrid {
     #[doc(hidden)]
     #[deprecated(note = "use `ParseStampError`")]
     pub use crate::clock::hybrid::ParseStampError as NoStamp;
 }
 
-/// Items that [`crate::clock::vector`] re-exports.
+/// Deprecated aliases that [`crate::clock::vector`] re-exports.
 pub(crate) mod clock_vector {
     #[doc(hidden)]
     #[deprecated(note = "use `ParseVectorError`")]
     pub use crate::clock::vector::ParseVectorError as NoVector;
 }
 
-/// Items that [`crate::eventual::mutants`] re-exports.
+/// Deprecated aliases that [`crate::eventual::mutants`] re-exports.
 pub(crate) mod eventual_mutants {
     #[doc(hidden)]
     #[deprecated(note = "use `settings_for`")]

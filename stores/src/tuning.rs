@@ -1,5 +1,5 @@
-//! Random node settings for simulated runs, generated from the seed. Code paths that a live node
-//! rarely takes become frequent in some runs and absent in others.
+//! Random node settings for simulated runs, generated from the seed. Varying timeouts and limits
+//! makes code paths that a live node rarely takes frequent in some runs.
 
 use std::time::Duration;
 
@@ -32,19 +32,21 @@ pub struct Conditions<'a> {
     pub loses_disks: bool,
     /// Client timeout per operation.
     pub timeout: Duration,
-    /// Approximate size of a value, as a multiple of an integer's size.
+    /// Approximate size of the values that the workload writes, as a multiple of the size of an
+    /// integer value.
     pub bulk: usize,
-    /// Number of client sessions, if tables and queues should be small enough for the run to fill
-    /// them.
+    /// If set, the session table has this capacity, and some queues are made small too, so that the
+    /// run fills them up.
     pub small_limits: Option<usize>,
 }
 
-/// A computation that is generic over the protocol core; see [`Store::visit`].
+/// A callback that is generic over the store's protocol type; see [`Store::visit`].
 pub trait Visitor {
-    /// Result of the computation.
+    /// Return type of the callback.
     type Output;
 
-    /// Runs the computation with the settings for all nodes and the run's invariant checker.
+    /// Called with the options for all nodes of protocol `R`, and the invariant checker for the
+    /// run.
     fn visit<R: Replica, W: InvariantChecker<R>>(
         self,
         options: R::Options,
@@ -64,7 +66,8 @@ pub enum TuningError {
 }
 
 impl Store {
-    /// Calls `visitor` with this store's core type and random settings generated from `rng`.
+    /// Calls `visitor` with this store's protocol type and random node options generated from
+    /// `rng`.
     ///
     /// # Errors
     /// Fails if the bug is unknown or the store does not support the cluster size.
@@ -137,7 +140,8 @@ fn raft(
     let election_min = Duration::from_millis([60, 150, 300, 600][rng.random_range(0..4)]);
     let election_span = Duration::from_millis([20, 100, 300, 300][rng.random_range(0..4)]);
     // In some runs the heartbeat interval is just below the election timeout, so any delay triggers
-    // an election. With high clock drift, such a cluster could not keep a leader at all.
+    // an election. This is skipped with high clock drift, where such a cluster could not keep a
+    // leader at all.
     let rare_heartbeats = rng.random_range(0..3) == 0 && drift_ppm <= 50_000;
     let heartbeat = election_min * if rare_heartbeats { 4 } else { 1 } / 5;
     Options {
@@ -146,7 +150,8 @@ fn raft(
         election_max: election_min + election_span,
         append_bytes_max: [0, 300, 256 << 10, 256 << 10][rng.random_range(0..4)],
         append_window: [1, 8, 64, 1024, 1024][rng.random_range(0..5)],
-        // The latency of simulated disks does not depend on the write size.
+        // Do not make snapshots of large states rarer: a simulated disk write takes the same time
+        // whatever its size.
         snapshot_bytes_per_entry: usize::MAX,
         snapshot_every: [3, 10, 50, 250, 10_000][rng.random_range(0..5)],
         snapshot_chunk_bytes: [50, 500, 5_000][rng.random_range(0..3)],
@@ -155,7 +160,8 @@ fn raft(
         check_quorum: rng.random_bool(0.5) || churn,
         bare_probes: rng.random_bool(0.5),
         clock_drift_ppm: drift_ppm,
-        // A low limit makes the leader reject some writes, which must then not take effect.
+        // A low limit makes the leader reject some writes, which tests that rejected writes have no
+        // effect.
         requests_max: [2, 4096, 4096][rng.random_range(0..3)],
         reads,
         bug,
@@ -168,8 +174,8 @@ fn single(rng: &mut ChaCha8Rng) -> single::Options {
     single::Options { snapshot_every: [1, 3, 50, 10_000][rng.random_range(0..4)] }
 }
 
-/// Generates CASPaxos settings. `majorities` forces majority quorums, for runs that lose nodes
-/// permanently.
+/// Generates CASPaxos settings. `majorities` forces majority quorums, for runs in which nodes lose
+/// their disks permanently.
 fn paxos(
     bug: Option<paxos::mutants::Bug>,
     nodes: usize,
@@ -194,7 +200,8 @@ fn paxos(
         collect_after: milliseconds([1, 10, 50, 300], rng),
         change_limit: milliseconds([1_000, 2_000, 2_000, 4_000], rng),
         listed_max: [1, 3, 1_000][rng.random_range(0..3)],
-        // With zero, chosen in half of the runs, all nodes propose concurrently.
+        // A forwarding timeout of zero disables request forwarding, so in half of the runs all
+        // nodes compete as proposers.
         trust: milliseconds([0, 0, 30, 100], rng),
         bug,
         ..paxos::Options::default()

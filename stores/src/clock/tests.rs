@@ -18,7 +18,8 @@ const NODES: usize = 4;
 enum Action {
     /// A send or local event, whose timestamp other nodes may later receive.
     Send,
-    /// Receipt, possibly repeated, of the earlier message that the index selects.
+    /// Receipt of an earlier message, chosen by the random index. A message may be received more
+    /// than once.
     Receive(prop::sample::Index),
 }
 
@@ -61,7 +62,8 @@ fn happened_before(events: &[Event]) -> Vec<BTreeSet<usize>> {
     before
 }
 
-/// Returns every pair of events with its true happens-before order.
+/// Returns the indices of every pair of events, with `Some(Less)` if the first happened before the
+/// second, and `None` if they are concurrent.
 fn pairs(events: &[Event]) -> Vec<(usize, usize, Option<Ordering>)> {
     let before = happened_before(events);
     let all = (0..events.len()).flat_map(|b| (0..b).map(move |a| (a, b)));
@@ -88,8 +90,8 @@ proptest! {
         for (a, b, order) in pairs(&events) {
             prop_assert_ne!(stamps[a], stamps[b], "the order is total");
             if order.is_some() {
-                prop_assert!(stamps[a] < stamps[b], "{} is before {}", a, b);
-                prop_assert!(stamps[a].counter < stamps[b].counter, "regardless of node IDs");
+                prop_assert!(stamps[a] < stamps[b], "event {} happened before event {}", a, b);
+                prop_assert!(stamps[a].counter < stamps[b].counter, "the counters alone give the order");
             }
         }
     }
@@ -107,7 +109,7 @@ proptest! {
             stamps.push(clock.clone());
         }
         for (a, b, order) in pairs(&events) {
-            prop_assert_eq!(stamps[a].partial_cmp(&stamps[b]), order, "{} and {}", a, b);
+            prop_assert_eq!(stamps[a].partial_cmp(&stamps[b]), order, "events {} and {}", a, b);
             prop_assert_eq!(stamps[a].is_concurrent_with(&stamps[b]), order.is_none());
             prop_assert_eq!(stamps[b].covers(&stamps[a]), order.is_some());
         }
@@ -144,7 +146,7 @@ proptest! {
         }
         for (a, b, order) in pairs(&events) {
             if order.is_some() {
-                prop_assert!(stamps[a] < stamps[b], "{} is before {}", a, b);
+                prop_assert!(stamps[a] < stamps[b], "event {} happened before event {}", a, b);
             }
         }
     }

@@ -31,17 +31,18 @@ pub(super) struct Pending {
     key: Key,
     /// Time at which the request arrived.
     arrived_at: Time,
-    /// Time at which the request was last sent to the replicas.
+    /// Time at which the request was last sent or resent to the other replicas.
     sent_at: Time,
     wait: Wait,
 }
 
 #[derive(Clone, Debug)]
 enum Wait {
-    /// A write, waiting for enough replicas to persist the updates in `needs`.
+    /// A write that is waiting until a write quorum has persisted the updates in `needs`.
     WriteQuorum { needs: Dotted, stored: Nodes, output: Output },
-    /// A read, waiting for enough replica states to cover the updates in `needs`. `digests` holds
-    /// the digest of each state received.
+    /// A read that is waiting for a read quorum. The merged result should include the updates in
+    /// `needs`, which the client has already seen. `digests` holds the hash of each replica's
+    /// response.
     ReadQuorum { needs: Dotted, digests: BTreeMap<NodeId, u64> },
 }
 
@@ -118,7 +119,8 @@ impl Eventual {
         Ok(())
     }
 
-    /// Checks that the cluster has at least `nodes` nodes and that another request may be queued.
+    /// Checks that the cluster is large enough for a quorum of `nodes` nodes, and that the queue of
+    /// pending requests is not full.
     fn check_capacity(&self, nodes: u16) -> Result<(), Refusal> {
         if usize::from(nodes) > self.others.len() + 1 {
             let why = format!("this needs {nodes} nodes, and there are {}", self.others.len() + 1);
@@ -130,7 +132,7 @@ impl Eventual {
         Ok(())
     }
 
-    /// Adds a pending request and returns its number.
+    /// Adds a request to the pending requests, and returns the ID assigned to it.
     fn add_pending(&mut self, request: RequestId, key: Key, wait: Wait) -> u64 {
         self.next_pending = self.next_pending.wrapping_add(1);
         let pending = Pending { request, key, arrived_at: self.now, sent_at: self.now, wait };
@@ -138,7 +140,8 @@ impl Eventual {
         self.next_pending
     }
 
-    /// Replies to a pending request if it has enough responses. Returns `true` if it replied.
+    /// Replies to the pending request with ID `number` if enough replicas have responded. Returns
+    /// `true` if a reply was sent.
     fn try_finish(&mut self, number: u64, out: &mut Effects<Self>) -> bool {
         let Some(pending) = self.pending.get(&number) else { return false };
         let enough = match &pending.wait {
@@ -174,8 +177,8 @@ impl Eventual {
         others + 1 >= writes || self.bug(Bug::SentIsStored)
     }
 
-    /// Returns `true` if a read has a quorum, and either covers the client's context or has heard
-    /// from every replica.
+    /// Returns `true` if a read can complete. It needs a read quorum, and either the local state
+    /// includes all updates that the client has seen (`needs`) or every replica has responded.
     fn has_read_quorum(&self, key: &Key, needs: &Dotted, responses: usize) -> bool {
         let covers = self.get(key).map_or(needs.is_empty(), |own| own.seen.covers(needs));
         let reads = usize::from(self.options.settings.reads);
@@ -259,7 +262,8 @@ impl Eventual {
         }
     }
 
-    /// Times out expired requests, and resends the others to replicas that have not responded.
+    /// Fails the pending requests that have timed out, and resends the other pending requests to
+    /// the replicas that have not responded.
     pub(super) fn check_pending(&mut self, out: &mut Effects<Self>) {
         let (now, options) = (self.now, &self.options);
         let is_expired = |pending: &Pending| pending.arrived_at + options.patience <= now;

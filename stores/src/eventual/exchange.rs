@@ -16,7 +16,7 @@ use crate::kv::Key;
 use crate::replica::{Effects, NodeId};
 
 impl Eventual {
-    /// Starts an exchange by sending the Merkle tree's leaves to a random peer.
+    /// Starts an anti-entropy exchange by sending the Merkle tree's leaf hashes to a random peer.
     pub(super) fn start_exchange(&mut self, out: &mut Effects<Self>) {
         self.set_exchange_timer(out);
         if self.others.is_empty() {
@@ -26,12 +26,13 @@ impl Eventual {
         self.send(peer, Body::Leaves(self.tree.leaves().to_vec()), out);
     }
 
-    /// Responds with the keys in the leaves that differ, for as many leaves as fit in one message.
+    /// Compares a peer's Merkle leaf hashes with the local ones, and responds with the keys under
+    /// the leaves that differ, as many as fit in one message.
     pub(super) fn on_leaves(&mut self, from: NodeId, theirs: &[u64], out: &mut Effects<Self>) {
         let own = self.tree.leaves();
         let count = own.len();
         if theirs.len() != count {
-            let why = "its Merkle tree has a different number of leaves";
+            let why = "the sender's Merkle tree has a different number of leaves";
             return out.note(Note::Nonsense { from, why });
         }
         // Start at a random leaf, so that leaves that always differ do not starve the others.
@@ -65,7 +66,8 @@ impl Eventual {
         self.send(from, Body::Keys { leaves, keys }, out);
     }
 
-    /// Sends the states of the keys that differ or that only one of the two nodes has.
+    /// Compares a peer's per-key hashes with the local ones, and sends the local state of each key
+    /// that differs or that only one of the two nodes has.
     pub(super) fn on_keys(
         &mut self,
         from: NodeId,
@@ -91,8 +93,8 @@ impl Eventual {
         }
     }
 
-    /// Merges a peer's state, then responds with the merged state if it differs, or else with an
-    /// acknowledgement.
+    /// Merges a peer's state of a key during anti-entropy. Responds with the merged state if the
+    /// peer lacks part of it, and otherwise with an acknowledgement.
     pub(super) fn on_exchange(
         &mut self,
         from: NodeId,

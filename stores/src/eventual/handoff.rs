@@ -17,7 +17,7 @@ use super::{Eventual, Note};
 use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Time};
 
-/// Maximum number of hinted keys sent to a peer in one pass.
+/// Maximum number of unacknowledged keys that hinted handoff resends to one peer at a time.
 const BATCH_MAX: usize = 64;
 
 /// A peer is considered alive if it has sent a message within this multiple of
@@ -39,8 +39,8 @@ impl Hints {
         self.last_heard.insert(peer, now);
     }
 
-    /// Records that `key` was sent to `peer`. New keys are dropped once the peer has `max_hints`
-    /// hints.
+    /// Records a hint that `key` was sent to `peer` and is not yet acknowledged. No hint is added
+    /// if `peer` already has `max_hints` hints.
     fn sent(&mut self, peer: NodeId, key: &Key, now: Time, max_hints: usize) {
         let keys = self.keys.entry(peer).or_default();
         if keys.len() < max_hints || keys.contains_key(key) {
@@ -48,14 +48,15 @@ impl Hints {
         }
     }
 
-    /// Removes the hint for `key` once `peer` has this node's state.
+    /// Removes the hint for `key`, because `peer` has acknowledged this node's state of the key.
     pub(super) fn acknowledged(&mut self, peer: NodeId, key: &Key) {
         if let Some(keys) = self.keys.get_mut(&peer) {
             keys.remove(key);
         }
     }
 
-    /// Returns the keys that `peer` has left unacknowledged for at least `after`, if it is alive.
+    /// Returns the keys to resend to `peer`: those unacknowledged for at least `after`. Returns
+    /// none if `peer` has not been heard from recently.
     fn due(&self, peer: NodeId, now: Time, after: Duration) -> Vec<Key> {
         let Some(keys) = self.keys.get(&peer).filter(|keys| !keys.is_empty()) else {
             return Vec::new();
@@ -70,8 +71,8 @@ impl Hints {
 }
 
 impl Eventual {
-    /// Sends the state of `key` to all peers and, if handoff is enabled, keeps a hint until each
-    /// acknowledges it.
+    /// Sends the state of `key` to all peers. If hinted handoff is enabled, also records a hint for
+    /// each peer, which is kept until that peer acknowledges the state.
     pub(super) fn replicate(&mut self, key: &Key, object: &Arc<Object>, out: &mut Effects<Self>) {
         let body = Body::Store { key: key.clone(), object: object.clone() };
         self.broadcast(&body, out);
@@ -102,7 +103,8 @@ impl Eventual {
         }
     }
 
-    /// Rewrites the key's latest value with a new timestamp, for [`Bug::HintRestamped`].
+    /// Implements the planted bug [`Bug::HintRestamped`]: rewrites the key's latest value with a
+    /// new timestamp.
     fn rewrite_with_new_timestamp(&mut self, key: &Key, out: &mut Effects<Self>) {
         let Some(value) = self.get(key).and_then(Object::latest).map(|last| last.value.clone())
         else {

@@ -1,4 +1,5 @@
-//! The events that an eventual node reports to logs, traces, coverage counters and invariants.
+//! Diagnostic events that a node of the eventual store emits. They are used for logging, tracing,
+//! coverage counters and invariant checks.
 
 use std::fmt;
 
@@ -6,7 +7,7 @@ use crate::clock::dotted::Dotted;
 use crate::kv::Key;
 use crate::replica::NodeId;
 
-/// An event at a node of the eventual store.
+/// A diagnostic event at a node of the eventual store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// A key has several concurrent values.
@@ -16,7 +17,8 @@ pub enum Note {
         /// Number of siblings.
         count: usize,
     },
-    /// A message was ignored because it is older than the grace period.
+    /// A message was ignored because it is older than the tombstone grace period, and so could
+    /// resurrect a deleted key.
     TooOld {
         /// The sender.
         from: NodeId,
@@ -35,30 +37,30 @@ pub enum Note {
     },
     /// Hinted handoff resent unacknowledged keys to a peer.
     HandedOff {
-        /// The peer.
+        /// The peer to which the keys were resent.
         to: NodeId,
-        /// Number of keys.
+        /// Number of keys resent.
         keys: usize,
     },
     /// Anti-entropy found keys that differ from a peer's.
     Differs {
-        /// The peer.
+        /// The peer whose data was compared.
         from: NodeId,
-        /// Number of keys.
+        /// Number of keys that differ.
         keys: usize,
     },
     /// A deleted key was garbage-collected.
     Collected {
         /// The key.
         key: Key,
-        /// The updates included in the removed state.
+        /// Version vector of the removed state.
         seen: Dotted,
         /// Whether the key had a live value, which indicates a bug.
         had_value: bool,
     },
     /// A peer has sent an invalid message.
     Nonsense {
-        /// The peer.
+        /// The peer that sent the message.
         from: NodeId,
         /// Reason that the message is invalid.
         why: &'static str,
@@ -70,12 +72,12 @@ impl fmt::Display for Note {
         match self {
             Note::Siblings { key, count } => write!(f, "keeps {count} concurrent values of {key}"),
             Note::TooOld { from } => {
-                write!(f, "ignores a message from {from} that is older than the grace period")
+                write!(f, "ignores a message from {from} older than the tombstone grace period")
             }
-            Note::GivenUp { key } => write!(f, "times out a request for {key}"),
+            Note::GivenUp { key } => write!(f, "fails a request for {key} after a timeout"),
             Note::Repaired { key, nodes } => write!(f, "read-repairs {key} on {nodes} nodes"),
-            Note::HandedOff { to, keys } => write!(f, "hands {keys} keys off to {to}"),
-            Note::Differs { from, keys } => write!(f, "differs from {from} in {keys} keys"),
+            Note::HandedOff { to, keys } => write!(f, "resends {keys} keys to {to} (hinted handoff)"),
+            Note::Differs { from, keys } => write!(f, "finds {keys} keys that differ from {from} (anti-entropy)"),
             Note::Collected { key, .. } => write!(f, "garbage-collects the deleted key {key}"),
             Note::Nonsense { from, why } => write!(f, "rejects a message from {from}: {why}"),
         }

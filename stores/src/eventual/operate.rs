@@ -1,10 +1,10 @@
 //! Execution of commands on the coordinator's local state of a key.
 //!
-//! Nodes do not coordinate, so only put, delete, add and increment have their usual semantics. A
-//! compare-and-set checks only the local state, so concurrent ones on two nodes may both succeed.
-//! With siblings, it replaces only the latest version, which it compared against, so no unseen
-//! version is lost; with last-writer-wins, one of two concurrent writes is lost. Append is rejected
-//! because concurrent appends would be lost; use a set instead.
+//! Nodes do not agree on an order of writes, so only put, delete, add and increment have their
+//! usual semantics. A compare-and-set checks only the local state, so concurrent ones on two nodes
+//! may both succeed. If siblings are kept, a compare-and-set replaces only the version that it
+//! compared against, so no unseen version is lost. Under last-writer-wins, one of two concurrent
+//! writes is lost. Append is rejected because concurrent appends would be lost; use a set instead.
 
 use std::sync::Arc;
 
@@ -20,22 +20,22 @@ use crate::replica::{Effects, Refusal};
 pub(super) struct Executed {
     /// The output for the client.
     pub(super) output: Output,
-    /// The versions that the client has seen through this command.
+    /// Causal context to return to the client: the versions that this command wrote or observed.
     pub(super) context: Context,
     /// The state to replicate to the other nodes, if any.
     pub(super) object: Option<Arc<Object>>,
 }
 
 impl Executed {
-    /// Creates the result of an update. The client's context covers this update, but not the node's
-    /// other versions.
+    /// Creates the result of a command that modified the key. The returned causal context includes
+    /// this write, but not the key's other versions on this node.
     fn changed(output: Output, changed: Update) -> Self {
         let mut context = Context { seen: Dotted::default(), latest: changed.at };
         context.seen.add(changed.dot);
         Executed { output, context, object: Some(changed.object) }
     }
 
-    /// Creates the result of a command that changed nothing, with an empty context.
+    /// Creates the result of a command that modified nothing, with an empty causal context.
     fn unchanged(output: Output) -> Self {
         Executed { output, context: Context::default(), object: None }
     }
@@ -186,8 +186,9 @@ fn latest_value(object: &Object) -> Value {
     object.latest().map(|version| version.value.clone()).unwrap_or_default()
 }
 
-/// Returns a type mismatch if the key is a register with a value, or if `is_other_type` is set
-/// because a set is used as a counter or vice versa.
+/// Returns a type-mismatch rejection if `added` cannot be added to the key. That is the case if the
+/// key is a register with a value, or if `is_other_type` is set: a set is used as a counter, or a
+/// counter as a set.
 fn mismatch(own: &Object, added: &Value, is_other_type: bool) -> Option<Rejection> {
     let current = match own.value() {
         Output::Value(value) => value,

@@ -1,4 +1,5 @@
-//! Settings that follow the store's name, as in `eventual:siblings,r=2,w=2`.
+//! Settings of the eventual store. They are written after the store's name, as in
+//! `eventual:siblings,r=2,w=2`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +16,7 @@ pub enum Conflicts {
     /// value and discard the others.
     #[default]
     LastWriter,
-    /// Concurrent values are kept as siblings until a client that has read them writes.
+    /// Concurrent values are all kept, as siblings, until a client reads them and overwrites them.
     Siblings,
 }
 
@@ -28,7 +29,8 @@ pub struct Settings {
     pub reads: u16,
     /// Number of replicas that must persist a write, including the coordinator (Dynamo's W).
     pub writes: u16,
-    /// Whether clients get session guarantees across all nodes.
+    /// Whether clients get session guarantees, such as read your writes, even when they switch
+    /// nodes.
     pub sessions: bool,
     /// Whether unacknowledged writes are resent (hinted handoff).
     pub handoff: bool,
@@ -72,7 +74,7 @@ const KNOWN: [&str; 8] = [
     "lww",
     "siblings",
     "r=1",
-    "w=1 and so on",
+    "w=1 (or larger quorum sizes)",
     "sessions",
     "sessions=off",
     "handoff=off",

@@ -19,10 +19,12 @@ use super::{Eventual, Nodes};
 use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Time};
 
-/// Maximum number of tombstones queried, and of tombstones removed, in one pass.
+/// Maximum number of tombstones that one garbage collection pass asks the peers about. The same
+/// limit applies to the tombstones that it removes.
 const BATCH_MAX: usize = 64;
 
-/// Interval between queries about a tombstone, as a multiple of [`super::Options::resend_after`].
+/// Interval at which the peers are asked again whether they have a tombstone, as a multiple of
+/// [`super::Options::resend_after`].
 const REQUERY_FACTOR: u32 = 5;
 
 /// Garbage collection state of a deleted key.
@@ -30,17 +32,18 @@ const REQUERY_FACTOR: u32 = 5;
 pub(super) struct Tombstone {
     /// Digest of the key's state.
     digest: u64,
-    /// The peers that have acknowledged having the same state.
+    /// The peers that have confirmed that they hold the same tombstone.
     acked_by: Nodes,
-    /// Start of the grace period: the time of the last acknowledgement, or of the deletion if there
-    /// is none yet.
+    /// Start of the grace period after which the tombstone is removed: the time of the latest
+    /// acknowledgement from a peer, or of the deletion if there is none yet.
     grace_start: Time,
-    /// Time at which the peers were last queried.
+    /// Time at which the peers were last asked whether they have this tombstone.
     queried_at: Option<Time>,
 }
 
 impl Eventual {
-    /// Starts or stops tracking `key` as a tombstone after its state has changed.
+    /// Starts or stops tracking `key` for garbage collection, depending on whether its new state is
+    /// a tombstone.
     pub(super) fn track_tombstone(&mut self, key: &Key, object: &Object, digest: u64) {
         if object.is_tombstone() && (self.is_gc_coordinator() || self.bug(Bug::HastyGrave)) {
             let tombstone = Tombstone {
@@ -55,14 +58,14 @@ impl Eventual {
         }
     }
 
-    /// Returns `true` if this node coordinates garbage collection, as the member with the lowest
-    /// ID.
+    /// Returns `true` if this node has the lowest ID, and therefore coordinates the garbage
+    /// collection of tombstones.
     fn is_gc_coordinator(&self) -> bool {
         self.others.iter().all(|other| self.id < *other)
     }
 
-    /// Queries the peers about tombstones, and removes those that all peers acknowledged at least a
-    /// grace period ago.
+    /// Runs one garbage collection pass. Asks the peers to acknowledge tombstones, and removes the
+    /// tombstones that all peers acknowledged at least a grace period ago.
     pub(super) fn collect_tombstones(&mut self, out: &mut Effects<Self>) {
         let (peer_count, hasty) = (self.others.len(), self.bug(Bug::HastyGrave));
         let grace = if hasty { Duration::from_millis(200) } else { self.options.grace };

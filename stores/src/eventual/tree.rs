@@ -24,7 +24,8 @@ impl MerkleTree {
         (hasher.finish() % self.0.len() as u64) as usize
     }
 
-    /// XORs `digest` into the leaf of `key`, which adds the digest or removes it again.
+    /// XORs `digest` into the hash of the leaf that covers `key`. Calling this again with the same
+    /// digest undoes it.
     pub(super) fn toggle(&mut self, key: &str, digest: u64) {
         let leaf = self.leaf(key);
         self.0[leaf] ^= digest;

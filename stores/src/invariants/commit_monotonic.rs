@@ -37,7 +37,8 @@ impl CommitMonotonic {
         Ok(before + 1..=commit)
     }
 
-    /// Resets a crashed node's commit index, which is volatile and is relearned after a restart.
+    /// Forgets a crashed node's commit index. The commit index is not persisted, so it may be lower
+    /// after a restart.
     pub(super) fn forget(&mut self, node: NodeId) {
         *self.0.entry(node) = None;
     }

@@ -15,18 +15,18 @@ use crate::raft::message::{Body, Message, Outcome};
 use crate::replica::{NodeId, NodeMap, NodeSet};
 use crate::witness::{InvariantViolation, Promise};
 
-/// The acknowledgements that nodes have sent, and each leader's voters.
+/// State for checking that a leader commits only entries that a majority has acknowledged.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommitQuorum {
     /// Highest log index that each node has acknowledged in each term.
     acknowledged: FxHashMap<(NodeId, Term), Index>,
-    /// Each leader's configuration after its previous step. It is kept because a step may commit an
-    /// entry and then switch to the next configuration.
+    /// Each leader's cluster configuration before its latest input. One input may commit an entry
+    /// and then switch to the next configuration, so the check accepts a majority of either.
     voters: NodeMap<Arc<Membership>>,
 }
 
 impl CommitQuorum {
-    /// Records the acknowledgement in a sent message, if any.
+    /// Records a sent message if it is a successful AppendEntries response.
     pub(super) fn record_sent(&mut self, promise: &Promise<Message>) {
         let Promise { from, message: Message { term, body }, .. } = promise;
         if let Body::Appended { outcome: Outcome::Match { index }, .. } = body {
@@ -35,7 +35,8 @@ impl CommitQuorum {
         }
     }
 
-    /// Checks a leader's step. `last` is the highest index that the step committed, if any.
+    /// Checks, after a leader has handled an input, that a majority has acknowledged the entries
+    /// that it committed. `last` is the highest newly committed index, if any.
     #[inline]
     pub(super) fn check_leader_step(
         &mut self,
@@ -101,7 +102,7 @@ mod tests {
         quorum.record_sent(&ack(4, 2, 2));
         quorum.record_sent(&ack(9, 2, 3));
         let violation =
-            quorum.check_leader_step(LEADER, &core, Some(3)).expect_err("two of five are too few");
+            quorum.check_leader_step(LEADER, &core, Some(3)).expect_err("two of five voters are not a majority");
         assert!(violation.what.ends_with("which 2 of 5 voters have acknowledged"), "{violation}");
         assert_eq!(quorum.check_leader_step(LEADER, &core, Some(2)), Ok(()));
         quorum.record_sent(&ack(5, 2, 3));

@@ -1,12 +1,12 @@
-//! Durable promises: the state that a node's votes and acknowledgements assert is on disk when they
-//! are sent, and survives every crash.
+//! Invariant: a Raft node's votes and acknowledged log entries are on disk before it sends the vote
+//! or acknowledgement, and survive every crash. Both kinds of message are called *promises* here.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.1: term, vote and log are
 //! "updated on stable storage before responding to RPCs"; §3.8 describes the failures that result
 //! otherwise. A vote promises that the node will cast no other vote in that term and will not take
 //! part in earlier terms. An acknowledgement promises that the entries stay in the log unless a
-//! later leader truncates them. Both are checked against the disk when the message is sent, and
-//! against the core after recovery, to verify that the stored state is also read back.
+//! later leader truncates them. Both are checked against the disk when the message is sent. They
+//! are checked again after a restart, to verify that recovery reads the stored state back.
 
 use crate::raft::Raft;
 use crate::raft::log::{EntryId, HARD, HardState, Index, Log, Record, SNAPSHOT, Term, entry_slot};
@@ -17,7 +17,7 @@ use crate::witness::{InvariantViolation, Occasion, Promise, Records};
 
 const NAME: &str = "durable promises";
 
-/// The promises that one node has made.
+/// The term, vote and log entry that one node has reported to its peers, and so must not lose.
 #[derive(Clone, Copy, Debug, Default)]
 struct Promised {
     /// The minimum term that the node may have from now on.
@@ -28,11 +28,12 @@ struct Promised {
     last: EntryId,
 }
 
-/// The promises that each node has made.
+/// For each node, the term, vote and log entry that it has reported to its peers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DurablePromises(NodeMap<Promised>);
 
-/// Returns `true` if `message` asserts state that must survive a crash of its sender.
+/// Returns `true` if `message` is a vote request, a granted vote or a log acknowledgement. The
+/// sender must persist its state before sending these.
 #[inline]
 pub(super) fn is_promise(message: &Message) -> bool {
     matches!(
@@ -44,7 +45,8 @@ pub(super) fn is_promise(message: &Message) -> bool {
 }
 
 impl DurablePromises {
-    /// Checks a sent promise against `disk`, the sender's durable records, and records it.
+    /// Checks that a sent vote or log acknowledgement is backed by `disk`, the sender's durable
+    /// records. Also remembers it, for the check after a restart.
     pub(super) fn check_sent(
         &mut self,
         promise: &Promise<Message>,
@@ -74,8 +76,9 @@ impl DurablePromises {
         }
     }
 
-    /// Records that a node installed its leader's snapshot. If that discarded the last acknowledged
-    /// entry, the promise is dropped, because the snapshot may not be durable yet.
+    /// Records that a node installed its leader's snapshot. If that discarded the node's last
+    /// acknowledged entry, the entry is not required after a restart, because the snapshot may not
+    /// be durable yet.
     pub(super) fn installed(&mut self, node: NodeId, log: &Log) {
         let known = self.0.entry(node).get_or_insert_default();
         if !contains_entry(log, known.last) {
@@ -83,8 +86,9 @@ impl DurablePromises {
         }
     }
 
-    /// Checks a restarted node against its promises. Returns whether it had made any, and whether
-    /// they include a vote in its current term.
+    /// Checks that a restarted node still has the term, vote and entries that it reported to its
+    /// peers. Returns two flags: whether there was anything to check, and whether that included a
+    /// vote in the node's current term.
     pub(super) fn recovered(
         &self,
         node: NodeId,
@@ -155,11 +159,11 @@ impl Promised {
         disk: &Records<Raft>,
     ) -> Result<(), InvariantViolation> {
         if index == 0 {
-            // Acknowledging an empty log prefix promises nothing.
+            // An acknowledgement of index 0 covers no entries, so there is nothing to check.
             return Ok(());
         }
-        // Most acknowledgements repeat earlier ones. Within a term the log only grows, but in a
-        // later term it may already have been overwritten.
+        // Skip acknowledgements that only repeat earlier ones, which most do. Also skip them if the
+        // node has since entered a later term, because a new leader may have overwritten the entry.
         let is_repeated = term <= self.term && index <= self.last.index;
         if is_repeated || core.hard_state().term != term {
             return Ok(());
@@ -167,7 +171,8 @@ impl Promised {
         let stored = stored_term(index, disk);
         let is_stored = match core.log().term_at(index) {
             Some(expected) => stored == Some(expected) || is_covered(index, disk),
-            // The in-memory log is compacted, but the snapshot may not be durable yet.
+            // The entry is compacted in memory. The snapshot may not be durable yet, so accept
+            // either the entry or the snapshot on disk.
             None => stored.is_some() || is_covered(index, disk),
         };
         if hard_state(disk).term < term || !is_stored {
@@ -177,7 +182,8 @@ impl Promised {
         }
         self.term = self.term.max(term);
         if index > self.last.index {
-            // The term is irrelevant for entries that a stored snapshot covers.
+            // If only the stored snapshot covers the entry, its term is never compared, so 0 will
+            // do.
             self.last = EntryId { index, term: stored.unwrap_or_default() };
         }
         Ok(())
@@ -236,22 +242,21 @@ mod tests {
         let core = node(&[]);
         let mut promises = DurablePromises::default();
         let early = promises.check_sent(&vote(2, 3), &core, &disk(2, None, &[]));
-        assert!(early.is_err(), "not stored yet");
+        assert!(early.is_err(), "the vote is not on disk yet");
         assert_eq!(promises.check_sent(&vote(2, 3), &core, &disk(3, Some(2), &[])), Ok(()));
         assert_eq!(
             promises.check_sent(&vote(2, 3), &core, &disk(4, None, &[])),
             Ok(()),
-            "a delayed duplicate"
+            "a delayed duplicate of the vote is allowed"
         );
         assert!(
             promises.check_sent(&vote(3, 3), &core, &disk(3, Some(3), &[])).is_err(),
-            "a second vote in the term"
+            "a second vote in the same term is a violation"
         );
         assert_eq!(
             promises.check_sent(&vote(3, 4), &core, &disk(4, Some(3), &[])),
             Ok(()),
-            "a later term"
-        );
+            "a different vote in a later term is allowed");
     }
 
     #[test]
@@ -264,9 +269,9 @@ mod tests {
         assert_eq!(promises.recovered(VOTER, &core), Ok((true, false)));
         assert!(
             promises.recovered(VOTER, &node(&[1, 1])).is_err(),
-            "its term and entry 3 are gone"
+            "the restarted node has lost its term and entry 3"
         );
-        assert!(promises.recovered(VOTER, &node(&[1, 2, 3])).is_err(), "a different entry 3");
+        assert!(promises.recovered(VOTER, &node(&[1, 2, 3])).is_err(), "entry 3 has changed");
         promises.truncated(VOTER, 3, node(&[1, 1]).log());
         assert_eq!(promises.recovered(VOTER, &node(&[1, 1, 3])), Ok((true, false)));
     }
@@ -278,24 +283,24 @@ mod tests {
             promises.check_sent(&ack(1, 3), &node(&[1, 1, 1]), &disk(1, None, &[1, 1, 1]));
         assert_eq!(acknowledged, Ok(()));
         promises.installed(VOTER, node(&[1, 1, 1, 2]).log());
-        assert!(promises.recovered(VOTER, &node(&[1, 1])).is_err(), "the log was kept");
+        assert!(promises.recovered(VOTER, &node(&[1, 1])).is_err(), "the snapshot kept the acknowledged entry, so it must survive");
         promises.installed(VOTER, node(&[2, 2]).log());
         assert_eq!(
             promises.recovered(VOTER, &node(&[1, 1])),
             Ok((true, false)),
-            "the log was replaced"
+            "the snapshot discarded the acknowledged entry, so it need not survive"
         );
     }
 
     #[test]
     fn term_and_vote_must_survive_recovery() {
         let mut promises = DurablePromises::default();
-        assert_eq!(promises.recovered(VOTER, &node(&[])), Ok((false, false)), "no promises yet");
+        assert_eq!(promises.recovered(VOTER, &node(&[])), Ok((false, false)), "the node has not voted yet");
         promises
             .check_sent(&vote(2, 3), &node(&[]), &disk(3, Some(2), &[]))
             .expect("the vote is stored");
-        assert!(promises.recovered(VOTER, &node(&[2])).is_err(), "an earlier term");
-        assert!(promises.recovered(VOTER, &node(&[3])).is_err(), "no vote in that term");
-        assert_eq!(promises.recovered(VOTER, &node(&[4])), Ok((true, false)), "a later term");
+        assert!(promises.recovered(VOTER, &node(&[2])).is_err(), "the node restarts in an earlier term");
+        assert!(promises.recovered(VOTER, &node(&[3])).is_err(), "the node has lost its vote");
+        assert_eq!(promises.recovered(VOTER, &node(&[4])), Ok((true, false)), "the vote is obsolete in a later term");
     }
 }

@@ -1,11 +1,12 @@
 //! Invariants of the eventual store, which must hold in every reachable state, whether or not
 //! clients notice.
 //!
-//! - *Dots name changes* (Almeida et al. 2014): a dot always identifies the same key, timestamp and
-//!   value on every replica, and a state's version vector covers all of its versions.
-//! - *Told from the disk*: a state that a node acknowledges to a peer is durable (Dynamo, §4.5: the
-//!   write quorum counts the replicas that have stored the write).
-//! - *Only tombstones go*: a key has no value when it is garbage-collected.
+//! - A dot (an update's ID) always identifies the same key, timestamp and value on every replica,
+//!   and a state's version vector covers all of its versions (Almeida et al. 2014). Reported as
+//!   `dots name changes`.
+//! - A state is durable before a node acknowledges it to a peer, because the write quorum counts
+//!   the replicas that have stored the write (Dynamo, §4.5). Reported as `told from the disk`.
+//! - Only keys without a value are garbage-collected. Reported as `only tombstones go`.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +23,15 @@ use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
 #[derive(Clone, Debug)]
 pub struct EventualInvariants {
     settings: Settings,
-    /// The key, timestamp and value of each dot, as first seen on a replica other than its origin.
+    /// The key, timestamp and value of each update, by dot. An update is recorded when it is first
+    /// seen on a replica other than the one that created it.
     changes: BTreeMap<Dot, (Key, Stamp, Value)>,
-    /// The updates included in the tombstones that each node has garbage-collected, by key.
+    /// Version vector of the tombstones that each node has garbage-collected, by key.
     collected: BTreeMap<(NodeId, Key), Dotted>,
     coverage: Coverage,
 }
 
-/// Coverage counters for situations that runs should sometimes reach.
+/// Counts of rare situations that occurred, which show how much of the protocol a run exercised.
 #[derive(Clone, Debug, Default)]
 struct Coverage {
     siblings: u64,
@@ -70,7 +72,8 @@ impl EventualInvariants {
                          cover"
                     ));
                 }
-                // On its origin, an update may be lost in a crash and its dot reused.
+                // Skip the node that created the update: it may lose the update in a crash and then
+                // reuse the dot.
                 if dot.node == node {
                     continue;
                 }
@@ -79,8 +82,8 @@ impl EventualInvariants {
                     Some((key, at, value)) if found == (key, at, value) => {}
                     Some(first) => {
                         let what = format!(
-                            "{node} has {found:?} for {dot:?}, but that dot already identifies \
-                             {first:?}"
+                            "{node} has {found:?} as update {dot:?}, but that update ID was \
+                             already used for {first:?}"
                         );
                         return violation(what);
                     }
@@ -146,8 +149,9 @@ impl InvariantChecker<Eventual> for EventualInvariants {
             Some(Record::Object(object)) => object.seen.covers(seen),
             _ => seen.is_empty(),
         };
-        // While an acknowledgement waits for the disk, its key may be garbage-collected, and even
-        // be recreated with fewer updates by a delayed message.
+        // The state may be missing from the disk legitimately: while the acknowledgement was
+        // waiting to be sent, the key may have been garbage-collected, and even recreated with
+        // fewer updates by a delayed message.
         let is_collected = || {
             let collected = self.collected.get(&(from, key.clone()));
             collected.is_some_and(|collected| collected.covers(seen))
@@ -197,8 +201,8 @@ mod tests {
 
     const KEY: &str = "x";
 
-    /// Returns a disk that holds n3's first update, a write of `value`. `seen` sets whether the
-    /// version vector covers it.
+    /// Returns a disk that holds node 3's first update, a write of `value`. The stored version
+    /// vector includes the update only if `seen` is set.
     fn disk(value: i64, seen: bool) -> Records<Eventual> {
         let dot = Dot { node: NodeId(3), count: 1 };
         let version = Version { dot, at: Stamp::default(), value: value.into() };
@@ -224,7 +228,7 @@ mod tests {
     #[test]
     fn detects_a_reused_dot_or_one_missing_from_the_version_vector() {
         let mut checker = EventualInvariants::new(Settings::DEFAULT);
-        assert!(allows_state(&mut checker, 3, 7, true), "the origin may still lose the update");
+        assert!(allows_state(&mut checker, 3, 7, true), "the node that created an update may still lose it");
         assert!(allows_state(&mut checker, 1, 5, true));
         assert!(allows_state(&mut checker, 2, 5, true));
         assert!(allows_state(&mut checker, 1, 5, true));
@@ -232,15 +236,15 @@ mod tests {
         assert!(!allows_state(&mut checker, 2, 5, false));
     }
 
-    /// Returns the set of n3's first `changes` updates.
+    /// Returns a version vector with the first `changes` updates of node 3.
     fn seen(changes: u64) -> Dotted {
         let mut seen = Dotted::default();
         (1..=changes).for_each(|count| seen.add(Dot { node: NodeId(3), count }));
         seen
     }
 
-    /// Returns `true` if the checker allows n1 to acknowledge n3's first `changes` updates, given
-    /// the contents of `disk`.
+    /// Returns `true` if the checker reports no violation when node 1, whose disk holds `disk`,
+    /// acknowledges the first `changes` updates of node 3.
     fn allows_ack(
         checker: &mut EventualInvariants,
         changes: u64,
@@ -276,10 +280,10 @@ mod tests {
             assert!(allows_ack(&mut checker, 2, &disk));
             assert!(
                 !allows_ack(&mut checker, 3, &disk),
-                "the key was rewritten after its collection"
+                "update 3 is newer than the garbage-collected tombstone"
             );
         }
         assert_eq!(checker.noted(NodeId(2), &collected, &core), Ok(()));
-        assert!(!allows_ack(&mut checker, 3, &disk(5, true)), "another node has collected it");
+        assert!(!allows_ack(&mut checker, 3, &disk(5, true)), "garbage collection on another node does not count");
     }
 }

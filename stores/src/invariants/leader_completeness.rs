@@ -2,9 +2,9 @@
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.2 and §3.6.3. The relevant
 //! term is that of the committing leader, not that of the entry. A delayed node may learn late that
-//! it won a long-past term, and need not have entries that a later leader has since committed, even
-//! if they are older than both terms. Entries are identified by index and term, which suffices
-//! given Log Matching.
+//! it won an old term. It need not have the entries that later leaders have committed since, even
+//! if those entries were created before its term. Entries are identified by index and term, which
+//! suffices given Log Matching.
 
 use crate::raft::log::{Entry, Log, Term};
 use crate::replica::NodeId;
@@ -23,8 +23,8 @@ struct Committed {
 pub(super) struct LeaderCompleteness(Vec<Committed>);
 
 impl LeaderCompleteness {
-    /// Records that a node in term `by` has committed `entry`. Only the first report counts; it
-    /// comes from the committing leader.
+    /// Records that a node in term `by` has committed `entry`. Only the first call for each index
+    /// counts, because the leader commits an entry before its followers do.
     pub(super) fn committed(&mut self, entry: &Entry, by: Term) {
         if entry.index == self.0.len() as u64 + 1 {
             self.0.push(Committed { entry: entry.term, by });
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(
             complete.elected(NodeId(2), 4, &Log::default()),
             Ok(()),
-            "committed in the leader's own term"
+            "only entries committed in earlier terms are required"
         );
         assert!(complete.elected(NodeId(2), 5, &Log::default()).is_err());
     }

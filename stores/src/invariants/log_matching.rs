@@ -8,7 +8,8 @@ use crate::replica::NodeId;
 
 use crate::witness::InvariantViolation;
 
-/// Checks Log Matching for two logs, skipping the first `known` entries.
+/// Checks Raft's Log Matching property for two logs. The first `known` entries are known to be
+/// equal, and are skipped.
 pub(super) fn check(
     (a, left): (NodeId, &Log),
     (b, right): (NodeId, &Log),

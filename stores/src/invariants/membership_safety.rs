@@ -1,9 +1,9 @@
-//! Membership safety: any two majorities of consecutive configurations intersect.
+//! Membership safety: any two majorities of consecutive Raft configurations intersect.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §4.1, figure 4.3: this holds if the
 //! configurations differ by at most one voter, which is checked for committed entries. A leader
-//! must also not start a change while another is uncommitted (the same section, and the correction
-//! of 2015), so its log may hold at most one uncommitted configuration.
+//! must also not start a change while another is uncommitted (§4.1 and its 2015 erratum), so its
+//! log may hold at most one uncommitted configuration.
 
 use crate::raft::Raft;
 use crate::raft::log::{Entry, Index, Payload};
@@ -14,10 +14,10 @@ use crate::witness::InvariantViolation;
 
 const NAME: &str = "membership safety";
 
-/// The latest committed configuration.
+/// State for checking that committed configurations differ by at most one voter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MembershipSafety {
-    /// `None` until the initial configuration is recorded.
+    /// The latest committed configuration; `None` until the initial one is recorded.
     latest: Option<Membership>,
     /// Index of the last entry checked.
     index: Index,
@@ -39,7 +39,8 @@ impl MembershipSafety {
         self.latest.as_ref().is_none_or(|members| members.is_voter(node))
     }
 
-    /// Checks a committed entry the first time that any node commits it.
+    /// Checks that a committed configuration entry adds or removes at most one voter. Each index is
+    /// checked only once.
     pub(super) fn committed(
         &mut self,
         node: NodeId,
@@ -59,13 +60,14 @@ impl MembershipSafety {
             return Ok(());
         }
         let what = format!(
-            "{node} commits entry {}, in which {} voters change at once: from {:?} to {:?}",
+            "{node} commits entry {}, which changes {} voters at once: from {:?} to {:?}",
             entry.index, changed, before.voters, members.voters
         );
         Err(InvariantViolation::new(NAME, what))
     }
 
-    /// Checks that a leader with a new configuration has at most one uncommitted change.
+    /// Checks that a leader that has just switched configuration has at most one uncommitted
+    /// configuration entry in its log.
     pub(super) fn adopted(&self, leader: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
         let uncommitted = core.log().entries().iter().filter(|entry| {
             entry.index > core.commit_index() && matches!(entry.payload, Payload::Members(_))

@@ -1,10 +1,10 @@
-//! Invariants that must hold in every reachable state of a store. Raft's are in this module, one
-//! per file with its source; those of CASPaxos are in `paxos`, and those of the eventual store in
-//! `eventual`.
+//! Invariants that must hold in every reachable state of a store. Each Raft invariant has its own
+//! file here, which cites the literature. The CASPaxos invariants are in `paxos`, and those of the
+//! eventual store in `eventual`.
 //!
-//! Invariants are checked from outside the cores during a run, in addition to the check of the
-//! client history. A violation shows up long before its client-visible consequences, and may have
-//! none in a given run.
+//! The simulator checks invariants on the nodes' internal state during a run, in addition to
+//! checking the client history. A violation shows up long before its client-visible consequences,
+//! and may have none in a given run.
 
 mod commit_monotonic;
 mod commit_quorum;
@@ -88,7 +88,7 @@ impl RaftInvariants {
     }
 }
 
-/// Coverage counters for situations that runs should sometimes reach.
+/// Counts of rare situations that occurred, which show how much of the protocol a run exercised.
 #[derive(Clone, Debug, Default)]
 struct Coverage {
     pre_elections: u64,
@@ -201,8 +201,8 @@ impl InvariantChecker<Raft> for RaftInvariants {
         read: RequestId,
         core: &Raft,
     ) -> Result<(), InvariantViolation> {
-        // The commit index is also the applied index: entries are applied in the step that commits
-        // them.
+        // The commit index is also the applied index, because a node applies entries as soon as
+        // they are committed.
         self.read_safety.check_read(node, read, core.commit_index())
     }
 
@@ -249,7 +249,7 @@ impl InvariantChecker<Raft> for RaftInvariants {
             ("promises kept over a crash", counters.promises_kept),
             ("votes kept over a crash in their term", counters.votes_kept),
         ];
-        // Report these only for runs with membership changes.
+        // Report the membership counters only for runs with membership changes.
         if counters.members_changed > 0 {
             all.push(("learners made voters", self.membership_safety.promoted));
             all.push((
@@ -279,7 +279,7 @@ mod support {
         node_in_cluster(1, terms)
     }
 
-    /// Like [`node`], in a cluster of `nodes` nodes.
+    /// Returns node 1 of a cluster of `nodes` nodes. Its log entries have the terms `terms`.
     pub(super) fn node_in_cluster(nodes: u16, terms: &[Term]) -> Raft {
         let term = terms.last().copied().unwrap_or_default();
         let hard = Record::Hard(HardState { term, vote: None });

@@ -11,7 +11,8 @@ use crate::raft::log::Index;
 use crate::replica::{NodeId, RequestId};
 use crate::witness::InvariantViolation;
 
-/// The cluster-wide commit index, and the minimum index for each pending read.
+/// State for detecting stale Raft reads: the highest commit index on any node, and the index that
+/// each pending read must reflect.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReadSafety {
     /// The highest commit index that any node has reached.
@@ -26,12 +27,14 @@ impl ReadSafety {
         self.committed = self.committed.max(index);
     }
 
-    /// Records the minimum state that a newly arrived read must observe.
+    /// Records the cluster's highest commit index when `read` arrives. The read must reflect all
+    /// entries up to that index.
     pub(super) fn read_arrived(&mut self, read: RequestId) {
         self.reads.insert(read, self.committed);
     }
 
-    /// Checks that a read served at index `applied` is not stale.
+    /// Checks that a read is not stale, given that it was served after applying the entries up to
+    /// `applied`.
     pub(super) fn check_read(
         &mut self,
         node: NodeId,

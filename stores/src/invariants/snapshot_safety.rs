@@ -18,13 +18,14 @@ use crate::witness::InvariantViolation;
 
 const NAME: &str = "snapshot safety";
 
-/// The expected state after the first `applied` committed entries, advanced as snapshots are
-/// checked.
+/// A reference state machine against which snapshots are compared. It holds the result of the first
+/// `applied` committed entries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SnapshotSafety {
     applied: usize,
     state: Store,
-    /// The configuration after those entries; `None` if it is still the initial one.
+    /// The cluster configuration after the first `applied` entries; `None` if it is still the
+    /// initial one.
     members: Option<Arc<Membership>>,
 }
 
@@ -40,7 +41,7 @@ impl SnapshotSafety {
         let covered = committed.get(..last.index as usize);
         let known = covered.and_then(<[Entry]>::last).is_some_and(|entry| entry.term == last.term);
         let Some(covered) = covered.filter(|_| known) else {
-            let what = format!("{node} has a snapshot up to {last:?}, which is not committed");
+            let what = format!("{node} has a snapshot up to {last:?}, but that entry is not committed");
             return Err(InvariantViolation::new(NAME, what));
         };
         if covered.len() < self.applied {

@@ -1,7 +1,7 @@
 //! State Machine Safety: no two nodes ever apply different entries at the same index.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.2 and §3.6.3. Nodes apply an
-//! entry in the step in which they learn that it is committed, so the check runs at that point.
+//! entry as soon as they learn that it is committed, so the check runs at that point.
 
 use crate::raft::log::{Entry, Index};
 use crate::replica::NodeId;
@@ -10,7 +10,8 @@ use crate::witness::InvariantViolation;
 
 const NAME: &str = "state machine safety";
 
-/// The committed entries, starting at index 1, each as held by the first node to commit it.
+/// The committed entries, starting at index 1. Each is copied from the first node that committed
+/// that index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StateMachineSafety(Vec<Entry>);
 
@@ -20,8 +21,8 @@ impl StateMachineSafety {
         &self.0
     }
 
-    /// Checks that `node` has the entry that it commits at `index`, and that other nodes committed
-    /// the same one.
+    /// Checks that `node` has an entry at the `index` that it commits, and that no other node
+    /// committed a different entry there.
     pub(super) fn committed(
         &mut self,
         node: NodeId,

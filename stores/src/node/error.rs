@@ -17,28 +17,28 @@ pub enum NodeError {
     /// The listen address cannot be bound.
     #[error("cannot listen on {address}; is another process using it?")]
     Listen {
-        /// The address.
+        /// The configured listen address.
         address: SocketAddr,
         /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The disk cannot be used.
+    /// The node's database cannot be opened, read or written.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The storage thread ended without reporting an error.
     #[error("the storage thread ended unexpectedly")]
     StorageGone,
-    /// The node's trace cannot be written.
+    /// The node's event trace file cannot be written.
     #[error(transparent)]
     Trace(#[from] TraceError),
-    /// The protocol cannot use the records on the disk.
+    /// The protocol cannot recover its state from the stored records.
     #[error("cannot recover from the data directory: {0}")]
     Recover(#[from] RecoverError),
     /// The HTTP client for peer connections cannot be created.
     #[error("cannot create the HTTP client for peer connections")]
     Links(#[source] reqwest::Error),
     /// The HTTP server failed.
-    #[error("the server failed")]
+    #[error("the node's HTTP server failed")]
     Serve(#[source] std::io::Error),
     /// A task of the node panicked: a bug.
     #[error("a task of the node panicked; this is a bug: {0}")]

@@ -38,17 +38,20 @@ pub enum NodeFault {
     Leap(Duration),
     /// The clock runs at this percentage of real time.
     Rate(u32),
-    /// The clock alternates between fast and slow phases of this length, at least one microsecond.
+    /// The clock alternates between running fast and running slow. The value is the length of each
+    /// phase, at least one microsecond.
     Strobe(Duration),
     /// Writes take this much longer to become durable.
     Stall(Duration),
-    /// Marks the disk as full or not. Either value also cancels a pending fsync failure.
+    /// Marks the disk as full (`true`) or as having free space (`false`). Both also cancel a
+    /// pending fsync failure.
     Full(bool),
     /// The next fsync fails; the seed selects which unsynced writes are lost.
     Balk(u64),
     /// Power loss; the seed selects which unsynced writes are lost.
     Unplug(u64),
-    /// Not a fault: announces the address of a node that was added.
+    /// Tells the node the address of a newly added peer. This is not a fault, but arrives through
+    /// the same input.
     Meet(NodeId, SocketAddr),
 }
 
@@ -92,7 +95,7 @@ impl FromStr for NodeFault {
     }
 }
 
-/// A node's clock and disk, with their faults.
+/// A handle for injecting faults into a node's clock and disk.
 #[derive(Clone, Debug)]
 pub struct NodeFaults {
     clock: watch::Sender<ClockState>,
@@ -133,7 +136,8 @@ impl Disk {
         !self.full.load(Ordering::Relaxed)
     }
 
-    /// Sleeps for one of `steps` equal shares of the injected write delay.
+    /// Sleeps for the injected write delay divided by `steps`. A write that calls this `steps`
+    /// times is delayed by the full amount.
     pub(super) fn sleep_for_stall(&self, steps: u32) {
         let stall = Duration::from_nanos(self.stall_ns.load(Ordering::Relaxed));
         if !stall.is_zero() {
@@ -141,7 +145,8 @@ impl Disk {
         }
     }
 
-    /// Makes the next fsync fail with this seed, or cancels the failure if `seed` is `None`.
+    /// Makes the next fsync fail, with `seed` selecting which unsynced writes are lost. `None`
+    /// cancels a pending failure.
     pub(super) fn set_sync_failure(&self, seed: Option<u64>) {
         *self.sync_failure.lock().unwrap_or_else(PoisonError::into_inner) = seed;
     }
@@ -153,7 +158,7 @@ impl Disk {
 
     /// Registers the database file, so that a power loss can drop its unsynced writes.
     pub(super) fn register_file(&self, file: &Arc<VolatileFile>) {
-        // A node opens only one file, so the cell cannot already be set.
+        // Ignore the result: a node opens only one database file, so none can be registered yet.
         let _ = self.file.set(Arc::downgrade(file));
     }
 
@@ -169,7 +174,8 @@ impl Disk {
     }
 }
 
-/// A clock's reading at a reference instant, and its rate since then.
+/// The state of a node's clock: its reading `time` at the real instant `at`, and its speed since
+/// then.
 #[derive(Clone, Copy, Debug)]
 struct ClockState {
     at: Instant,
@@ -177,13 +183,13 @@ struct ClockState {
     clock_rate: ClockRate,
 }
 
-/// The rate of a clock.
+/// The speed of a node's clock relative to real time.
 #[derive(Clone, Copy, Debug)]
 enum ClockRate {
     /// A constant rate, as a percentage of real time.
     Constant(u32),
-    /// Alternates between 190 % and 10 %, for this number of nanoseconds each. The average rate is
-    /// 100 %.
+    /// The speed alternates between 190 % and 10 % of real time, which averages 100 %. The value is
+    /// the length of each phase in nanoseconds.
     Strobe(u64),
 }
 
@@ -213,7 +219,8 @@ impl ClockRate {
                 nanoseconds(gain - within + fast * 100 / 190 + slow * 10)
             }
         };
-        // Compensates for the two truncating divisions, so that a deadline is never early.
+        // Add a margin for the two integer divisions above, which round down, so that a timer never
+        // fires early.
         real_time + Duration::from_nanos(12)
     }
 }
@@ -250,8 +257,8 @@ impl ClockState {
 }
 
 impl Default for NodeFaults {
-    /// Starts without faults. The clock is initialised from the wall clock, so that timestamps from
-    /// different nodes and incarnations are comparable.
+    /// Returns a handle with no active faults. The clock is initialised from the wall clock, so
+    /// that timestamps are comparable across nodes and restarts.
     fn default() -> Self {
         // A time before 1970 counts as 1970.
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -288,7 +295,7 @@ impl NodeFaults {
     }
 }
 
-/// The node's clock.
+/// The node's clock, which is subject to injected jumps and drift.
 #[derive(Clone, Debug)]
 pub(super) struct Clock(watch::Receiver<ClockState>);
 

@@ -1,4 +1,5 @@
-//! The live host of a core, which executes its effects with a real clock, disk and network.
+//! The event loop of a live node. It drives the protocol core, and executes the core's effects with
+//! a real clock, disk and network.
 //!
 //! One task owns the core and feeds it one input at a time, as [`crate::replica`] requires.
 //! Requests, messages and storage completions arrive through channels and take priority over
@@ -19,13 +20,13 @@ use crate::replica::{
     Effect, Effects, Gate, Input, NodeId, Replica, Reply, Request, RequestId, Status, Ticket, Time,
 };
 
-/// Capacity of the host's input queue; senders wait when it is full.
+/// Capacity of the event loop's input queue; senders wait when it is full.
 pub(super) const INBOX_MAX: usize = 1024;
 
 /// Maximum number of inputs handled between timer checks.
 const BATCH_MAX: usize = 64;
 
-/// A call from the HTTP server to the host.
+/// A message from an HTTP handler to the node's event loop.
 #[derive(Debug)]
 pub(super) enum Call {
     /// Messages from a peer, in order.
@@ -34,19 +35,19 @@ pub(super) enum Call {
     Request(Request, oneshot::Sender<Reply>),
     /// Asks for the node's status.
     Status(oneshot::Sender<Status>),
-    /// Starts the snapshot with this number, if given, and asks for the number of the latest
-    /// snapshot.
+    /// Asks for the number of the latest distributed snapshot. If a number is given, that snapshot
+    /// is started first.
     Snapshot(Option<u64>, oneshot::Sender<u64>),
-    /// Asks for the node's part of the latest snapshot.
+    /// Asks for this node's local state in the latest distributed snapshot.
     Part(oneshot::Sender<Option<PartBody>>),
 }
 
-/// An error that stops the host.
+/// An error that stops the node's event loop.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HostError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the storage thread is gone")]
+    #[error("the storage thread ended unexpectedly")]
     StorageGone,
     #[error(transparent)]
     Trace(#[from] TraceError),
@@ -62,8 +63,8 @@ pub(super) struct Host<R: Replica> {
     clock: Clock,
     storage: Storage,
     links: Links,
-    /// Peer addresses that were announced to this node directly, not through the cluster
-    /// configuration.
+    /// Addresses of new peers that this node received on its standard input, rather than from the
+    /// replicated cluster configuration.
     added_peers: AddedPeers,
     replies: BTreeMap<RequestId, oneshot::Sender<Reply>>,
     requests: u64,
@@ -72,7 +73,8 @@ pub(super) struct Host<R: Replica> {
 }
 
 impl<R: Replica> Host<R> {
-    /// Creates a host for a freshly recovered core and the effects of its recovery.
+    /// Creates the event loop for a protocol core that has just recovered from disk. `effects`
+    /// holds the actions that recovery requested.
     pub(super) fn new(
         id: NodeId,
         (core, effects): (R, Effects<R>),
@@ -98,7 +100,7 @@ impl<R: Replica> Host<R> {
         }
     }
 
-    /// Runs until the disk fails or all callers are gone.
+    /// Runs the event loop until a disk write fails or all senders of `calls` are dropped.
     pub(super) async fn run(
         mut self,
         mut calls: mpsc::Receiver<Call>,
@@ -143,7 +145,7 @@ impl<R: Replica> Host<R> {
         match call {
             Call::Messages(from, delivery) => {
                 let items = delivery.downcast::<Vec<LinkItem<R::Message>>>();
-                for item in *items.expect("the server reads this core's messages") {
+                for item in *items.expect("the HTTP server decodes this protocol's message type") {
                     self.handle_item(from, item)?;
                 }
             }
@@ -251,18 +253,20 @@ impl<R: Replica> Host<R> {
         Ok(())
     }
 
-    /// Creates a link to `to` if there is none yet, as for a newly added node.
+    /// Opens an outgoing link to the peer `to` if there is none yet, which is the case for a newly
+    /// added node.
     fn ensure_link(&mut self, to: NodeId) {
         if !self.links.has(to)
             && let Some(address) =
                 self.added_peers.address(to).or_else(|| self.core.address(to).map(str::to_owned))
             && let Err(error) = self.links.connect(to, &address)
         {
-            tracing::error!("{}: no link to {to}: {error}", self.id);
+            tracing::error!("{}: cannot connect to {to}: {error}", self.id);
         }
     }
 
-    /// Reports an event to the observer and writes the resulting trace to the file.
+    /// Calls `report` to record an event with the node's observer, then appends the new trace lines
+    /// to the trace file.
     fn observe<T>(
         &mut self,
         report: impl FnOnce(&mut Observer<R>, Time) -> T,
@@ -273,8 +277,8 @@ impl<R: Replica> Host<R> {
         Ok(result)
     }
 
-    /// Like `observe`, but also gives the observer a view of the node's state, and sends any
-    /// snapshot markers.
+    /// Like `observe`, for events that may start a distributed snapshot: also lets the observer
+    /// copy the node's state, and sends the snapshot markers that it queues.
     fn observe_with_view(
         &mut self,
         report: impl FnOnce(&mut Observer<R>, Time, &dyn Fn() -> View<R, R::Message>),

@@ -4,19 +4,19 @@
 //! |---|---|
 //! | `config` | the configuration of a node |
 //! | `faults` | injected clock and disk faults |
-//! | `host` | the task that owns the core and executes its effects |
+//! | `event_loop` | the task that drives the protocol core and executes its effects |
 //! | `encoding` | binary encoding of any core's messages and records |
 //! | [`server`], `admin` | the HTTP API for clients, peers and operators |
-//! | `transport`, `stream` | messages to peers, and their connections |
-//! | `snapshot` | the HTTP API for the node's part of a distributed snapshot |
-//! | `storage`, `volatile` | durable storage, and the loss of unsynced writes on power loss |
-//! | `trace_file` | the node's trace file |
+//! | `transport`, `peer_stream` | messages to peers, and their connections |
+//! | `snapshot` | the HTTP API for the node's local state in a distributed snapshot |
+//! | `storage`, `volatile_file` | durable storage, and the loss of unsynced writes on power loss |
+//! | `trace_file` | the file in which the node logs its events with vector clocks |
 //!
 //! ```no_run
 //! # async fn example(json: &str) -> Result<(), Box<dyn std::error::Error>> {
 //! let node = rashomon_stores::node::Node::start(serde_json::from_str(json)?).await?;
 //! println!("listening on {}", node.address());
-//! // Resolves when the node is to stop. Until then it may inject faults.
+//! // The node stops when this closure returns. Until then, the closure may inject faults.
 //! node.run(async |_faults| {}).await?;
 //! # Ok(())
 //! # }
@@ -108,8 +108,8 @@ impl Node {
         start_store(config, listener)?.await
     }
 
-    /// Starts a node with any core, including one outside the catalogue. Settings in `config` that
-    /// are specific to built-in stores are ignored.
+    /// Starts a node that runs the protocol `R`, which need not be a built-in store. Settings in
+    /// `config` that are specific to built-in stores are ignored.
     ///
     /// # Errors
     /// Same as [`Node::start`].
@@ -166,8 +166,8 @@ fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
     TcpListener::bind(address).map_err(|source| NodeError::Listen { address, source })
 }
 
-/// Starts a node of a built-in store. This is not an `async fn` because every calling crate would
-/// then compile its body, and with it the nodes of all stores.
+/// Starts a node of a built-in store. This returns a boxed future instead of being an `async fn`,
+/// because every calling crate would otherwise recompile the node code for all stores.
 fn start_store(
     config: Config,
     listener: TcpListener,
@@ -192,7 +192,8 @@ fn start_store(
     })
 }
 
-/// Starts a node with the core `R`. Only this function and [`Host`] are instantiated per core.
+/// Starts a node that runs the protocol `R`. Only this function and [`Host`] are generic over the
+/// protocol, and so compiled once for each.
 fn start<R: Replica>(
     config: Config,
     options: R::Options,
@@ -208,7 +209,7 @@ fn start<R: Replica>(
         let status = core.status();
         let (term, entries) = (status.term, status.last_index);
         tracing::info!(
-            "{id} starts on {}: incarnation {incarnation}, term {term}, {entries} entries",
+            "{id} starts on {}: incarnation {incarnation}, term {term}, {entries} log entries",
             server.address
         );
         let (trace, tracer) = trace.unzip();
@@ -224,7 +225,7 @@ fn start<R: Replica>(
     })
 }
 
-/// The resources needed to start a core and its host.
+/// The resources needed to start a node's protocol core and event loop.
 struct HostParts {
     setup: Setup,
     stored: StoredState,
@@ -248,7 +249,8 @@ struct Server {
     request_timeout: Duration,
 }
 
-/// Opens the listener, storage, peer links and trace file, none of which depend on the core's type.
+/// Opens the listener, storage, peer links and trace file. This setup is the same for every
+/// protocol.
 fn prepare(
     config: Config,
     listener: TcpListener,
@@ -299,7 +301,8 @@ fn prepare(
 }
 
 impl Server {
-    /// Serves until the node is stopped, or its host ends.
+    /// Spawns the HTTP server and the event loop. They run until the node is stopped or one of them
+    /// ends.
     fn start(
         self,
         host: BoxFuture<Result<(), HostError>>,
@@ -316,13 +319,14 @@ impl Server {
     }
 }
 
-/// Derives a distinct seed for each node and incarnation, so that their random timeouts differ. The
-/// constants are from SplitMix64.
+/// Derives a distinct seed for each node and each restart, so that their random timeouts differ.
+/// The constants are from SplitMix64.
 fn mix_seed(seed: u64, id: u64, incarnation: u64) -> u64 {
     seed ^ id.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ incarnation.wrapping_mul(0xbf58_476d_1ce4_e5b9)
 }
 
-/// Runs the host and the server until the node is stopped or either task ends, then stops both.
+/// Runs the event loop and the HTTP server until the node is stopped or either task ends, then
+/// stops both.
 async fn supervise(
     host: BoxFuture<Result<(), HostError>>,
     listener: tokio::net::TcpListener,
@@ -347,8 +351,8 @@ async fn supervise(
             None => Ok(()),
         },
     };
-    // Aborting the host closes the storage and fails the requests that wait for it. The server then
-    // has the grace period to send those responses.
+    // Aborting the event loop closes the storage and fails all pending requests. The HTTP server
+    // then has `SHUTDOWN_GRACE` to send those error responses.
     host.abort();
     shutdown_sender.send_replace(());
     let remaining_tasks = async { while tasks.join_next().await.is_some() {} };

@@ -31,19 +31,19 @@ const PROTOCOL: &str = "rashomon-peer";
 /// The header with the sending node's id.
 const FROM_HEADER: &str = "rashomon-from";
 
-/// Maximum frame size: enough for one megabyte of messages plus the largest single message.
+/// Maximum frame size: enough for a one-megabyte batch of messages plus the largest single message.
 const FRAME_MAX: usize = 16 << 20;
 
 /// Size of a frame's length prefix, in bytes.
 const PREFIX_BYTES: usize = size_of::<u32>();
 
-/// Bit in the length prefix that requests an acknowledgement.
+/// Bit in a frame's length prefix that asks the receiver to acknowledge the frame.
 const ACK_REQUEST_BIT: u32 = 1 << 31;
 
 /// Minimum time between two acknowledgement requests.
 const ACK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The acknowledgement byte.
+/// The byte that the receiver sends to acknowledge a frame.
 const ACK: u8 = b'.';
 
 /// Returns an empty frame with room for the length prefix.
@@ -51,18 +51,18 @@ pub(super) fn frame() -> Vec<u8> {
     vec![0; PREFIX_BYTES]
 }
 
-/// The sending end of a link.
+/// The sending end of a connection to a peer.
 #[derive(Debug)]
 pub(super) struct Stream {
     connection: Upgraded,
-    /// Send time of the latest acknowledged frame.
+    /// Time at which the sender last asked for an acknowledgement, or opened the connection.
     last_ack_request: Instant,
 }
 
 impl Stream {
-    /// Connects to the node at `base`, which must be the node named by `to`. The first frame
-    /// travels in the upgrade request, so on a slow link it arrives no later than over an open
-    /// connection.
+    /// Connects to the peer at the URL `base`, which must identify itself as `to`, and sends the
+    /// first frame. The frame is the body of the HTTP upgrade request, so connecting does not delay
+    /// it by a round trip.
     pub(super) async fn open(
         client: &reqwest::Client,
         base: &str,
@@ -113,17 +113,17 @@ impl Stream {
     }
 }
 
-/// Accepts a peer's connection and forwards its frames to the host.
+/// Accepts a peer's connection and forwards the messages on it to the node's event loop.
 pub(super) async fn accept(api: &Arc<Api>, mut request: Request) -> Result<Response, Failure> {
     let from = sender(request.headers()).filter(|from| *from != api.id);
     let Some(from) = from.filter(|_| request.headers().contains_key(TO_HEADER)) else {
-        return Err(Failure::bad(format!("{PATH} is for other nodes of the cluster")));
+        return Err(Failure::bad(format!("only other nodes of the cluster may call {PATH}")));
     };
     let upgrade = hyper::upgrade::on(&mut request);
     let first = to_bytes(request.into_body(), FRAME_MAX).await;
     let first = first.map_err(|error| Failure::bad(error.to_string()))?;
     let delivery = (api.deliver)(&first)
-        .map_err(|error| Failure::bad(format!("not messages of a peer: {error}")))?;
+        .map_err(|error| Failure::bad(format!("cannot decode the peer's messages: {error}")))?;
     api.call(Call::Messages(from, delivery)).await?;
     let api = Arc::downgrade(api);
     tokio::spawn(async move {
@@ -140,7 +140,8 @@ fn sender(headers: &HeaderMap) -> Option<NodeId> {
     headers.get(FROM_HEADER)?.to_str().ok()?.parse().ok().map(NodeId)
 }
 
-/// Forwards frames to the host until the connection closes or the node stops.
+/// Reads frames and forwards their messages to the node's event loop, until the connection closes
+/// or the node stops.
 async fn receive(api: &Weak<Api>, from: NodeId, stream: Upgraded) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut frame = Vec::new();
@@ -148,7 +149,7 @@ async fn receive(api: &Weak<Api>, from: NodeId, stream: Upgraded) -> io::Result<
         let prefix = stream.read_u32().await?;
         let length = (prefix & !ACK_REQUEST_BIT) as usize;
         if length > FRAME_MAX {
-            return Err(io::Error::other("a frame is too long"));
+            return Err(io::Error::other("a peer's frame exceeds the maximum size"));
         }
         frame.resize(length, 0);
         stream.read_exact(&mut frame).await?;

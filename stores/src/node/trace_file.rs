@@ -1,5 +1,5 @@
-//! The trace of a live node: a file to which each event is written before its messages and replies
-//! leave the node; see [`crate::observe::trace`].
+//! The file in which a live node logs its events with their vector clocks. Each event is written
+//! before the messages and replies that it causes are sent; see [`crate::observe::trace`].
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -8,14 +8,15 @@ use std::path::{Path, PathBuf};
 use crate::observe::trace::{ParseTraceError, Tracer, read};
 use crate::replica::NodeId;
 
-/// An error in the trace file. It stops the node, because a trace must not have gaps.
+/// An error in reading or writing a node's event trace file. It stops the node, because the trace
+/// must not miss events.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
     /// The file cannot be read or written.
     #[error("cannot write the trace to {}", .0.display())]
     Write(PathBuf, #[source] io::Error),
-    /// The file is not a trace.
-    #[error("{} is not a node trace; name another file, or remove it", .0.display())]
+    /// The file exists, but does not contain a node's event trace.
+    #[error("{} is not a node trace; choose another path, or delete the file", .0.display())]
     NoTrace(PathBuf, #[source] ParseTraceError),
 }
 
@@ -27,8 +28,8 @@ pub(super) struct TraceFile {
 }
 
 impl TraceFile {
-    /// Creates a trace, or continues the trace of earlier incarnations. Removes a final line that a
-    /// crash left incomplete.
+    /// Creates the trace file, or reopens it for appending after a restart. Removes a final line
+    /// that a crash left incomplete.
     pub(super) fn open(path: &Path, node: NodeId) -> Result<(Self, Tracer), TraceError> {
         let write_error = |error| TraceError::Write(path.to_owned(), error);
         if let Some(parent) = path.parent() {

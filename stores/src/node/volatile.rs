@@ -54,7 +54,7 @@ pub(super) struct Loss {
 }
 
 impl VolatileFile {
-    /// Opens the file, or creates it.
+    /// Opens the file at `path`, creating it if necessary.
     pub(super) fn open(path: &Path, disk: Arc<Disk>) -> Result<Arc<Self>, DatabaseError> {
         let mut options = fs::OpenOptions::new();
         let file = options.read(true).write(true).create(true).truncate(false).open(path);
@@ -127,7 +127,8 @@ impl StorageBackend for Backend {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut unsynced = self.0.lock()?;
-        // Truncated content is not restored; redb truncates no content that is in use.
+        // Drop the undo records beyond the new length. They are not needed, because redb only
+        // truncates unused space.
         unsynced.undo_log.retain(|(offset, old)| offset + old.len() as u64 <= len);
         self.0.file.set_len(len)
     }

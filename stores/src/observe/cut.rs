@@ -1,4 +1,5 @@
-//! A cluster-wide snapshot, assembled from the nodes' parts and checked for consistency.
+//! A consistent cut: a cluster-wide snapshot, assembled from the nodes' local snapshots and checked
+//! for consistency.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +13,24 @@ pub use crate::deprecated::observe_cut::*;
 pub struct Cut<S, M> {
     /// Snapshot number.
     pub snapshot: u64,
-    /// Each node's part of the snapshot.
+    /// Each node's local snapshot.
     pub parts: BTreeMap<NodeId, Part<S, M>>,
 }
 
-/// Error for parts that do not form a consistent snapshot.
+/// Error for local snapshots that do not form a consistent global snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CutError {
-    /// The node's part is missing.
-    #[error("the part of {0} is missing")]
+    /// The node's local snapshot is missing.
+    #[error("the local snapshot of {0} is missing")]
     Missing(NodeId),
     /// The node is still recording its incoming channels.
     #[error("{0} is still recording in-flight messages")]
     Open(NodeId),
-    /// A node crashed during the snapshot: one incarnation recorded its state, and another sent
-    /// messages.
+    /// A node crashed during the snapshot. Its recorded state and the messages that another node
+    /// received from it belong to different incarnations.
     #[error(
-        "{node} restarted during the snapshot: {other} has messages from a different \
-         incarnation than the one that recorded its state"
+        "{node} restarted during the snapshot, so its recorded state may not match the messages \
+         that {other} received from it"
     )]
     Crashed {
         /// The node that crashed.
@@ -40,10 +41,11 @@ pub enum CutError {
 }
 
 impl<S, M> Cut<S, M> {
-    /// Assembles snapshot number `snapshot` from the parts of `nodes`.
+    /// Assembles the global snapshot with number `snapshot` from the local snapshots of `nodes`.
     ///
     /// # Errors
-    /// Fails if a part is missing or incomplete, or if a node crashed during the snapshot.
+    /// Fails if a local snapshot is missing or incomplete, or if a node crashed during the
+    /// snapshot.
     pub fn of(
         snapshot: u64,
         nodes: &[NodeId],
@@ -63,11 +65,11 @@ impl<S, M> Cut<S, M> {
         Ok(cut)
     }
 
-    /// Like [`Cut::of`], but without checking incarnations, for the planted bug
-    /// [`super::mutants::Bug::CrashIgnored`].
+    /// Like [`Cut::of`], but does not check whether a node crashed during the snapshot. Implements
+    /// the planted bug [`super::mutants::Bug::CrashIgnored`].
     ///
     /// # Errors
-    /// Fails if a part is missing or incomplete.
+    /// Fails if a local snapshot is missing or incomplete.
     pub fn unverified(
         snapshot: u64,
         nodes: &[NodeId],
@@ -83,8 +85,9 @@ impl<S, M> Cut<S, M> {
         Ok(Cut { snapshot, parts })
     }
 
-    /// Iterates over the messages in flight from `from` to `to`: those that the sender's host was
-    /// holding back, and those that arrived after the receiver's cut.
+    /// Iterates over the messages in flight from `from` to `to`. These are the messages that were
+    /// waiting for an fsync on the sender, and those that arrived after the receiver had recorded
+    /// its state.
     pub fn channel(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = &M> {
         let held = self.parts.get(&from).into_iter().flat_map(|part| &part.held);
         let held = held.filter(move |(recipient, _)| *recipient == to).map(|(_, message)| message);
@@ -100,15 +103,16 @@ impl<S, M> Cut<S, M> {
         links.flat_map(|(from, to)| self.channel(from, to).map(move |message| (from, to, message)))
     }
 
-    /// Returns the number of messages that were sent before the cut but were lost or arrived too
-    /// late.
+    /// Returns the number of messages that were sent before the snapshot but never recorded,
+    /// because they were lost or arrived too late.
     pub fn missing(&self) -> u64 {
         let channels = self.parts.values().flat_map(|part| part.channels.values());
         channels.map(|channel| channel.missing).sum()
     }
 }
 
-/// Returns `true` if delivering `message` to a clone of `core` changes its data digest.
+/// Returns `true` if delivering `message` would change the node's stored data. This is tested on a
+/// clone of `core`.
 pub fn would_change<R: Replica>(core: &R, now: Time, from: NodeId, message: &R::Message) -> bool {
     let (mut copy, mut effects) = (core.clone(), Effects::default());
     copy.step(now, Input::Message { from, message: message.clone() }, &mut effects);

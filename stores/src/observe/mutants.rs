@@ -1,5 +1,5 @@
-//! Planted bugs in the snapshot algorithm, used to validate the snapshot tests. Each is implemented
-//! at one guarded place in [`super::snapshot`] or [`super::cut`].
+//! Planted bugs in the distributed snapshot algorithm, which show that the snapshot tests can fail.
+//! They are implemented in [`super::snapshot`] and [`super::cut`].
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,13 +7,14 @@ use std::str::FromStr;
 /// A planted bug in the snapshot algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Markers are sent late, so messages sent just after the cut count as sent before it.
+    /// Snapshot markers are sent late, so messages sent just after a node recorded its state count
+    /// as sent before.
     MarkerLate,
-    /// The state is recorded shortly after the markers are sent, instead of before.
+    /// A node records its state shortly after sending its snapshot markers, instead of before.
     StateLate,
     /// In-flight messages are not recorded.
     ChannelForgotten,
-    /// Parts with different incarnations of a node are combined.
+    /// Local snapshots are combined even though a node crashed and restarted during the snapshot.
     CrashIgnored,
 }
 

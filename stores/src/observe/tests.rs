@@ -38,7 +38,7 @@ fn view() -> View<Eventual, Message> {
 }
 
 fn events(observer: &mut Observer<Eventual>) -> Vec<Event> {
-    read(&observer.take_trace()).expect("a trace").events
+    read(&observer.take_trace()).expect("the trace is valid").events
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn restart_resumes_the_clock_and_resets_sequence_numbers() {
     let mut file = one.take_trace();
     let whole = file.len();
     file.extend(br#"{"node":1,"incarn"#);
-    let cut = read(&file).expect("a trace");
+    let cut = read(&file).expect("the trace is valid");
     assert_eq!((cut.whole, cut.events.len()), (whole, 2));
     let mut restarted: Observer<Eventual> =
         Observer::new(N1, Some(Tracer::resume(N1, &cut.events)), OPTIONS);
@@ -88,7 +88,8 @@ fn untraced_node_only_numbers_its_messages() {
     assert_eq!(events(&mut one)[1].clock.to_string(), "n1:2");
 }
 
-/// A post-cut message makes its receiver record its state before handling the message.
+/// A message sent after the sender's snapshot makes the receiver record its own state before
+/// handling the message.
 #[test]
 fn post_cut_message_does_not_affect_the_recorded_state() {
     let (mut one, mut two) = (observer(N1), observer(N2));
@@ -98,16 +99,17 @@ fn post_cut_message_does_not_affect_the_recorded_state() {
     assert_eq!((before.snapshot, after.snapshot), (0, 1));
     two.received(NOW, N1, Some(&after), &message(2), view);
     two.received(NOW, N1, Some(&before), &message(1), view);
-    let part = two.part().expect("n2 has recorded its part");
+    let part = two.part().expect("n2 has recorded its local snapshot");
     let in_channel: Vec<u64> = part.channels[&N1].messages.iter().map(|it| it.number).collect();
-    assert_eq!(in_channel, [1], "only the reordered pre-cut message");
+    assert_eq!(in_channel, [1], "only the message sent before the snapshot is in flight");
     assert_eq!(part.held, [(N2, message(9))]);
     let kinds: Vec<Kind> = events(&mut two).into_iter().map(|event| event.kind).collect();
     assert_eq!(kinds[1], Kind::Snapshot { number: 1 });
     assert!(matches!(kinds[2], Kind::Receive { number: 2, .. }));
 }
 
-/// Returns two recorders that are each other's peer, with characters as messages.
+/// Returns snapshot recorders for two nodes that are peers of each other. Their messages are single
+/// characters.
 fn pair() -> [Recorder<u8, char>; 2] {
     [N1, N2].map(|node| {
         let mut recorder = Recorder::new(node, OPTIONS);
@@ -153,7 +155,7 @@ fn cut_completes_once_all_pre_cut_messages_have_arrived() {
     pair[0].record(NOW, 1, state(11), None);
     exchange_markers(NOW, &mut pair);
     assert_eq!(
-        Cut::of(1, &[N1, N2], parts(&pair)).expect_err("b is still in flight"),
+        Cut::of(1, &[N1, N2], parts(&pair)).expect_err("message b is still in flight"),
         CutError::Open(N2)
     );
     // The network duplicates both messages.
@@ -202,12 +204,12 @@ fn lost_marker_is_resent_and_answered() {
 fn crash_during_a_snapshot_invalidates_it() {
     let mut pair = pair();
     pair[0].record(NOW, 1, state(11), None);
-    let collected = pair[0].part().cloned().expect("its part");
+    let collected = pair[0].part().cloned().expect("n1 has recorded its local snapshot");
     pair[0].started(2);
     let after_restart = pair[0].sent(N2);
     assert_eq!((after_restart.incarnation, after_restart.snapshot), (2, 0));
-    // A message from n1's second incarnation affects n2's recorded state, but n1's part is from its
-    // first.
+    // After its restart, n1 sends a message that affects n2's recorded state. But n1's local
+    // snapshot is from before the restart.
     pair[1].received(NOW, N1, Some(&after_restart), &'z');
     pair[1].record(NOW, 1, state(22), None);
     let marker = Marker { snapshot: 1, incarnation: 1, sent: 0, wants: false };
@@ -215,7 +217,7 @@ fn crash_during_a_snapshot_invalidates_it() {
     pair[1].tick(NOW + TIMEOUT);
     let mut parts = parts(&pair);
     parts.insert(N1, collected);
-    for channel in parts.get_mut(&N1).expect("n1 has a part").channels.values_mut() {
+    for channel in parts.get_mut(&N1).expect("n1 has a local snapshot").channels.values_mut() {
         channel.closed = true;
     }
     let why = Cut::of(1, &[N1, N2], parts.clone()).expect_err("the cut is invalid");
@@ -223,8 +225,8 @@ fn crash_during_a_snapshot_invalidates_it() {
     assert!(Cut::unverified(1, &[N1, N2], parts).is_ok(), "only the incarnation check fails");
 }
 
-/// Returns a cut of two nodes with one message in flight. The second node holds a key if `has_key`
-/// is set.
+/// Returns a global snapshot of two nodes with the message `in_flight` between them. The second
+/// node stores a key if `has_key` is set.
 fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
     let mut pair = [N1, N2].map(|node| {
         let mut recorder: Recorder<Eventual, Message> = Recorder::new(node, OPTIONS);

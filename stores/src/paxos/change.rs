@@ -2,20 +2,20 @@
 //!
 //! The stages are:
 //!
-//! 1. Read the configuration register.
+//! 1. Read the register that stores the cluster configuration.
 //! 2. Finish another node's incomplete change, or revert it if this request is its inverse.
-//! 3. Register the joint configuration.
+//! 3. Write the joint configuration to the register.
 //! 4. Re-propose every key (the *rescan*).
-//! 5. Send the archived sessions to the joining node.
-//! 6. Register the new configuration.
+//! 5. Send the client sessions of garbage-collected keys to the joining node.
+//! 6. Write the new configuration to the register.
 //!
 //! A change that is incomplete after half of its time limit is reverted, so that an unresponsive
 //! new node does not block other changes.
 //!
-//! A request builds on the configuration that it first read, and fails if another node registers a
-//! configuration in the meantime. A request with nothing to do registers the same members under a
-//! new epoch. This fences off older requests that are still in flight, so they cannot take effect
-//! after a later one.
+//! A request builds on the configuration that it first read, and fails if another node writes a
+//! configuration in the meantime. A request with nothing to do writes the same members under a new
+//! epoch. This fences off older requests that are still in flight, so they cannot take effect after
+//! a later one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,14 +29,14 @@ use super::{Note, Paxos};
 use crate::kv::{Command, Key, Op, Output};
 use crate::replica::{Admin, Effects, NodeId, Refusal, Reply, RequestId, Time};
 
-/// Default maximum number of keys in one `Listed` response.
+/// Default maximum number of keys that an acceptor returns in one page when it lists its keys.
 pub(super) const PAGE_KEYS_MAX: usize = 1000;
 
 /// Maximum number of keys that are re-proposed concurrently.
 const RESCANS_IN_FLIGHT_MAX: usize = 32;
 
-/// Pseudo-key of the membership change in the timer queue, whose other entries are client keys.
-/// Client requests for this key are rejected.
+/// Key under which the membership change's timer is stored in the per-key timer queue. Clients are
+/// not allowed to use this key.
 pub(super) const TIMER_KEY: &str = "\0change";
 
 /// A membership change that this node coordinates for an operator.
@@ -47,36 +47,37 @@ pub(super) struct Change {
     /// `true` to add `node`, `false` to remove it.
     adds: bool,
     address: Option<Arc<str>>,
-    /// Time at which an incomplete change is reverted.
+    /// Time at which the membership change is reverted if it is still incomplete.
     revert_at: Time,
-    /// Time at which the change is aborted.
+    /// Time at which the membership change is aborted with an error.
     deadline: Time,
-    /// Whether the configuration register has been read.
+    /// Whether this change has read the register that stores the cluster configuration.
     has_read: bool,
-    /// Whether this request has registered a configuration.
+    /// Whether this change has successfully written a configuration to the configuration register.
     has_registered: bool,
-    /// Whether this request has proposed its own joint configuration.
+    /// Whether this change has proposed a joint configuration itself, as opposed to finishing
+    /// another node's.
     owns_joint: bool,
-    /// Whether this request's joint configuration was reverted.
+    /// Whether this change has started to revert its own joint configuration.
     reverted: bool,
     /// Sequence number of the current stage, used to ignore late replies from earlier stages.
     step: u64,
     stage: Stage,
-    /// Time of the change's entry in the timer queue.
+    /// Time for which this change's timer is set in the timer queue.
     wake_at: Time,
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Reading the configuration register.
+    /// Reading the register that stores the cluster configuration.
     Reading,
-    /// Writing a configuration to the register with compare-and-set.
+    /// Writing a new configuration to the configuration register with compare-and-set.
     Registering(Box<Configuration>),
     /// Fetching the acceptors' key lists.
     Listing { cursors: BTreeMap<NodeId, Option<Key>>, done: BTreeSet<NodeId>, keys: BTreeSet<Key> },
-    /// Re-proposing the listed keys.
+    /// Re-proposing every stored key unchanged, so that the new members accept it.
     Scanning { remaining: BTreeSet<Key>, in_flight: BTreeSet<Key> },
-    /// Sending the archived sessions to the joining nodes.
+    /// Sending the client sessions of garbage-collected keys to the joining nodes.
     SendingSessions { remaining: BTreeSet<NodeId> },
 }
 
@@ -143,15 +144,15 @@ impl Paxos {
         self.advance_change(out);
     }
 
-    /// Queues an internal request for the current stage at this node's proposer.
+    /// Queues a read or write of `key` at this node's proposer, on behalf of the membership change.
     fn submit_internal(&mut self, key: &Key, want: KeyOperation, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
         let (origin, deadline) = (Origin::Change(change.step), change.deadline);
         self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
     }
 
-    /// Resumes the change after a configuration was adopted. `own` is `true` if this change
-    /// registered that configuration.
+    /// Continues the pending membership change after this node has adopted a new configuration.
+    /// `own` is `true` if this change wrote that configuration.
     pub(super) fn resume_change(&mut self, own: bool, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
         if change.has_registered && self.is_target_reached(change) {
@@ -173,7 +174,8 @@ impl Paxos {
         }
     }
 
-    /// Returns `true` if the configuration is stable and has the requested membership.
+    /// Returns `true` if the requested node has been added or removed, and the configuration is not
+    /// a joint one.
     fn is_target_reached(&self, change: &Change) -> bool {
         let Configuration { next, .. } = &*self.configuration;
         next.is_none() && self.configuration.is_member(change.node) == change.adds
@@ -194,7 +196,8 @@ impl Paxos {
         match (&mut change.stage, reply) {
             (Stage::Reading, Ok(Output::Value(value))) => {
                 match Configuration::read(&value) {
-                    // After adopting it, the change reads the register again.
+                    // The register holds a newer configuration. Adopt it; the change then reads the
+                    // register again.
                     Some(later) if later.epoch > self.configuration.epoch => {
                         self.announce(later, true, out);
                     }
@@ -209,7 +212,8 @@ impl Paxos {
                     true => Some((**configuration).clone()),
                     false => Configuration::read(&current),
                 };
-                // An earlier attempt may have been chosen without this node learning of it.
+                // A failed compare-and-set may still find this change's own configuration, if an
+                // earlier attempt was chosen without this node learning of it.
                 let own = registered.as_ref() == Some(&**configuration);
                 change.has_registered |= own;
                 match registered {
@@ -225,7 +229,8 @@ impl Paxos {
         }
     }
 
-    /// Chooses and starts the next stage. This node's configuration must be the registered one.
+    /// Chooses and starts the next stage of the membership change. This node must have adopted the
+    /// latest configuration in the register.
     fn start_next_stage(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
         let current = self.configuration.clone();
@@ -253,7 +258,8 @@ impl Paxos {
         }
     }
 
-    /// Returns the successor of the stable configuration `current` that this request calls for.
+    /// Returns the configuration to propose after `current` in order to add or remove the requested
+    /// node. `current` must not be a joint configuration.
     fn next_configuration(&self, current: &Configuration) -> Result<Configuration, String> {
         let Some(change) = &self.change else { return Err("there is no request".into()) };
         let epoch = current.epoch + 1;
@@ -280,7 +286,8 @@ impl Paxos {
         Ok(planned)
     }
 
-    /// Starts sending the archived sessions, once every key has been re-proposed.
+    /// Starts sending the client sessions of garbage-collected keys to the joining nodes. Called
+    /// once every key has been re-proposed.
     fn send_sessions(&mut self, out: &mut Effects<Self>) {
         let remaining = self.configuration.joining().collect();
         self.enter_stage(Stage::SendingSessions { remaining }, out);
@@ -377,7 +384,8 @@ impl Paxos {
         }
     }
 
-    /// Handles an `Inherit` request on a joining node by persisting the archived sessions.
+    /// Persists the client sessions of garbage-collected keys, which this joining node has received
+    /// in an `Inherit` request.
     pub(super) fn on_inherit(
         &mut self,
         from: NodeId,
@@ -393,7 +401,8 @@ impl Paxos {
         self.respond(from, &REGISTER.into(), Body::Inherited { epoch }, out);
     }
 
-    /// Handles a joining node's acknowledgement of the archived sessions.
+    /// Handles a joining node's acknowledgement that it has persisted the client sessions sent to
+    /// it.
     pub(super) fn on_inherited(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let Some(change) = &mut self.change else { return };
         let Stage::SendingSessions { remaining } = &mut change.stage else { return };
@@ -411,15 +420,16 @@ impl Paxos {
         match change.stage {
             Stage::Reading | Stage::Registering(_) => {}
             _ if change.revert_at <= self.now => self.revert_change(out),
-            // The proposer resends these requests on its per-key timers.
+            // Nothing to resend: the proposer retries each re-proposed key by itself.
             Stage::Scanning { .. } => {}
             Stage::Listing { .. } | Stage::SendingSessions { .. } => self.advance_change(out),
         }
         self.schedule_change_timer();
     }
 
-    /// Reverts the change by registering the old members again. This is safe because every proposal
-    /// in the joint configuration needed an accept quorum of the old members.
+    /// Reverts the membership change by writing a configuration with only the old members. This is
+    /// safe because every proposal in the joint configuration needed an accept quorum of the old
+    /// members.
     fn revert_change(&mut self, out: &mut Effects<Self>) {
         let reverted = stable_successor(&self.configuration, &self.configuration.members);
         if let Some(change) = &mut self.change {
@@ -441,7 +451,8 @@ impl Paxos {
     }
 }
 
-/// Returns the stable configuration with `members` that follows the joint configuration `current`.
+/// Returns the configuration that ends the joint configuration `current`, with `members` as its
+/// only member set.
 fn stable_successor(current: &Configuration, members: &Members) -> Configuration {
     let mut addresses = current.addresses.clone();
     addresses.retain(|node, _| members.nodes.contains_key(node));

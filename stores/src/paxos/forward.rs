@@ -1,14 +1,14 @@
 //! Request forwarding, which reduces contention between proposers.
 //!
 //! Two proposers for the same key preempt each other, and each conflict costs a round trip and a
-//! back-off. A node therefore forwards its requests to the node whose ballot it last promised for
-//! the key. That node batches them with its own, and needs only one round trip if it also made the
-//! last accepted proposal (§2.2.1). There is no election, and no guarantee depends on forwarding: a
-//! node that gets no response in time proposes the requests itself, and keeps doing so until it
-//! accepts another node's proposal.
+//! back-off. A node therefore forwards its requests to the proposer whose ballot it last promised
+//! for the key. That proposer batches them with its own requests, and needs only one round trip if
+//! it also made the last accepted proposal (CASPaxos §2.2.1). There is no election, and no
+//! guarantee depends on forwarding: a node that gets no response in time proposes the requests
+//! itself, and keeps doing so until it accepts another node's proposal.
 //!
-//! Both nodes may then propose the same request. Only reads and commands with a session, which are
-//! deduplicated, are therefore forwarded.
+//! After such a timeout, both nodes may propose the same request. Only requests that are safe to
+//! repeat are therefore forwarded: reads, and commands that a client session deduplicates.
 
 use std::collections::VecDeque;
 
@@ -33,7 +33,8 @@ impl Paxos {
         out.note(Note::Entrusted { key: key.clone(), to, requests: forwardable.len() });
         let deadline = self.now + self.options.trust;
         for mut pending in forwardable {
-            // A ballot serves as the request ID because it is never reused, even after a crash.
+            // Use a fresh ballot as the request ID, because ballots are never reused, even after a
+            // crash.
             let ticket = self.next_ballot(Ballot::NONE, out);
             let body =
                 Body::Entrust { ticket, age: self.age, want: Box::new(pending.want.clone()) };
@@ -46,8 +47,8 @@ impl Paxos {
         }
     }
 
-    /// Returns the owner of the highest promised ballot for `key`, if it is another member that has
-    /// recently sent a message.
+    /// Returns the node to which requests for `key` should be forwarded: the proposer of the
+    /// highest promised ballot, provided that it is another member and was heard from recently.
     fn forwarding_target(&self, key: &Key) -> Option<NodeId> {
         let key_state = self.key_states.get(key)?;
         if key_state.forwarding_suspended || key_state.round.is_some() || key_state.queue.is_empty()
@@ -68,8 +69,8 @@ impl Paxos {
         (ticket, age, want): (Ballot, Age, KeyOperation),
         out: &mut Effects<Self>,
     ) {
-        // Ignore requests sent before the key was collected: the record of their execution may be
-        // gone, and they must not execute twice.
+        // Ignore requests sent before a tombstone was garbage-collected. The session that shows
+        // whether they were already executed may be gone, so they could execute twice.
         if self.acceptor.allows_age(from, age) {
             let deadline = self.now + self.options.patience;
             let origin = Origin::Node(from, ticket);
@@ -115,7 +116,8 @@ impl Paxos {
 }
 
 impl PendingRequest {
-    /// Returns `true` for client requests that two nodes can safely both propose.
+    /// Returns `true` if this is a client request that is safe to propose twice: a read, or a write
+    /// with a session.
     fn can_be_forwarded(&self) -> bool {
         self.origin.is_client()
             && match &self.want {

@@ -8,13 +8,14 @@ use super::message::{Ballot, KeyOperation};
 use crate::kv::{Output, Register};
 use crate::replica::{NodeId, NodeSet, RequestId, Time};
 
-/// The origin of a request, which receives the reply.
+/// The sender of a request, to which the reply goes.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
     Client(RequestId),
-    /// This node's membership change, identified by the sequence number of its stage.
+    /// A membership change that this node coordinates. The value is the sequence number of the
+    /// stage that made the request.
     Change(u64),
-    /// Another node that forwarded the request, and the ID that it assigned.
+    /// Another node that forwarded the request, and the request ID that it chose.
     Node(NodeId, Ballot),
 }
 
@@ -51,31 +52,33 @@ pub(super) struct ForwardedRequest {
 pub(super) struct KeyState {
     pub(super) queue: VecDeque<PendingRequest>,
     pub(super) forwarded: Vec<ForwardedRequest>,
-    /// Whether forwarding is suspended because a forwarded request failed or timed out.
+    /// Whether this node has stopped forwarding requests for the key, because a forwarded request
+    /// failed or timed out.
     pub(super) forwarding_suspended: bool,
     pub(super) round: Option<Round>,
     pub(super) cache: Option<Cache>,
-    /// Number of consecutive abandoned proposals.
+    /// Number of consecutive proposals that were abandoned; it determines the back-off.
     pub(super) conflict_streak: u32,
     /// End of the back-off after a conflict.
     pub(super) backoff_until: Option<Time>,
-    /// Time until which this node defers its proposals because another node has sent a prepare.
+    /// Time until which this node delays its own proposals, to let a competing proposer finish.
     pub(super) yields_until: Option<Time>,
-    /// Whether a deferral has already timed out since the last successful proposal.
+    /// Whether this node has already waited in vain for a competing proposer since the last
+    /// successful proposal. If so, it does not wait again.
     pub(super) yielded: bool,
-    /// Time at which to resend to the nodes that have not responded.
+    /// Time at which the current request is resent to the nodes that have not responded.
     pub(super) resend: Option<Time>,
     pub(super) collection: Option<Collection>,
-    /// Time at which the running collection is aborted.
+    /// Time at which the garbage collection of this key's tombstone times out.
     pub(super) collection_deadline: Time,
-    /// Number of consecutive aborted collections.
+    /// Number of consecutive failed attempts to garbage-collect this key's tombstone.
     pub(super) collection_failures: u32,
-    /// Time of this key's entry in the timer queue.
+    /// Time for which this key's timer is set in the node's timer queue.
     pub(super) wake_at: Option<Time>,
 }
 
-/// The last chosen state, cached once a prepare quorum has accepted it and promised this node's
-/// next ballot. Allows the next proposal to skip phase 1.
+/// The state that this node last got chosen for a key. It is cached once a prepare quorum has
+/// accepted it and promised this node's next ballot, so that the next proposal can skip phase 1.
 #[derive(Clone, Debug)]
 pub(super) struct Cache {
     pub(super) ballot: Ballot,
@@ -109,7 +112,7 @@ pub(super) struct Proposal {
     /// The state before `batch` was applied.
     pub(super) before: Arc<Register>,
     pub(super) state: Arc<Register>,
-    /// The next ballot, whose prepare is piggybacked on the accept.
+    /// The proposer's next ballot, for which the `Accept` request also acts as a `Prepare`.
     pub(super) next: Option<Ballot>,
     /// The acceptors that have accepted the proposal.
     pub(super) acks: NodeSet,

@@ -9,12 +9,12 @@
 //! |---|---|
 //! | [`mod@self`] | node state, message dispatch, ballot allocation |
 //! | `proposer` | executing requests for a key: rounds, cache, conflicts (§2.2) |
-//! | `forward` | forwarding requests to another proposer |
+//! | `forwarding` | forwarding requests to another proposer |
 //! | `key_state` | the proposer's per-key state |
 //! | [`acceptor`] | a node's promises and accepted states, in memory and on disk (§2.2) |
-//! | `collect` | garbage collection of tombstones (§3.1) |
+//! | `garbage_collection` | garbage collection of tombstones (§3.1) |
 //! | [`membership`] | cluster configurations and their ordering (§2.3) |
-//! | `change` | the stages of a membership change |
+//! | `reconfiguration` | the stages of a membership change |
 //! | [`message`] | ballots and peer messages |
 //! | [`mutants`] | planted bugs |
 //!
@@ -80,7 +80,8 @@ pub struct Options {
     /// Size of an accept quorum. Defaults to the smallest size that intersects every prepare
     /// quorum, or to a majority if neither size is set.
     pub accept_quorum: Option<usize>,
-    /// Whether an accept also prepares the next ballot (§2.2.1).
+    /// Whether each `Accept` request also acts as the `Prepare` for the proposer's next ballot,
+    /// which saves a round trip (CASPaxos §2.2.1).
     pub one_round: bool,
     /// Interval at which requests are resent to acceptors that have not responded.
     pub resend: Duration,
@@ -88,8 +89,8 @@ pub struct Options {
     pub backoff_min: Duration,
     /// Upper bound on the random back-off after repeated conflicts.
     pub backoff_max: Duration,
-    /// Time for which a node defers its own proposals after another node's prepare. The deferral
-    /// ends early when that node's accept arrives.
+    /// Time for which a node delays its own proposals after receiving another node's `Prepare`. The
+    /// delay ends early when that node's `Accept` arrives.
     pub courtesy: Duration,
     /// Timeout for requests forwarded to another proposer. Zero disables forwarding.
     pub trust: Duration,
@@ -101,11 +102,12 @@ pub struct Options {
     pub batch_max: usize,
     /// Maximum number of pending client requests.
     pub requests_max: usize,
-    /// If set, each key's session table has this small capacity and starts out full.
+    /// If set, each key's client session table has this capacity and starts out full, so that tests
+    /// exercise eviction.
     pub sessions_max: Option<usize>,
     /// Maximum number of keys per page when acceptors list their keys in a membership change.
     pub listed_max: usize,
-    /// Delay before a tombstone is collected; up to 25 % of random jitter is added.
+    /// Delay before a tombstone is garbage-collected; up to 25 % of random jitter is added.
     pub collect_after: Duration,
     /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
@@ -148,8 +150,8 @@ pub struct Quorums {
 /// Error for quorum sizes that might not intersect, or that exceed the cluster size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "quorums of {prepare} to prepare and {accept} to accept do not suit {nodes} nodes: each must \
-     be from 1 to {nodes}, and their sum more than {nodes}"
+    "quorum sizes prepare={prepare} and accept={accept} are invalid for {nodes} nodes: each must \
+     be from 1 to {nodes}, and their sum must be more than {nodes}"
 )]
 pub struct QuorumError {
     prepare: usize,
@@ -181,11 +183,13 @@ impl Quorums {
     }
 }
 
-/// A node's only timer, which fires when the earliest entry of its timer queue is due.
+/// The only timer of a CASPaxos node. It fires when the earliest of the node's internal per-key
+/// timers is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wake;
 
-/// Number of ballot counters reserved with each disk write.
+/// Number of ballot counter values that a node reserves with one disk write. After a restart, it
+/// resumes above the reserved values.
 const COUNTER_BLOCK_SIZE: u64 = 1000;
 
 /// A node of a CASPaxos cluster.
@@ -193,12 +197,13 @@ const COUNTER_BLOCK_SIZE: u64 = 1000;
 pub struct Paxos {
     id: NodeId,
     configuration: Arc<Configuration>,
-    /// Cached lists of voters and learners, because the status is polled constantly during a
-    /// membership change.
+    /// The voter and learner lists for `status`. They are cached because the status is polled
+    /// constantly during a membership change.
     listed: OnceLock<(Vec<NodeId>, Vec<NodeId>)>,
     /// The membership change that this node is coordinating.
     change: Option<Change>,
-    /// Number of membership change stages started so far; identifies the current stage.
+    /// Number of membership change stages that this node has started. It serves as the ID of the
+    /// current stage.
     steps: u64,
     options: Options,
     rng: ChaCha8Rng,
@@ -208,7 +213,7 @@ pub struct Paxos {
     counter: u64,
     /// Exclusive upper bound on the ballot counters that this node has used.
     reserved: u64,
-    /// Ticket of the write batch that persists `reserved`.
+    /// Sequence number of the disk write that persists `reserved`.
     reservation: Ticket,
     age: Age,
     key_states: FxHashMap<Key, KeyState>,
@@ -216,16 +221,18 @@ pub struct Paxos {
     last_heard: NodeMap<Time>,
     /// Timer queue: the keys with pending work, ordered by due time.
     timers: BTreeSet<(Time, Key)>,
-    /// Time for which the host's timer is set.
+    /// Time for which the node's single [`Wake`] timer is set.
     timer_set_for: Option<Time>,
     /// Messages from this node to itself.
     loopback: VecDeque<Message>,
-    /// Responses from this node to itself, each held until its write batch is durable.
+    /// Responses from this node's acceptor to its own proposer. Each is held until the disk write
+    /// that it depends on is durable.
     loopback_after_sync: VecDeque<(Ticket, Message)>,
     durable: Ticket,
-    /// Replies to the internal requests of a membership change, by stage number.
+    /// Results of the reads and writes that a membership change has made, each with the ID of the
+    /// stage that made it.
     internal_replies: VecDeque<(u64, Key, Reply)>,
-    /// Keys whose state may have changed in this step, in descending order.
+    /// Keys whose state may have changed while handling the current input, in descending order.
     dirty_keys: Vec<Key>,
     /// Number of pending client requests.
     pending_count: usize,
@@ -370,8 +377,8 @@ impl Paxos {
 }
 
 impl Paxos {
-    /// Allocates a ballot whose counter exceeds that of `above` and all that this node has used or
-    /// seen.
+    /// Allocates a new ballot. Its counter is higher than that of `above`, and than any counter
+    /// that this node has used or seen.
     fn next_ballot(&mut self, above: Ballot, out: &mut Effects<Self>) -> Ballot {
         let step = if self.bug(Bug::BallotsInTens) { 10 } else { 1 };
         self.counter = self.counter.max(above.counter) + step;
@@ -382,8 +389,8 @@ impl Paxos {
         Ballot { epoch: self.configuration.epoch, counter: self.counter, node }
     }
 
-    /// Reserves another block of counters if the current one is exhausted. Returns the write to
-    /// persist.
+    /// Reserves another block of ballot counters if the current block is used up. Returns the disk
+    /// write that persists the reservation.
     fn reserve(&mut self) -> Option<Write<Record>> {
         if self.counter < self.reserved {
             return None;
@@ -416,7 +423,8 @@ impl Paxos {
             Body::Prepare { ballot, .. } => {
                 let before = self.acceptor.promised(&key);
                 let (response, writes) = self.acceptor.prepare(&key, ballot);
-                // A duplicate prepare does not signal a new competing proposal.
+                // Only a new, higher ballot indicates a competing proposer; a duplicate `Prepare`
+                // does not.
                 if from != self.id && ballot > before {
                     self.on_competing_prepare(&key);
                 }
@@ -472,8 +480,8 @@ impl Paxos {
         }
     }
 
-    /// Sends a message that waits only for the ballot counter reservation to be durable, which it
-    /// usually already is.
+    /// Sends a message, immediately unless the node's latest reservation of ballot counters is not
+    /// durable yet. In that case the message waits for the disk.
     fn send(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
         let message = Message { key: key.clone(), body };
         if to == self.id {
@@ -522,15 +530,16 @@ impl Paxos {
         }
     }
 
-    /// Marks `key` as possibly changed, so that it is revisited at the end of the step.
+    /// Marks `key` as possibly changed, so that its queue and timer are processed after the current
+    /// input.
     fn mark_dirty(&mut self, key: Key) {
         if let Err(index) = self.dirty_keys.binary_search_by(|other| key.cmp(other)) {
             self.dirty_keys.insert(index, key);
         }
     }
 
-    /// Processes loopback messages, internal replies and changed keys until none remain, then sets
-    /// the host's timer.
+    /// Handles the node's messages to itself, the replies to its membership change, and the changed
+    /// keys, until none remain. Then sets the node's timer.
     fn process_pending_work(&mut self, out: &mut Effects<Self>) {
         loop {
             if let Some(message) = self.next_loopback_message() {
@@ -557,7 +566,7 @@ impl Paxos {
         }
     }
 
-    /// Returns the next loopback message that is not waiting for a disk write.
+    /// Returns the next message from this node to itself that is not waiting for a disk write.
     fn next_loopback_message(&mut self) -> Option<Message> {
         if self.loopback_after_sync.front().is_some_and(|(after, _)| *after <= self.durable) {
             return self.loopback_after_sync.pop_front().map(|(_, message)| message);

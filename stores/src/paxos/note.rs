@@ -1,4 +1,5 @@
-//! The events that a node reports to logs, traces, coverage counters and invariants.
+//! Diagnostic events that a CASPaxos node emits. They are used for logging, tracing, coverage
+//! counters and invariant checks.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,10 +9,10 @@ use super::message::Ballot;
 use crate::kv::Key;
 use crate::replica::NodeId;
 
-/// An event at a CASPaxos node.
+/// A diagnostic event at a CASPaxos node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// The node started phase 1.
+    /// The node started Paxos phase 1 (prepare).
     Prepared {
         /// The key.
         key: Key,
@@ -48,17 +49,17 @@ pub enum Note {
         key: Key,
         /// The node that received the requests.
         to: NodeId,
-        /// The number of requests.
+        /// Number of requests forwarded.
         requests: usize,
     },
-    /// A forwarded request succeeded.
+    /// A request that this node had forwarded to another proposer succeeded.
     Answered {
         /// The key.
         key: Key,
         /// The node that proposed the request.
         by: NodeId,
     },
-    /// The node abandoned a proposal that higher ballots preempted.
+    /// The node abandoned a proposal, usually because a higher ballot preempted it.
     Overtaken {
         /// The key.
         key: Key,
@@ -66,14 +67,14 @@ pub enum Note {
         ballot: Ballot,
         /// The highest conflicting ballot.
         by: Ballot,
-        /// Number of consecutive conflicts.
+        /// Number of consecutive proposals for the key that the node has abandoned.
         times: u32,
     },
     /// Requests timed out without reaching a quorum.
     GaveUp {
         /// The key.
         key: Key,
-        /// The number of requests.
+        /// Number of requests that timed out.
         requests: usize,
     },
     /// A tombstone is about to be erased: all acceptors hold it, and no proposer has an older
@@ -93,29 +94,30 @@ pub enum Note {
         /// The ballot of the tombstone.
         tombstone: Ballot,
     },
-    /// A tombstone collection was aborted, because a node did not respond or the key is in use.
+    /// Garbage collection of a tombstone was aborted, because a node did not respond or the key was
+    /// used again.
     NotCollected {
         /// The key.
         key: Key,
     },
-    /// The node ignored a proposal that predates a tombstone collection.
+    /// The node ignored a proposal that was sent before a tombstone was garbage-collected.
     TooYoung {
         /// The key.
         key: Key,
         /// The proposer.
         from: NodeId,
     },
-    /// The node adopted a configuration.
+    /// The node adopted a new cluster configuration.
     Configured {
-        /// The configuration.
+        /// The new cluster configuration.
         configuration: Arc<Configuration>,
-        /// Whether the node joins the cluster in this configuration, and has discarded its old
-        /// state.
+        /// Whether this configuration adds the node to the cluster, in which case the node has
+        /// discarded its old state.
         anew: bool,
     },
     /// The node started re-proposing every key for a membership change.
     Rescans {
-        /// The number of keys.
+        /// Number of keys to re-propose.
         keys: usize,
     },
     /// The node rejected a message that no correct node sends, which indicates a protocol bug.
@@ -137,8 +139,8 @@ impl fmt::Display for Note {
                 let suffix = if *at_once { ", skipping phase 1" } else { "" };
                 write!(
                     f,
-                    "proposes {key} at ballot {ballot}, based on {parent}, for {requests} \
-                     requests{suffix}",
+                    "proposes {requests} requests for {key} at ballot {ballot}, building on \
+                     ballot {parent}{suffix}",
                     key = key.escape_debug()
                 )
             }
@@ -166,12 +168,13 @@ impl fmt::Display for Note {
             Note::Overtaken { key, ballot, by, times } => {
                 write!(
                     f,
-                    "abandons ballot {ballot} for {key}, preempted by {by} ({times} in a row)",
+                    "abandons ballot {ballot} for {key}, preempted by ballot {by} ({times} \
+                     conflicts in a row)",
                     key = key.escape_debug()
                 )
             }
             Note::GaveUp { key, requests } => {
-                write!(f, "times out {requests} requests for {key}", key = key.escape_debug())
+                write!(f, "fails {requests} requests for {key} after a timeout", key = key.escape_debug())
             }
             Note::Collecting { key, tombstone, .. } => {
                 write!(
@@ -188,12 +191,13 @@ impl fmt::Display for Note {
                 )
             }
             Note::NotCollected { key } => {
-                write!(f, "aborts collecting the tombstone of {key}", key = key.escape_debug())
+                write!(f, "aborts garbage collection of the tombstone of {key}", key = key.escape_debug())
             }
             Note::TooYoung { key, from } => {
                 write!(
                     f,
-                    "ignores a proposal for {key} from {from} that predates a tombstone collection",
+                    "ignores a proposal for {key} that {from} sent before a tombstone was \
+                     garbage-collected",
                     key = key.escape_debug()
                 )
             }
@@ -215,7 +219,7 @@ impl fmt::Display for Note {
                 }
                 f.write_str(suffix)
             }
-            Note::Rescans { keys } => write!(f, "re-proposes {keys} keys unchanged"),
+            Note::Rescans { keys } => write!(f, "re-proposes {keys} keys for a membership change"),
             Note::Nonsense { from, why } => write!(f, "rejects a message from {from}: {why}"),
         }
     }

@@ -78,7 +78,7 @@ impl Paxos {
     pub(super) fn enqueue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
         let key_state = self.key_states.entry(key.clone()).or_default();
         key_state.queue.push_back(pending);
-        // Even a read counts as use of the key, and aborts its collection.
+        // Any request, even a read, aborts a running garbage collection of the key's tombstone.
         if key_state.collection.as_ref().is_some_and(Collection::is_running) {
             key_state.collection = None;
             out.note(Note::NotCollected { key: key.clone() });
@@ -86,8 +86,9 @@ impl Paxos {
         self.mark_dirty(key.clone());
     }
 
-    /// Forwards the queued requests for `key`, or proposes them unless a round, back-off or
-    /// deferral is in progress.
+    /// Forwards the queued requests for `key` to another proposer, or else proposes them. Proposing
+    /// waits while a round is in progress, or while this node is backing off or yielding to a
+    /// competing proposer.
     pub(super) fn serve(&mut self, key: &Key, out: &mut Effects<Self>) {
         self.forward(key, out);
         let Some(key_state) = self.key_states.get_mut(key) else { return };
@@ -97,7 +98,8 @@ impl Paxos {
         }
         key_state.round = None;
         let promised = self.acceptor.promised(key);
-        // The cache is stale if this node has promised a higher ballot to another proposer.
+        // Use the cached state to skip phase 1, unless this node has since promised a higher ballot
+        // to another proposer.
         match key_state.cache.take().filter(|cache| cache.ballot >= promised) {
             Some(cache) => {
                 let base = (cache.parent, cache.state);
@@ -107,18 +109,20 @@ impl Paxos {
         }
     }
 
-    /// Briefly defers this node's proposals for `key` because another node has sent a prepare.
+    /// Briefly delays this node's proposals for `key`, so that the node that has just sent a
+    /// `Prepare` can finish.
     pub(super) fn on_competing_prepare(&mut self, key: &Key) {
         let deadline = self.now + self.options.courtesy;
         let key_state = self.key_states.entry(key.clone()).or_default();
-        // Never defer twice in a row, or other proposers could starve this one.
+        // Never yield to a competing proposer twice in a row, or other proposers could starve this
+        // one.
         if !key_state.yielded && key_state.yields_until.is_none() {
             key_state.yields_until = Some(deadline);
         }
     }
 
-    /// Shortens any deferral or back-off and resumes forwarding, after this node has accepted
-    /// another node's proposal.
+    /// Called after this node has accepted another node's proposal for `key`. The competing round
+    /// is over, so this shortens any waiting time and re-enables request forwarding.
     pub(super) fn on_competing_accept(&mut self, key: &Key) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         key_state.yielded = false;
@@ -130,7 +134,7 @@ impl Paxos {
         }
     }
 
-    /// Starts phase 1.
+    /// Starts Paxos phase 1 for `key` with a new ballot.
     pub(super) fn prepare(&mut self, key: &Key, out: &mut Effects<Self>) {
         let ballot = self.next_ballot(self.acceptor.promised(key), out);
         let resend = self.now + self.options.resend;
@@ -171,8 +175,9 @@ impl Paxos {
         }
     }
 
-    /// Resends a request with this node's current age after an acceptor rejected its age as too
-    /// low. The usual cause is the collection of another key's tombstone.
+    /// Resends the current request after an acceptor rejected it for an outdated garbage collection
+    /// generation (`Age`). The usual cause is that another key's tombstone was garbage-collected in
+    /// the meantime.
     pub(super) fn on_stale_age(
         &mut self,
         from: NodeId,
@@ -239,8 +244,8 @@ impl Paxos {
                 (pending, output)
             })
             .collect();
-        // If the key turns out to have a value, abort the collection but still propose the value,
-        // so that the local acceptor learns it.
+        // If phase 1 shows that the key has a value rather than a tombstone, abort the garbage
+        // collection. Still propose the value, so that the local acceptor learns it.
         if self.is_replicating_tombstone(key) && *state.value() != Value::Null {
             self.abort_collection(key, out);
         }
@@ -265,8 +270,8 @@ impl Paxos {
         self.send_round(key, out);
     }
 
-    /// Executes a request against `state`. A command found in the session archive is not executed
-    /// again.
+    /// Executes a request against `state`. A command that was already executed before its key was
+    /// garbage-collected returns its saved output instead.
     pub(super) fn execute(&self, want: &KeyOperation, state: &mut Arc<Register>) -> Output {
         let command = match want {
             KeyOperation::Read => return Output::Value(state.value().clone()),
@@ -278,7 +283,8 @@ impl Paxos {
         archived_output.unwrap_or_else(|| self.apply(command, Arc::make_mut(state)))
     }
 
-    /// Returns `true` if the proposal for `key` is the first stage of a tombstone collection.
+    /// Returns `true` if the current proposal for `key` replicates a tombstone to all acceptors,
+    /// which is the first stage of garbage collection.
     fn is_replicating_tombstone(&self, key: &Key) -> bool {
         let key_state = self.key_states.get(key);
         key_state
@@ -342,8 +348,8 @@ impl Paxos {
         }
     }
 
-    /// Ends the round of a chosen proposal, once it has enough responses to fill the cache or to
-    /// continue a collection.
+    /// Ends the round of a chosen proposal once no more acceptances are needed. Caching the state
+    /// needs a prepare quorum, and garbage-collecting a tombstone needs all acceptors.
     fn finish_round(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
         let (collection_quorum, configuration) =
             (self.collection_quorum(), self.configuration.clone());
@@ -364,7 +370,8 @@ impl Paxos {
             return;
         }
         match next.filter(|_| conflicts.is_empty()) {
-            // Caching requires a prepare quorum, which may be larger than an accept quorum.
+            // Keep waiting: the next proposal may skip phase 1 only after a prepare quorum has
+            // accepted, and that may be larger than an accept quorum.
             Some(_) if !configuration.is_prepare_quorum(acks.iter()) => {}
             Some(next) => {
                 let cache = Cache { ballot: next, parent: ballot, state: state.clone() };
@@ -384,8 +391,8 @@ impl Paxos {
         promised: Ballot,
         out: &mut Effects<Self>,
     ) {
-        // A later promise to this node is not a conflict: the acceptor rejected a delayed
-        // duplicate.
+        // If the higher ballot is this node's own, there is no competing proposer: the acceptor
+        // only rejected a delayed duplicate.
         if promised.node == self.id {
             return;
         }
@@ -402,8 +409,8 @@ impl Paxos {
         let has_responded = match &round.phase {
             Phase::Prepare(promises) => promises.iter().any(|(node, ..)| *node == from),
             Phase::Accept(proposal) if proposal.chosen && !is_gc_round => {
-                // The requests already have their replies, and the cache would be stale, so end the
-                // round.
+                // The proposal is already chosen and its clients have their replies. After this
+                // conflict the state cannot be cached either, so end the round.
                 if let Some(key_state) = self.key_states.get_mut(key) {
                     key_state.round = None;
                 }
@@ -459,7 +466,7 @@ impl Paxos {
     pub(super) fn requeue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
         let is_repeatable = match &pending.want {
             KeyOperation::Read => true,
-            // Membership changes are idempotent.
+            // A membership change's compare-and-set is idempotent, so it can be proposed again.
             KeyOperation::Write(_) if matches!(pending.origin, Origin::Change(_)) => true,
             KeyOperation::Write(command) => {
                 command.session.is_some() && !self.bug(Bug::CertainRefusal)
@@ -471,7 +478,8 @@ impl Paxos {
         }
     }
 
-    /// Replies that the request was not chosen, and whether it may still take effect.
+    /// Replies with an error that the request was not chosen. The error states whether the request
+    /// may still take effect.
     fn reply_not_chosen(&mut self, key: &Key, pending: &PendingRequest, out: &mut Effects<Self>) {
         let proposed = pending.proposed && !self.bug(Bug::CertainRefusal);
         self.reply(pending.origin, key, Err(Refusal::NotChosen { proposed }), out);
@@ -509,10 +517,12 @@ impl Paxos {
                 key_state.round = None;
                 self.abort_collection(key, out);
             } else if key_state.round.is_some() && key_state.is_round_settled() && !is_collecting {
-                // The outstanding responses would only fill the cache.
+                // The proposal is already chosen. More responses would only allow caching its
+                // state, so stop waiting for them.
                 key_state.round = None;
             } else if key_state.round.as_ref().is_some_and(|round| !round.conflicts.is_empty()) {
-                // The remaining acceptors may never respond, and the rejections are final.
+                // Some acceptors have rejected the ballot for good, and the others may never
+                // respond, so give up on this ballot.
                 self.abandon(key, out);
             } else if key_state.round.is_some() {
                 if self.bug(Bug::ChangedWhenResent) {

@@ -1,4 +1,5 @@
-//! Settings that follow the store's name, as in `paxos:prepare=4,accept=2` or `paxos:compete`.
+//! Settings of the CASPaxos store. They are written after the store's name, as in
+//! `paxos:prepare=4,accept=2` or `paxos:compete`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,15 +7,16 @@ use std::str::FromStr;
 use super::{QuorumError, Quorums};
 use crate::catalogue::UnknownName;
 
-/// Optional quorum sizes (see [`Quorums::of`]), and whether requests are forwarded.
+/// User-selectable CASPaxos settings: the quorum sizes (see [`Quorums::of`]), and whether nodes
+/// forward requests to a single proposer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Settings {
     /// Size of a prepare (phase 1) quorum.
     pub prepare: Option<u16>,
     /// Size of an accept (phase 2) quorum.
     pub accept: Option<u16>,
-    /// Whether forwarding is disabled, so that each node proposes its clients' requests itself, as
-    /// in the paper.
+    /// Whether request forwarding is disabled. Each node then proposes its own clients' requests,
+    /// as in the CASPaxos paper.
     pub competes: bool,
 }
 
@@ -57,7 +59,7 @@ impl FromStr for Settings {
         let mut settings = Settings::DEFAULT;
         for word in text.split(',') {
             let unknown = || {
-                let known = ["prepare=2", "accept=4 and so on", "compete, each once"];
+                let known = ["prepare=2", "accept=4 (or other sizes)", "compete (each at most once)"];
                 UnknownName::new("paxos setting", word, known.into_iter())
             };
             if word == "compete" && !settings.competes {
@@ -89,7 +91,7 @@ mod tests {
             let settings: Settings = text.parse().expect(text);
             assert_eq!(settings.to_string(), text);
         }
-        let uneven: Settings = "accept=2,prepare=4".parse().expect("in any order");
+        let uneven: Settings = "accept=2,prepare=4".parse().expect("settings parse in any order");
         assert_eq!(uneven.quorums(5), Ok(Quorums { prepare: 4, accept: 2 }));
         assert!(uneven.quorums(6).is_err() && uneven.quorums(3).is_err());
         for text in [

@@ -264,7 +264,7 @@ fn uncontended_proposer_needs_one_round_trip() {
 fn stale_cache_does_not_hide_a_write_by_another_node() {
     let mut cluster = Cluster::new(3, without_gc());
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
-    // n1 misses n2's write, so it still considers its cache valid.
+    // n1 misses n2's write, so n1 still considers its cached state current.
     cluster.isolated.insert(NodeId(1));
     assert_eq!(cluster.call(2, without_session(put(2))), Ok(Output::Done));
     cluster.isolated.clear();
@@ -285,11 +285,11 @@ fn concurrent_requests_are_batched() {
         assert_eq!(cluster.replies.remove(&id), Some(applied(old)));
     }
     let accepts = |(_, _, it): &&(_, _, Message)| matches!(it.body, Body::Accept { .. });
-    assert_eq!(cluster.delivered.iter().filter(accepts).count(), 2, "one to each other node");
+    assert_eq!(cluster.delivered.iter().filter(accepts).count(), 2, "one Accept goes to each of the two peers");
 }
 
-/// Regression test from simulation: two acceptors have promised a higher ballot, two are too few
-/// for a quorum, and the fifth never responds.
+/// Regression test from simulation. Of five acceptors, two reject the proposal, two accept it, and
+/// the fifth never responds, so the proposer must time out and retry.
 #[test]
 fn proposal_stalled_by_rejections_and_a_silent_acceptor_is_retried() {
     let mut cluster = Cluster::new(5, without_gc());
@@ -316,7 +316,7 @@ fn competing_proposers_all_finish() {
         assert!(submitted.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
     }
     let Ok(Output::Value(Value::List(items))) = cluster.call(1, Request::Read(key())) else {
-        panic!("a list was written")
+        panic!("expected the key to hold a list")
     };
     assert_eq!(items.len(), 100, "each element is appended exactly once");
 }
@@ -336,7 +336,8 @@ fn proposed_write_that_cannot_be_retried_is_indeterminate() {
         "the write was proposed from the cache, skipping phase 1"
     );
     assert_eq!(cluster.replies.remove(&read), Some(Err(Refusal::NotChosen { proposed: false })));
-    // A command without a session gets an indeterminate result as soon as it is preempted.
+    // A command without a session cannot be retried safely, so it gets an indeterminate result as
+    // soon as it is preempted.
     cluster.isolated.clear();
     assert_eq!(cluster.call(1, without_session(put(3))), Ok(Output::Done));
     cluster.isolated.insert(NodeId(1));
@@ -363,8 +364,8 @@ fn ballots_are_not_reused_after_a_crash() {
     }
 }
 
-/// Regression test from simulation: a node that advances its counter to a tombstone's ballot also
-/// reserves counters, and must not propose until that reservation is durable.
+/// Regression test from simulation. Garbage collection can raise a node's ballot counter beyond the
+/// range reserved on disk. The node must then not propose until the new reservation is durable.
 #[test]
 fn ballot_is_sent_only_after_its_reservation_is_durable() {
     let tombstone = Ballot { epoch: 0, counter: 5000, node: NodeId(2) };
@@ -392,8 +393,8 @@ fn ballot_is_sent_only_after_its_reservation_is_durable() {
     assert_eq!(prepares, 2);
 }
 
-/// Regression test from simulation: a node defers only once to a proposer that keeps sending
-/// prepares but no accepts.
+/// Regression test from simulation. If a competing proposer keeps sending `Prepare` but never
+/// `Accept`, a node yields to it only once.
 #[test]
 fn competing_prepares_do_not_starve_a_proposer() {
     let mut cluster = Cluster::new(3, without_gc());
@@ -419,9 +420,9 @@ fn acceptor_state_survives_a_restart() {
         assert_eq!(cluster.node(id).core.acceptor().cell(&key()), before.as_ref());
         assert!(before.is_some_and(|cell| cell.promised > cell.accepted));
     }
-    assert_eq!(cluster.call(2, with_session("a", 1, put(1))), Ok(Output::Done), "a retry");
+    assert_eq!(cluster.call(2, with_session("a", 1, put(1))), Ok(Output::Done), "a retry returns the original output");
     assert_eq!(cluster.call(3, with_session("b", 1, cas(1, 2))), applied(1));
-    assert_eq!(cluster.call(2, with_session("b", 1, cas(1, 2))), applied(1), "a retry");
+    assert_eq!(cluster.call(2, with_session("b", 1, cas(1, 2))), applied(1), "a retry returns the original output");
     assert_eq!(cluster.call(2, Request::Read(key())), value(2));
 }
 
@@ -456,8 +457,8 @@ fn tombstone_is_erased_and_retries_are_still_deduplicated() {
     assert_eq!(cluster.call(1, Request::Read(key())), value(8));
 }
 
-/// The paper's motivation for ages: a proposal sent before a tombstone collection and delivered
-/// after it reaches acceptors that have erased their promises.
+/// A proposal that is sent before a tombstone is garbage-collected, and delivered afterwards,
+/// reaches acceptors that have erased their promises. They must reject it by its outdated `Age`.
 #[test]
 fn proposals_that_predate_a_collection_are_ignored() {
     let options = Options { collect_after: Duration::from_millis(200), ..Options::default() };
@@ -512,7 +513,7 @@ fn requests_are_forwarded_to_the_last_proposer() {
     assert!(submitted.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
     assert_eq!(cluster.prepares(), before, "no other node starts phase 1");
     let Ok(Output::Value(Value::List(items))) = cluster.call(4, Request::Read(key())) else {
-        panic!("a list was written")
+        panic!("expected the key to hold a list")
     };
     assert_eq!(items.len(), 6, "each element is appended exactly once");
     assert_eq!(cluster.prepares(), before, "reads are forwarded too");

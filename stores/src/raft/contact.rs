@@ -21,8 +21,8 @@ use super::mutants::Bug;
 use super::{Options, Raft, State};
 use crate::replica::{Effects, Time};
 
-/// Maximum number of unacknowledged rounds that a leader tracks. Without check quorum, nothing else
-/// bounds them.
+/// Maximum number of unacknowledged heartbeat rounds that a leader tracks. If check quorum is
+/// disabled, an isolated leader would otherwise accumulate them without limit.
 const ROUNDS_MAX: usize = 256;
 
 /// Tracks the latest time at which a majority is known to have followed this leader.
@@ -30,20 +30,20 @@ const ROUNDS_MAX: usize = 256;
 pub(super) struct Contact {
     /// Number of the latest heartbeat round.
     pub(super) round: u64,
-    /// Number and start time of each round that a majority has not yet acknowledged.
+    /// Number and start time of each heartbeat round that a majority has not yet acknowledged.
     pending_rounds: VecDeque<(u64, Time)>,
-    /// Start time of the latest round that a majority has acknowledged, or initially the time of
-    /// the election.
+    /// Start time of the latest heartbeat round that a majority has acknowledged, or initially the
+    /// time of the election.
     at: Time,
-    /// Whether a majority has acknowledged any round in this term.
+    /// Whether a majority has acknowledged any heartbeat round in this term.
     acknowledged: bool,
     /// Whether a leadership transfer has invalidated the lease for the rest of the term.
     lease_revoked: bool,
 }
 
 impl Contact {
-    /// Creates the state for a new term. There is no lease yet, because the voters may not have
-    /// heard from any leader for a long time.
+    /// Creates the state for a newly elected leader. It holds no lease yet, because the followers
+    /// only start ignoring other candidates once they receive a heartbeat.
     pub(super) fn new(now: Time) -> Self {
         Contact {
             round: 0,
@@ -69,7 +69,8 @@ impl Contact {
         self.lease_revoked = true;
     }
 
-    /// Records that a majority has acknowledged `round`, and with it all earlier rounds.
+    /// Records that a majority has acknowledged the heartbeat round `round`, and with it all
+    /// earlier rounds.
     fn acknowledge(&mut self, round: u64) {
         while let Some((pending, at)) = self.pending_rounds.front().copied()
             && pending <= round
@@ -82,8 +83,8 @@ impl Contact {
 }
 
 impl Options {
-    /// Returns the lease duration: how long after the last contact a leader may serve reads without
-    /// a quorum.
+    /// Returns the lease duration: how long a leader may serve reads locally, counted from the
+    /// start of the last heartbeat round that a majority acknowledged.
     fn lease(&self) -> Duration {
         let (million, drift) = (1_000_000, self.clock_drift_ppm.min(1_000_000));
         match self.bug {
@@ -96,17 +97,18 @@ impl Options {
 }
 
 impl Raft {
-    /// Returns the latest round that a majority has acknowledged, or `None` if it is below
-    /// `minimum`. The leader counts itself if it is a voter.
+    /// Returns the latest heartbeat round that a majority has acknowledged, or `None` if it is
+    /// below `minimum`. The leader counts itself if it is a voter.
     pub(super) fn quorum_round(&self, minimum: u64) -> Option<u64> {
         let State::Leader(leader) = &self.state else { return None };
         self.quorum_value(minimum, leader.contact.round, |progress| progress.round)
     }
 
-    /// Advances the time of last contact if a majority has acknowledged a new round.
+    /// Advances the time of the leader's last contact with a majority, if a majority has
+    /// acknowledged a new heartbeat round.
     pub(super) fn renew_contact(&mut self) {
         let State::Leader(leader) = &self.state else { return };
-        // Most responses belong to rounds that a majority has already acknowledged.
+        // Return early if no heartbeat round is pending, which is the case for most responses.
         let Some((oldest, _)) = leader.contact.pending_rounds.front() else { return };
         let (round, from_response) = (self.quorum_round(*oldest), self.bug(Bug::LeaseFromAnswer));
         let State::Leader(leader) = &mut self.state else { return };

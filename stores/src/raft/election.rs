@@ -19,10 +19,10 @@ impl Raft {
         out.set_timer(Timer::Election, now + timeout);
     }
 
-    /// Returns `true` if this node heard from a leader within the minimum election timeout. Such a
-    /// node ignores candidates, so that a node rejoining after a partition cannot depose a working
-    /// leader (§4.2.3). Leases rely on this too (§6.4.1), so it applies even if the term has
-    /// changed since. On a leader, returns whether check quorum is enabled.
+    /// Returns `true` if this node heard from a leader within the minimum election timeout, even
+    /// one of an earlier term. Such a node ignores candidates, so that a node rejoining after a
+    /// partition cannot depose a working leader (§4.2.3). Leases rely on this too (§6.4.1). A
+    /// leader itself ignores candidates only if check quorum is enabled.
     pub(super) fn has_recent_leader(&self, now: Time) -> bool {
         if self.bug(Bug::Disruptable) || self.bug(Bug::LeaseUnprotected) {
             return false;
@@ -94,7 +94,8 @@ impl Raft {
         }
     }
 
-    /// Starts an election in the next term. `transfer` is set if the leader requested it (§3.10).
+    /// Starts an election in the next term. `transfer` is set if the election is part of a
+    /// leadership transfer (§3.10).
     pub(super) fn start_election(&mut self, now: Time, transfer: bool, out: &mut Effects<Self>) {
         let term = self.hard.term + if self.bug(Bug::TermsInTens) { 10 } else { 1 };
         let vote = Some(self.id).filter(|_| !self.bug(Bug::OwnVoteUnrecorded));
@@ -173,8 +174,8 @@ impl Raft {
         let State::Candidate(candidate) = &mut self.state else { return };
         candidate.unanswered.retain(|node| *node != from);
         if granted && counts {
-            // For the `vote-counted-twice` bug: a fresh id under which a duplicate vote counts
-            // again.
+            // The planted bug `vote-counted-twice` records each vote under a fresh node id, so that
+            // a duplicate counts again.
             let fresh_id = NodeId(u16::MAX - candidate.votes.len() as u16);
             candidate.votes.insert(if count_twice { fresh_id } else { from });
         }

@@ -59,9 +59,10 @@ impl Isolation {
         }
     }
 
-    /// Returns the keys to read in the read phase. At read committed, a read must not be older than
-    /// a preceding one, so all reads after a read of the transaction's own write are deferred until
-    /// it is applied.
+    /// Returns the keys that the leader reads before proposing the transaction. Keys that the
+    /// transaction has already written are read later, when its log entry is applied. At read
+    /// committed, so are all reads that follow such a read, because no read may see an older state
+    /// than the one before it.
     fn read_phase_keys(self, transaction: &Transaction) -> impl Iterator<Item = &Key> {
         let mut deferred = false;
         transaction.reads().filter_map(move |(key, own_write)| {
@@ -89,7 +90,7 @@ impl FromStr for Isolation {
     }
 }
 
-/// A transaction in its read phase.
+/// An optimistic transaction whose reads the leader is still performing, before proposing it.
 #[derive(Clone, Debug)]
 pub(super) struct ReadPhase {
     transaction: Transaction,
@@ -98,8 +99,8 @@ pub(super) struct ReadPhase {
 }
 
 impl Raft {
-    /// Handles a client's transaction. Without an isolation level it has no read phase and executes
-    /// atomically when its log entry is applied.
+    /// Handles a client's transaction. If no isolation level is configured, the whole transaction,
+    /// including its reads, executes atomically when its log entry is applied.
     pub(super) fn transact(
         &mut self,
         id: RequestId,
@@ -116,8 +117,8 @@ impl Raft {
         self.read(id, ReadTarget::Transaction(Box::new(phase)), out);
     }
 
-    /// Continues the read phase against the current state, and finishes it once all keys have been
-    /// read.
+    /// Performs the transaction's next reads on the current state. Once all keys have been read,
+    /// proposes the transaction or replies.
     pub(super) fn continue_read_phase(
         &mut self,
         id: RequestId,
@@ -141,8 +142,8 @@ impl Raft {
         self.finish_read_phase(id, *phase, out);
     }
 
-    /// Returns `true` if the key of `step` must stay unmodified between the read phase and
-    /// execution.
+    /// Returns `true` if the key of `step` is checked for conflicts at `level`: the transaction
+    /// aborts if the key changes between its reads and its commit.
     fn validates(&self, level: Isolation, step: &Step) -> bool {
         match self.options.bug {
             Some(Bug::FirstCommitterForgotten) => return false,

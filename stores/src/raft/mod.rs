@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`mod@self`] | node state, input dispatch, term changes |
 //! | `election` | leader election: timeouts, pre-votes, votes (§3.4, §3.6.1, §4.2.3, §9.6) |
-//! | `contact` | check quorum and leases (§6.2, §6.4.1) |
+//! | `quorum_contact` | check quorum and leases (§6.2, §6.4.1) |
 //! | `replication` | log replication, commitment and applying entries (§3.5, §3.6.2, §10.2) |
 //! | [`read`] | linearizable reads by read index or lease (§6.4) |
 //! | `isolation` | transactions at a chosen isolation level |
@@ -84,7 +84,7 @@ pub struct Options {
     pub check_quorum: bool,
     /// Method used to serve reads.
     pub reads: ReadMode,
-    /// The isolation level of transactions; without one they are strictly serializable.
+    /// The isolation level of transactions. With `None`, they are strictly serializable.
     pub isolation: Option<Isolation>,
     /// Maximum clock drift that leases must tolerate, in parts per million (§6.4.1).
     pub clock_drift_ppm: u32,
@@ -93,18 +93,18 @@ pub struct Options {
     pub append_bytes_max: usize,
     /// Maximum number of unacknowledged entries in flight to one follower.
     pub append_window: u64,
-    /// Whether a leader omits entries while probing for the point where a follower's log diverges,
-    /// to save bandwidth (§3.5).
+    /// Whether a leader sends empty AppendEntries requests while it searches for the point where a
+    /// follower's log diverges, to save bandwidth (§3.5).
     pub bare_probes: bool,
-    /// Maximum number of pending writes, and separately of pending reads.
+    /// Maximum number of pending writes on a leader. The same limit applies to pending reads.
     pub requests_max: usize,
-    /// Capacity of a reduced session table that starts out full; see
-    /// [`kv::Store::with_full_session_table`].
+    /// If set, the client session table has this capacity and starts out full, so that tests
+    /// exercise eviction; see [`kv::Store::with_full_session_table`].
     pub sessions_max: Option<usize>,
     /// Number of applied entries after which the log is compacted into a snapshot (§5.1).
     pub snapshot_every: u64,
-    /// Makes snapshots of a large state rarer: the next snapshot waits for at least one entry per
-    /// this number of bytes in the previous one (§5.1.3).
+    /// Makes snapshots rarer as the state grows. After a snapshot of N bytes, the next one waits
+    /// for at least N divided by this value new entries (§5.1.3).
     pub snapshot_bytes_per_entry: usize,
     /// Size of the chunks in which a snapshot is sent to a follower, in bytes (§5.3).
     pub snapshot_chunk_bytes: usize,
@@ -113,8 +113,8 @@ pub struct Options {
 }
 
 impl Default for Options {
-    /// Uses a 50 ms heartbeat and election timeouts of 300 to 600 ms. These exceed the paper's 150
-    /// to 300 ms, so that a busy machine with real disks does not cause spurious elections.
+    /// Uses a 50 ms heartbeat and election timeouts of 300 to 600 ms. The Raft paper suggests 150
+    /// to 300 ms, but that causes spurious elections on a busy machine with real disks.
     fn default() -> Self {
         Options {
             heartbeat: Duration::from_millis(50),
@@ -159,10 +159,10 @@ pub struct Raft {
     rng: ChaCha8Rng,
     hard: HardState,
     log: Log,
-    /// The snapshot that covers the entries before the log.
+    /// The latest snapshot, which replaces the compacted prefix of the log.
     snapshot: Option<Arc<Snapshot>>,
-    /// Minimum number of entries before the next snapshot, derived from the size of the last
-    /// snapshot taken since startup.
+    /// Minimum number of entries to apply before the next snapshot. It is proportional to the size
+    /// of the previous snapshot, and 0 after a restart.
     snapshot_distance: u64,
     /// A partially received snapshot from the leader.
     incoming: Option<IncomingSnapshot>,
@@ -171,13 +171,14 @@ pub struct Raft {
     store: kv::Store,
     /// Index of the last log entry that is durable on this node.
     durable: Index,
-    /// Ticket of each pending batch, with the log's last index after that batch.
+    /// The disk writes that are not durable yet: each one's sequence number, and the log's last
+    /// index after it.
     unsynced: VecDeque<(Ticket, Index)>,
     state: State,
     leader: Option<NodeId>,
     /// Arrival time of the last message from a leader.
     last_leader_contact: Option<Time>,
-    /// Time of the current step.
+    /// Local time at which the current input is being handled.
     now: Time,
     counters: Counters,
     /// Extra state used only by planted bugs.
@@ -196,7 +197,8 @@ enum State {
 #[derive(Clone, Debug)]
 struct Candidate {
     votes: BTreeSet<NodeId>,
-    /// Ticket of the write with the candidate's own vote, which counts only once it is durable.
+    /// Sequence number of the disk write that persists the candidate's own vote. The vote counts
+    /// only once that write is durable.
     vote_ticket: Ticket,
     /// Peers that have not yet responded to the vote request.
     unanswered: Vec<NodeId>,
@@ -214,8 +216,8 @@ struct Leader {
     contact: Contact,
     handover: Option<LeadershipTransfer>,
     change: Option<Change>,
-    /// Cache of the serialized snapshot last sent, with the last entry it covers. Shared by all
-    /// followers.
+    /// The serialized snapshot that was last sent to a follower, with the last entry that it
+    /// covers. It is cached for reuse with other followers.
     snapshot_text: Option<(EntryId, Arc<str>)>,
 }
 
@@ -243,8 +245,9 @@ impl Replica for Raft {
         now: Time,
         out: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
-        // A leader's lease may rely on messages that this node received before it restarted; see
-        // `contact`.
+        // Before the restart, this node may have acknowledged a heartbeat on which a leader's lease
+        // depends. It therefore ignores candidates as if it had just heard from a leader; see
+        // `quorum_contact`.
         let restarted = !disk.is_empty();
         let protects_lease = restarted && options.bug != Some(Bug::LeaseForgotten);
         let last_leader_contact =
@@ -295,8 +298,8 @@ impl Replica for Raft {
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         self.now = now;
-        // Compact at the start of a step, not when applying, so that invariant checkers see every
-        // entry after the step that applied it.
+        // Compact before handling an input rather than right after applying entries, so that the
+        // invariant checker can still see each entry after it is applied.
         self.compact_if_long(out);
         match input {
             Input::Message { from, message } => self.on_message(now, from, message, out),
@@ -509,7 +512,7 @@ impl Raft {
     /// that term's leader.
     fn follow(&mut self, now: Time, leader: NodeId, out: &mut Effects<Self>) -> bool {
         if matches!(self.state, State::Leader(_)) {
-            let why = "another node claims to lead the term that this one leads";
+            let why = "the sender claims to be leader in a term in which this node is the leader";
             out.note(Note::Nonsense { from: leader, why });
             return false;
         }
@@ -565,7 +568,8 @@ impl Raft {
         out.send(to, Message { term: self.hard.term, body });
     }
 
-    /// Sends `body` in the current term without waiting for the disk; see the module documentation.
+    /// Sends `body` in the current term without waiting for pending disk writes. The message must
+    /// not depend on them; see the module documentation.
     #[inline]
     fn send_at_once(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send_at_once(to, Message { term: self.hard.term, body });

@@ -1,4 +1,5 @@
-//! The events that a Raft node reports to logs, traces, coverage counters and invariants.
+//! Diagnostic events that a Raft node emits. They are used for logging, tracing, coverage counters
+//! and invariant checks.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,12 +8,12 @@ use super::log::{EntryId, Index, Term};
 use super::membership::Membership;
 use crate::replica::NodeId;
 
-/// An event at a node.
+/// A diagnostic event at a Raft node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// The node started collecting pre-votes.
     PreElectionStarted {
-        /// The term for which it would campaign.
+        /// The term in which the node would start an election.
         term: Term,
     },
     /// The node started an election.
@@ -22,16 +23,16 @@ pub enum Note {
     },
     /// The node granted its vote.
     VoteGranted {
-        /// The term.
+        /// The term of the vote.
         term: Term,
-        /// The candidate.
+        /// The candidate that received the vote.
         candidate: NodeId,
     },
     /// The node won an election.
     BecameLeader {
-        /// The term that it won.
+        /// The term in which the node is the leader.
         term: Term,
-        /// Index of its last entry before this term's entries.
+        /// Index of the node's last log entry at the time of the election.
         last_index: Index,
     },
     /// The node stepped down as leader.
@@ -45,9 +46,9 @@ pub enum Note {
     },
     /// The node started following a new leader.
     Follows {
-        /// The term.
+        /// The leader's term.
         term: Term,
-        /// The leader.
+        /// The new leader.
         leader: NodeId,
     },
     /// The node removed entries that conflict with the leader's log.
@@ -64,7 +65,7 @@ pub enum Note {
     },
     /// The leader started sending its snapshot to a follower that needs compacted entries.
     SnapshotSent {
-        /// The follower.
+        /// The follower that receives the snapshot.
         to: NodeId,
         /// The last entry that the snapshot covers.
         last: EntryId,
@@ -76,12 +77,12 @@ pub enum Note {
     },
     /// The leader sent TimeoutNow to transfer its leadership.
     TimeoutNow {
-        /// The follower.
+        /// The target of the leadership transfer.
         to: NodeId,
     },
-    /// The node switched to a new configuration.
+    /// The node switched to a new cluster configuration.
     MembersChanged {
-        /// The configuration.
+        /// The new cluster configuration.
         members: Arc<Membership>,
     },
     /// The node rejected a message that no correct leader sends, which indicates a protocol bug.
@@ -104,7 +105,7 @@ impl fmt::Display for Note {
                 write!(f, "votes for {candidate} in term {term}")
             }
             Note::BecameLeader { term, last_index } => {
-                write!(f, "leads term {term} from entry {last_index} on")
+                write!(f, "leads term {term}; its log ends at entry {last_index}")
             }
             Note::SteppedDown { term, writes, reads } => write!(
                 f,

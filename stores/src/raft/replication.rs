@@ -1,8 +1,8 @@
 //! Log replication, commitment and applying entries (§3.5, §3.6.2). The leader pipelines entries to
 //! followers and writes to its own disk in parallel (§10.2).
 //!
-//! A step never waits for the disk. Writes that accumulate during one fsync are committed together
-//! by the next (group commit).
+//! The node never blocks on the disk. Writes that accumulate during one fsync become durable
+//! together in the next (group commit).
 
 use super::contact::Contact;
 use super::log::{Entry, Index, Payload, Term};
@@ -37,7 +37,8 @@ pub(super) struct Progress {
 pub(super) enum Mode {
     /// Searching for the point where the logs diverge, one request at a time.
     Probe {
-        /// Whether a probe is in flight. The next one waits for the response or the next heartbeat.
+        /// Whether a probing AppendEntries request is in flight. The next one is sent after the
+        /// response, or with the next heartbeat.
         sent: bool,
     },
     /// The logs are known to match, so entries are pipelined without waiting for responses.
@@ -159,7 +160,7 @@ impl Raft {
         }
     }
 
-    /// Sends new entries to every follower whose window has room.
+    /// Sends new entries to every follower that is below its limit of unacknowledged entries.
     pub(super) fn send_entries(&mut self, out: &mut Effects<Self>) {
         for position in 0..self.others.len() {
             self.send_entries_to(self.others[position], out);
@@ -195,7 +196,8 @@ impl Raft {
         {
             return self.send_chunk(to, out);
         }
-        // A probe is the only request in flight, so the follower's window does not apply.
+        // While probing, only this one request is in flight, so the follower's flow-control window
+        // does not apply.
         let count_max = match &mut progress.mode {
             Mode::Probe { sent } => {
                 *sent = true;
@@ -221,7 +223,8 @@ impl Raft {
         if wait_for_disk {
             return self.send(to, body, out);
         }
-        // The request makes no claim about the leader's own disk; see the documentation of `raft`.
+        // Send without waiting for the leader's own fsync. This is safe because the leader counts
+        // itself towards a commit only once its copy is durable.
         self.send_at_once(to, body, out);
     }
 
@@ -331,7 +334,8 @@ impl Raft {
                 }
                 progress.matched = progress.matched.max(index);
                 progress.next = progress.next.max(progress.matched + 1);
-                // A response to an earlier request must not abort a snapshot transfer.
+                // Switch to pipelining, unless a snapshot transfer is still needed: a delayed
+                // response to an earlier request must not abort it.
                 if !matches!(&progress.mode, Mode::Snapshot(transfer) if !transfer.ends_at(index)) {
                     progress.mode = Mode::Stream;
                 }
@@ -374,8 +378,8 @@ impl Raft {
             Some(Bug::LeaderCountsUnsynced) => self.log.last_index(),
             _ => self.durable,
         };
-        // Only a higher index matters, except during a membership change, when the majority itself
-        // may change.
+        // Normally only an index above the commit index matters. During a membership change the set
+        // of voters may differ, so compute the majority's index even if it is not higher.
         let is_stable = leader.change.is_none() && self.members().is_voter(self.id);
         let minimum = if is_stable { self.commit + 1 } else { 0 };
         let Some(index) = self.quorum_value(minimum, own, |progress| progress.matched) else {

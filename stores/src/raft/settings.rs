@@ -1,4 +1,5 @@
-//! The Raft settings that can follow the store's name, as in `raft:reads=lease,election=2s..2.2s`.
+//! Settings of the Raft store. They are written after the store's name, as in
+//! `raft:reads=lease,election=2s..2.2s`.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -16,7 +17,7 @@ pub struct Settings {
     /// Range of election timeouts for live nodes, if not the default. Simulated runs use a random
     /// range instead.
     pub election: Option<Election>,
-    /// The isolation level of transactions; without one they are strictly serializable.
+    /// The isolation level of transactions. With `None`, they are strictly serializable.
     pub isolation: Option<Isolation>,
 }
 
@@ -36,8 +37,9 @@ impl Settings {
 }
 
 impl Election {
-    /// Allowed range for both timeouts, in milliseconds. With less, no leader lasts on a busy
-    /// machine; with more, a run may end before a leader is elected.
+    /// Allowed range for the minimum and maximum election timeout, in milliseconds. Shorter
+    /// timeouts cause constant elections on a busy machine; with longer ones, a run may end before
+    /// a leader is elected.
     pub const BOUNDS_MS: RangeInclusive<u64> = 50..=10_000;
 }
 

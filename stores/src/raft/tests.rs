@@ -17,8 +17,8 @@ const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 
-/// A node under test, by default one of three. Its writes become durable only when the test calls
-/// `stored`.
+/// A Raft node under test, by default in a three-node cluster. Its writes become durable only when
+/// the test calls `sync_disk`.
 struct Node {
     raft: Raft,
     out: Effects<Raft>,
@@ -56,7 +56,7 @@ impl Node {
         node
     }
 
-    /// Wins the election for the next term with node 2's vote.
+    /// Makes the node win the election for the next term, with node 2's vote.
     fn lead(&mut self) {
         let term = self.raft.hard.term + 1;
         self.campaign(term);
@@ -125,7 +125,7 @@ impl Node {
     /// Returns the last message sent to `to`.
     fn last_to(&self, to: NodeId) -> &Message {
         let sent = self.sent.iter().rev().find(|(at, _)| *at == to);
-        &sent.expect("something was sent").1
+        &sent.expect("a message was sent to this peer").1
     }
 }
 
@@ -149,7 +149,7 @@ fn own_vote_counts_only_once_durable() {
     let mut node = Node::new(Options::default());
     node.campaign(1);
     node.receive(N2, 1, Body::Vote { granted: true });
-    assert_eq!(node.raft.role(), Role::Candidate, "its own vote is not durable yet");
+    assert_eq!(node.raft.role(), Role::Candidate, "the candidate's own vote is not durable yet");
     node.stored();
     assert_eq!(node.raft.role(), Role::Leader);
 }
@@ -238,8 +238,8 @@ fn leader_backtracks_one_term_per_rejection() {
     let mut node = Node::new(Options::default());
     node.receive(N2, 6, append((0, 0), entries(1, &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]), 0));
     node.lead();
-    // The follower's terms are 1 1 1 4 4 4 4, as in figure 7 (e) of the paper: its log is too
-    // short.
+    // The follower's log has the terms 1 1 1 4 4 4 4, as in figure 7 (e) of the Raft paper. It is
+    // shorter than the leader's, so the first rejection reports no conflicting term.
     let conflict = |prev_index, term, index| Body::Appended {
         round: 0,
         outcome: Outcome::Conflict { prev_index, term, index },
@@ -255,13 +255,13 @@ fn leader_backtracks_one_term_per_rejection() {
     node.receive(N3, 7, conflict(10, None, 8));
     assert_eq!(node.sent.len(), sent, "a duplicate response is ignored");
     node.receive(N3, 7, conflict(7, Some(4), 4));
-    assert_eq!(prev(&node), 5, "the last entry of term 4 that the leader has");
+    assert_eq!(prev(&node), 5, "the leader resumes after its last entry of term 4");
     node.acknowledged(N3, 11, 0);
     node.receive(N3, 7, conflict(5, Some(4), 4));
     let State::Leader(leader) = &node.raft.state else { panic!("not the leader") };
     assert_eq!(leader.followers.clone().iter_mut().count(), 2);
     node.write(1);
-    assert_eq!(prev(&node), 11, "an old conflict does not move a follower back");
+    assert_eq!(prev(&node), 11, "a delayed rejection does not lower the follower's next index");
 }
 
 #[test]
@@ -269,9 +269,9 @@ fn a_read_waits_for_the_first_commit_of_the_term_and_for_a_round() {
     let mut node = Node::leader(Options::default());
     node.read(1);
     node.stored();
-    assert!(node.replies.is_empty(), "nothing of this term is committed");
+    assert!(node.replies.is_empty(), "no entry of this term is committed yet");
     node.acknowledged(N2, 1, 1);
-    assert!(node.replies.is_empty(), "that round started before the read");
+    assert!(node.replies.is_empty(), "heartbeat round 1 started before the read arrived");
     node.acknowledged(N2, 1, 2);
     assert_eq!(node.replies, [(1, Ok(Output::Value(Value::Null)))]);
 
@@ -281,7 +281,7 @@ fn a_read_waits_for_the_first_commit_of_the_term_and_for_a_round() {
     node.read(4);
     node.acknowledged(N3, 2, 3);
     let expected = [(2, Ok(Output::Done)), (3, value(2))];
-    assert_eq!(node.replies[1..], expected, "read 4 arrived while round 3 was in flight");
+    assert_eq!(node.replies[1..], expected, "read 4 arrived after heartbeat round 3 had started");
     node.acknowledged(N3, 2, 4);
     assert_eq!(node.replies[3..], [(4, value(2))]);
 }
@@ -360,7 +360,7 @@ fn reordered_messages_do_not_cause_a_retransmission_storm() {
         node.acknowledged(N2, matched, 0);
     }
     let sent = node.sent.iter().filter(|(to, _)| *to == N2).count() as u64;
-    assert!(sent <= 2 * ENTRIES, "{sent} messages");
+    assert!(sent <= 2 * ENTRIES, "the leader sent too many messages: {sent}");
     // Once the rejections stop, the window grows and the remaining entries are sent quickly.
     for matched in ENTRIES / 2..ENTRIES / 2 + 8 {
         node.acknowledged(N2, matched, 0);

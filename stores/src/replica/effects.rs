@@ -1,11 +1,12 @@
-//! The effects of a core's steps, collected for its host.
+//! The buffer in which a protocol core collects its effects: the disk writes, messages, replies and
+//! timers that the live node or simulator must execute.
 
 use std::io;
 
 use super::{Effect, NodeId, Replica, Reply, RequestId, Ticket, Time, Write};
 
-/// Collects the effects of a step. One instance lasts for a whole incarnation of the core, because
-/// it also assigns the tickets.
+/// Collects the actions that a protocol core requests while handling an input. The same instance
+/// must be used until the node crashes, because it also numbers the disk writes.
 #[derive(Clone, Debug)]
 pub struct Effects<R: Replica> {
     list: Vec<Effect<R>>,
@@ -15,13 +16,14 @@ pub struct Effects<R: Replica> {
     endless: bool,
 }
 
-/// Number of effects at which a step is treated as an infinite loop. The busiest real steps produce
-/// a few thousand.
+/// Maximum number of effects for one input; reaching it is treated as an infinite loop. A correct
+/// protocol produces at most a few thousand.
 const EFFECTS_MAX: usize = 100_000;
-/// Total size of effects at which a step is treated as an infinite loop.
+/// Maximum total size in bytes of the effects for one input; reaching it is treated as an infinite
+/// loop.
 const BYTES_MAX: usize = 64 << 20;
-/// Number of effects per step whose size is not measured. Measuring is slow, and few steps produce
-/// more.
+/// Number of effects that one input may produce before their sizes are measured. Measuring is slow,
+/// and few inputs produce more.
 const UNMEASURED_EFFECTS: usize = 1_000;
 
 impl<R: Replica> Default for Effects<R> {
@@ -31,42 +33,46 @@ impl<R: Replica> Default for Effects<R> {
 }
 
 impl<R: Replica> Effects<R> {
-    /// Persists a batch. By default, later messages and replies wait until it is durable.
+    /// Starts an atomic batch of disk writes, and returns its sequence number. By default, later
+    /// messages and replies wait until the batch is durable.
     pub fn persist(&mut self, writes: Vec<Write<R::Record>>) -> Ticket {
         self.last_ticket = Ticket(self.last_ticket.0 + 1);
         self.push(Effect::Persist { ticket: self.last_ticket, writes });
         self.last_ticket
     }
 
-    /// Returns the ticket of the latest batch, or [`Ticket::NONE`].
+    /// Returns the sequence number of the latest batch of disk writes, or [`Ticket::NONE`] if there
+    /// is none.
     pub fn last_ticket(&self) -> Ticket {
         self.last_ticket
     }
 
-    /// Sends once everything persisted so far is durable.
+    /// Sends `message` to a peer once all earlier disk writes are durable.
     #[inline]
     pub fn send(&mut self, to: NodeId, message: R::Message) {
         self.push(Effect::Send { after: self.last_ticket, to, message });
     }
 
-    /// Sends without waiting for the disk. Use only for messages that depend on no pending write.
+    /// Sends `message` to a peer without waiting for the disk. Use only for messages that depend on
+    /// no pending write.
     #[inline]
     pub fn send_at_once(&mut self, to: NodeId, message: R::Message) {
         self.push(Effect::Send { after: Ticket::NONE, to, message });
     }
 
-    /// Replies once everything persisted so far is durable.
+    /// Replies to a client once all earlier disk writes are durable.
     pub fn reply(&mut self, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after: self.last_ticket, to, reply });
     }
 
-    /// Replies once the ticket `after` is durable. Use only for replies that depend on no later
-    /// write.
+    /// Replies to a client once the disk writes up to sequence number `after` are durable. Use only
+    /// for replies that depend on no later write.
     pub fn reply_after(&mut self, after: Ticket, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after, to, reply });
     }
 
-    /// Replies without waiting for the disk. Use only for replies that depend on no pending write.
+    /// Replies to a client without waiting for the disk. Use only for replies that depend on no
+    /// pending write.
     #[inline]
     pub fn reply_at_once(&mut self, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after: Ticket::NONE, to, reply });
@@ -78,7 +84,7 @@ impl<R: Replica> Effects<R> {
         self.push(Effect::SetTimer { timer, at });
     }
 
-    /// Reports an event to logs, traces and coverage counters.
+    /// Emits a diagnostic event, for logging, tracing and coverage counters.
     pub fn note(&mut self, note: R::Note) {
         self.push(Effect::Note(note));
     }
@@ -104,14 +110,14 @@ impl<R: Replica> Effects<R> {
     }
 
     /// Takes the collected effects by swapping buffers with `spare`, which must be empty. Unlike
-    /// [`drain`](Self::drain), this moves no effect.
+    /// [`drain`](Self::drain), this does not copy the effects.
     pub fn swap(&mut self, spare: &mut Vec<Effect<R>>) {
         self.bytes = 0;
         std::mem::swap(&mut self.list, spare);
     }
 
-    /// Returns `true` if a step was aborted as an infinite loop because it produced too many
-    /// effects.
+    /// Returns `true` if the handling of an input was aborted as an infinite loop, because it
+    /// produced too many effects.
     pub fn is_endless(&self) -> bool {
         self.endless
     }
@@ -124,11 +130,12 @@ impl<R: Replica> Effects<R> {
         }
     }
 
-    /// Adds the size of the latest effect to the total and enforces the per-step limits.
+    /// Adds the size of the latest effect to the total, and enforces the limits on the effects of
+    /// one input.
     ///
     /// # Panics
-    /// Panics if a limit is reached. A panic is the only way to stop a looping step before it
-    /// exhausts memory.
+    /// Panics if a limit is reached. A panic is the only way to stop an infinite loop in the
+    /// protocol before it exhausts memory.
     #[cold]
     fn check_limits(&mut self) {
         self.bytes += self.list.last().map_or(0, Effect::size);
@@ -142,7 +149,8 @@ impl<R: Replica> Effect<R> {
     /// Returns the approximate size in bytes.
     fn size(&self) -> usize {
         let mut size = ByteCounter(0);
-        // The counter never fails, and an effect that cannot be serialized cannot be sent either.
+        // Ignore errors: counting bytes never fails, and an effect that cannot be serialized cannot
+        // be sent either.
         let _ = match self {
             Effect::Persist { writes, .. } => serde_json::to_writer(&mut size, writes),
             Effect::Send { message, .. } => serde_json::to_writer(&mut size, message),

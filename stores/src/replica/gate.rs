@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 
 use super::{Effect, NodeId, Replica, Ticket};
 
-/// Holds messages and replies back until the writes that they depend on are durable. Used by every
-/// host.
+/// Holds messages and replies back until the disk writes that they depend on are durable. Used by
+/// both the live node and the simulator.
 #[derive(Clone, Debug)]
 pub struct Gate<R: Replica> {
     durable: Ticket,
-    /// Held effects, sorted by ticket. This is nearly always their arrival order.
+    /// The held messages and replies, sorted by the sequence number of the disk write that each
+    /// depends on. This is nearly always their arrival order.
     held: VecDeque<(Ticket, Effect<R>)>,
 }
 
@@ -20,14 +21,16 @@ impl<R: Replica> Default for Gate<R> {
 }
 
 impl<R: Replica> Gate<R> {
-    /// Returns `effect` if it can be executed now; otherwise holds it until its ticket is durable.
+    /// Returns `effect` if it can be executed now. Otherwise holds it until the disk write that it
+    /// depends on is durable.
     pub fn admit(&mut self, effect: Effect<R>) -> Option<Effect<R>> {
         let Some(after) = self.waits_for(&effect) else { return Some(effect) };
         self.held.insert(self.count_up_to(after), (after, effect));
         None
     }
 
-    /// Returns the ticket that `effect` must still wait for, if any.
+    /// Returns the sequence number of the disk write that must become durable before `effect` is
+    /// executed, or `None` if it can be executed now.
     #[inline]
     pub fn waits_for(&self, effect: &Effect<R>) -> Option<Ticket> {
         match effect {
@@ -38,14 +41,16 @@ impl<R: Replica> Gate<R> {
         }
     }
 
-    /// Marks everything up to `ticket` as durable and releases the effects that waited for it,
-    /// ordered by ticket and then by arrival.
+    /// Marks the disk writes up to sequence number `ticket` as durable, and returns the messages
+    /// and replies that were waiting for them. These are ordered by write sequence number, then by
+    /// arrival.
     pub fn stored(&mut self, ticket: Ticket) -> impl Iterator<Item = Effect<R>> {
         self.durable = self.durable.max(ticket);
         self.held.drain(..self.count_up_to(self.durable)).map(|(_, effect)| effect)
     }
 
-    /// Returns the number of held effects that wait for `ticket` or an earlier one.
+    /// Returns the number of held effects that depend only on disk writes up to sequence number
+    /// `ticket`.
     fn count_up_to(&self, ticket: Ticket) -> usize {
         self.held.partition_point(|(after, _)| *after <= ticket)
     }
@@ -80,17 +85,17 @@ mod tests {
     #[test]
     fn gate_holds_effects_until_their_ticket_is_durable() {
         let mut gate = Gate::default();
-        assert!(gate.admit(reply(0, 1)).is_some(), "ticket 0 needs no wait");
+        assert!(gate.admit(reply(0, 1)).is_some(), "a reply that depends on no write is not held");
         for (after, to) in [(2, 2), (1, 3), (3, 4), (2, 5)] {
             assert!(gate.admit(reply(after, to)).is_none());
         }
         assert_eq!(
             targets(gate.stored(Ticket(2)).collect()),
             [3, 2, 5],
-            "by ticket, then by arrival"
+            "replies are released in write order, then in arrival order"
         );
-        assert!(gate.admit(reply(2, 6)).is_some(), "ticket 2 is already durable");
-        assert!(gate.stored(Ticket(1)).next().is_none(), "an older ticket releases nothing");
+        assert!(gate.admit(reply(2, 6)).is_some(), "write 2 is already durable");
+        assert!(gate.stored(Ticket(1)).next().is_none(), "reporting an older write releases nothing");
         assert!(gate.admit(reply(2, 7)).is_some());
         assert_eq!(targets(gate.stored(Ticket(9)).collect()), [4]);
     }

@@ -1,4 +1,5 @@
-//! Controls: changes that look like bugs but violate no guarantee.
+//! Harmless changes to the eventual store that look like bugs. They serve as negative controls: a
+//! violation reported for one is a false positive.
 
 use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
@@ -29,7 +30,7 @@ pub(super) const TABLE: &[Entry] = &[
             name: "seldom-exchange",
             area: Area::Repair,
             broken: "anti-entropy runs at a tenth of the usual rate",
-            wild: "an overcautious setting",
+            wild: "an overly conservative configuration",
             shows: BugSymptom::Nothing("replicas still converge, only later"),
             fault: "any fault",
             hunt: Hunt {
@@ -47,8 +48,8 @@ pub(super) const TABLE: &[Entry] = &[
             name: "repairs-all",
             area: Area::Reads,
             broken: "every read sends its result to all replicas",
-            wild: "read repair with probability 1",
-            shows: BugSymptom::Nothing("the extra repairs carry only valid states"),
+            wild: "read repair that is configured to run on every read",
+            shows: BugSymptom::Nothing("the extra read repairs only spread versions that clients really wrote"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",

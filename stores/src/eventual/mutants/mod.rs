@@ -1,10 +1,14 @@
-//! Planted bugs and controls of the eventual store.
+//! Planted bugs of the eventual store, and harmless changes that serve as negative controls.
 //!
 //! The store does not claim linearizability, so a non-linearizable history does not indicate a bug.
-//! Its guarantees are listed in `docs/stores.md`: replicas converge; an acknowledged write is
-//! superseded only by a write that saw it (or, under last-writer-wins, by a later one); sessions
-//! never lose sight of versions that they have seen; overlapping quorums read the latest writes;
-//! and deleted keys stay deleted.
+//! Its guarantees are listed in `docs/stores.md`:
+//!
+//! - replicas converge;
+//! - an acknowledged write is overwritten only by a write that saw it, or under last-writer-wins by
+//!   a later write;
+//! - a session never reads an older version than one that it has seen;
+//! - with overlapping quorums, reads return the latest writes;
+//! - deleted keys stay deleted.
 
 mod causality;
 mod controls;
@@ -24,21 +28,21 @@ use crate::replica::Effects;
 
 pub use crate::deprecated::eventual_mutants::*;
 
-/// A planted bug or control for the eventual store. Its entry in [`table`] has the same name in
-/// kebab case.
+/// A planted bug in the eventual store, or a harmless change that serves as a negative control. Its
+/// entry in [`table`] has the same name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// Writes are timestamped with the local wall clock only.
     WallClock,
     /// Timestamps are coarse, and ties are broken by arrival order.
     TiesByArrival,
-    /// A merge keeps only one of several siblings.
+    /// Merging two states keeps only one of their concurrent values (siblings).
     SiblingDropped,
-    /// A write supersedes all versions on its node, not just those that the client has seen.
+    /// A write overwrites all versions on the coordinator, not just those that the client has seen.
     NodeReplaces,
-    /// A write supersedes no versions.
+    /// A write never overwrites earlier versions, so all of them accumulate as siblings.
     NothingReplaced,
-    /// A node's update counter restarts from 1 after a restart.
+    /// A restarted node numbers its updates from 1 again, and so reuses version numbers.
     CountForgotten,
     /// A merge keeps the larger of two sets instead of their union.
     LargerSetWins,
@@ -52,7 +56,7 @@ pub enum Bug {
     CollectedAnyway,
     /// A node loses its hybrid logical clock in a crash.
     ClockForgotten,
-    /// Version vectors are pruned to three nodes.
+    /// Version vectors are truncated to the entries of three nodes.
     VectorPruned,
     /// Read repair writes back the older of two versions.
     OlderRepaired,
@@ -62,21 +66,22 @@ pub enum Bug {
     HintRestamped,
     /// A write is acknowledged before it is durable.
     AckBeforeDisk,
-    /// The write quorum counts messages sent instead of acknowledgements.
+    /// A write counts a replica towards its quorum once the message is sent, without waiting for
+    /// the acknowledgement.
     SentIsStored,
     /// A read waits for a quorum but returns only the local state.
     OwnCopyRead,
     /// Reads ignore the client's causal context.
     TokenIgnored,
-    /// Control: every message is sent twice.
+    /// Harmless change: every message is sent twice.
     SaidTwice,
-    /// Control: anti-entropy runs at a tenth of the usual rate.
+    /// Harmless change: anti-entropy runs at a tenth of the usual rate.
     SeldomExchange,
-    /// Control: every read sends its result to all replicas.
+    /// Harmless change: every read sends its result to all replicas as a read repair.
     RepairsAll,
 }
 
-/// A bug, the store settings under which to search for it, and its catalogue entry.
+/// A planted bug, the store settings needed to expose it, and its description.
 type Entry = (Bug, Settings, Mutant);
 
 const LWW: Settings = Settings::DEFAULT;
@@ -91,13 +96,14 @@ fn entries() -> impl Iterator<Item = &'static Entry> {
     AREAS.iter().copied().flatten()
 }
 
-/// Returns the catalogue entries: planted bugs by area, then controls.
+/// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
+/// harmless changes.
 pub fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, _, mutant)| mutant)
 }
 
-/// Returns the settings under which to search for the bug `name`, or the defaults for an unknown
-/// name.
+/// Returns the store settings needed to expose the planted bug `name`, or the default settings if
+/// there is no such bug.
 pub fn settings_for(name: &str) -> Settings {
     let entry = entries().find(|(_, _, mutant)| mutant.name == name);
     entry.map_or(Settings::DEFAULT, |(_, settings, _)| *settings)
@@ -122,7 +128,8 @@ impl Eventual {
 }
 
 impl Eventual {
-    /// Remembers the older of the local and the peer's latest version, for [`Bug::OlderRepaired`].
+    /// Implements the planted bug [`Bug::OlderRepaired`]: compares the local and the peer's latest
+    /// version of `key`, and remembers the older value for read repair to write back.
     pub(super) fn remember_older(&mut self, key: &Key, theirs: &Object) {
         let own = self.object(key);
         if let (Some(own), Some(theirs)) = (own.latest(), theirs.latest())
@@ -133,8 +140,8 @@ impl Eventual {
         }
     }
 
-    /// Writes the remembered older value as a new version, if there is one. Returns the key's
-    /// state.
+    /// Implements the planted bug [`Bug::OlderRepaired`]: writes the value saved by
+    /// `remember_older`, if any, as a new version. Returns the key's resulting state.
     pub(super) fn write_back_older(
         &mut self,
         key: &Key,

@@ -11,7 +11,7 @@ pub(super) const TABLE: &[Entry] = &[
             name: "ack-before-disk",
             area: Area::Durability,
             broken: "a write is acknowledged before it is durable",
-            wild: "Cassandra's periodic commit log",
+            wild: "Cassandra's commit log, which by default is synced only periodically",
             shows: BugSymptom::Broken("no-lost-writes"),
             fault: "crash a node",
             hunt: Hunt { workload: "register", nemesis: "kill", nodes: 3, reads: "read-index" },
@@ -24,7 +24,7 @@ pub(super) const TABLE: &[Entry] = &[
             name: "sent-is-stored",
             area: Area::Replication,
             broken: "the write quorum counts messages sent instead of acknowledgements",
-            wild: "sloppy quorums counted as quorums (Dynamo, 4.6)",
+            wild: "sloppy quorums that are mistaken for strict ones (Dynamo §4.6)",
             shows: BugSymptom::Broken("read-your-writes"),
             fault: "isolate a node",
             hunt: Hunt {

@@ -1,8 +1,9 @@
-//! Chosen quorum: every acceptor that a proposer counts towards a chosen state has actually sent an
-//! acceptance.
+//! Invariant: when a proposer considers a state chosen, every acceptor that it counted has really
+//! sent an `Accepted` response.
 //!
-//! Lamport, *The Part-Time Parliament* (1998), condition B2. `quorums` checks that there are enough
-//! of them. This check relies on the messages that acceptors sent, not on the proposer's record.
+//! Lamport, *The Part-Time Parliament* (1998), condition B2. The `quorums` module checks that these
+//! acceptors form a quorum. This check relies on the messages that acceptors sent, not on the
+//! proposer's record of them.
 
 use std::collections::BTreeMap;
 
@@ -53,8 +54,8 @@ impl ChosenQuorum {
             None => "accepted nothing".to_owned(),
         };
         let what = format!(
-            "{proposer} considers {key} chosen at ballot {ballot}, counting {node}, which has \
-             {last}"
+            "{proposer} counts {node} towards the quorum that chose {key} at ballot {ballot}, but \
+             {node} has {last}"
         );
         Err(InvariantViolation::new("chosen quorum", what))
     }

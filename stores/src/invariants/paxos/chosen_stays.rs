@@ -1,9 +1,9 @@
-//! A chosen state stays chosen: every proposal at a higher ballot descends from it.
+//! Invariant: a chosen state is never lost. Every proposal at a higher ballot is derived from it.
 //!
 //! Lamport, *The Part-Time Parliament* (1998), condition B3 and theorem 1. For rewritable
-//! registers, see Rystsov, *CASPaxos* (2018), appendix A: each proposal builds on the state of a
-//! ballot at least as high as any chosen before it. An absent key is treated as its last
-//! garbage-collected tombstone.
+//! registers, see Rystsov, *CASPaxos* (2018), appendix A: each proposal builds on a state whose
+//! ballot is at least as high as every lower ballot that was chosen. A proposal for an absent key
+//! counts as building on the key's last garbage-collected tombstone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -20,17 +20,18 @@ pub(super) struct ChosenStays(BTreeMap<Key, History>);
 /// The proposals for a key.
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// For each proposal's ballot, the ballot of the state that it builds on.
+    /// For each proposed ballot, the ballot of the accepted state from which the proposal was
+    /// computed.
     parents: BTreeMap<Ballot, Ballot>,
     /// The ballots that their proposers consider chosen.
     chosen: BTreeSet<Ballot>,
-    /// Ballot of the last tombstone that acceptors started to erase.
+    /// Ballot of the key's latest tombstone that has been, or is being, garbage-collected.
     collected: Ballot,
 }
 
 impl ChosenStays {
-    /// Records a proposal that builds on `parent`, and checks it against the last state chosen at a
-    /// lower ballot.
+    /// Records a proposal at `ballot` that was computed from the state accepted at `parent`. Fails
+    /// if that skips a state chosen at a ballot between the two.
     pub(super) fn proposed(
         &mut self,
         key: &Key,
@@ -44,7 +45,8 @@ impl ChosenStays {
         before.map_or(Ok(()), |chosen| check_descends(key, ballot, parent, *chosen))
     }
 
-    /// Records a chosen ballot, and checks that all higher proposals descend from it.
+    /// Records that `ballot` was chosen. Fails if a proposal at a higher ballot was computed from
+    /// an older state.
     pub(super) fn chosen(&mut self, key: &Key, ballot: Ballot) -> Result<(), InvariantViolation> {
         let known = self.0.entry(key.clone()).or_default();
         known.chosen.insert(ballot);
@@ -59,7 +61,8 @@ impl ChosenStays {
         self.0.iter().filter_map(move |(key, known)| Some((key, last(known)?)))
     }
 
-    /// Records that acceptors have started to erase a tombstone.
+    /// Records that acceptors have started to garbage-collect the tombstone of `key` at ballot
+    /// `tombstone`.
     pub(super) fn collecting(&mut self, key: &Key, tombstone: Ballot) {
         let known = self.0.entry(key.clone()).or_default();
         known.collected = known.collected.max(tombstone);
@@ -76,8 +79,8 @@ fn check_descends(
         return Ok(());
     }
     let what = format!(
-        "{key} is proposed at ballot {ballot} based on ballot {parent}, ignoring the state \
-         chosen at ballot {chosen}"
+        "the proposal for {key} at ballot {ballot} builds on the state from ballot {parent}, \
+         ignoring the newer state chosen at ballot {chosen}"
     );
     Err(InvariantViolation::new("chosen stays", what))
 }
@@ -105,7 +108,7 @@ mod tests {
         assert_eq!(
             history.proposed(&key, ballot(1), Ballot::NONE),
             Ok(()),
-            "a lower ballot is unconstrained"
+            "a ballot below the chosen one may build on any state"
         );
         assert_eq!(history.proposed(&key, ballot(3), ballot(2)), Ok(()));
         assert!(history.proposed(&key, ballot(4), Ballot::NONE).is_err());

@@ -39,7 +39,7 @@ impl Configurations {
                 return Ok(());
             }
             let what =
-                format!("{node} adopts {configuration:?}, but epoch {epoch} already has {known:?}");
+                format!("{node} adopts {configuration:?}, but epoch {epoch} was already used for {known:?}");
             return Err(InvariantViolation::new("one configuration", what));
         }
         self.0.insert(epoch, configuration.clone());
@@ -47,8 +47,8 @@ impl Configurations {
             let Some(before) = self.0.get(&ballot.epoch) else { continue };
             if !quorums_intersect(&configuration.members, before) {
                 let what = format!(
-                    "in configuration {epoch} a quorum may miss the state of {key}, which was \
-                     chosen at ballot {ballot}"
+                    "a prepare quorum of configuration {epoch} may contain no node that accepted \
+                     the state of {key} chosen at ballot {ballot}"
                 );
                 return Err(InvariantViolation::new("nothing left behind", what));
             }
@@ -58,12 +58,12 @@ impl Configurations {
 }
 
 /// Returns `true` if every prepare quorum of `promising` intersects every accept quorum of
-/// `accepting`. This holds if the largest set of `promising` nodes that an accept quorum can avoid
-/// is smaller than a prepare quorum.
+/// `accepting`. Computes how many nodes of `promising` an accept quorum can leave out; the quorums
+/// intersect if those nodes are too few for a prepare quorum.
 fn quorums_intersect(promising: &Members, accepting: &Configuration) -> bool {
     let Configuration { members, next, .. } = accepting;
     let next = next.as_ref().unwrap_or(members);
-    // Number of old and of new members that an accept quorum can leave out.
+    // Number of members that an accept quorum can leave out, for the old and the new member set.
     let spare = |members: &Members| members.nodes.len().saturating_sub(members.accept);
     let (spare, spare_next) = (spare(members), spare(next));
     let count = |is_in: bool, is_in_next: bool| {
@@ -120,8 +120,8 @@ mod tests {
             Members { nodes: nodes.collect(), prepare, accept }
         };
         let (mut intersecting, mut disjoint) = (0, 0);
-        // Enumerate all subsets of four nodes as the promising, accepting and (optional) next
-        // members.
+        // Try every subset of four nodes for each of three member sets: the one that promises, the
+        // one that accepts, and the new members of a joint configuration (if any).
         for sets in 0..1 << 12 {
             let [promising, members, next] = [sets & 15, sets >> 4 & 15, sets >> 8];
             for (prepare, accept) in [(1, 1), (1, 2), (2, 1), (2, 2), (3, 1), (3, 2)] {

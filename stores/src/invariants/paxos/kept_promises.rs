@@ -1,6 +1,6 @@
-//! Kept promises: an acceptor's promised ballot never decreases, and its promises and accepted
-//! states are durable before they are sent and survive every crash. Likewise, a proposer's ballot
-//! is durably reserved before it is sent.
+//! Invariant: a Paxos acceptor keeps its promises. Its promised ballot never decreases. Its
+//! promises and accepted states are durable before it responds, and survive every crash. Likewise,
+//! a proposer persists an upper bound on its ballots before it uses them.
 //!
 //! Lamport, *The Part-Time Parliament* (1998), §2.3, requires stable storage (notes "in the back of
 //! the ledger"). Rystsov, *CASPaxos* (2018), §2.2: an acceptor "persists the ballot number as a
@@ -31,16 +31,18 @@ struct Ballots {
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeptPromises {
     nodes: BTreeMap<NodeId, FxHashMap<Key, Ballots>>,
-    /// The epoch in which each node last joined and discarded its promises.
+    /// The configuration epoch in which each node last joined the cluster. A joining node discards
+    /// its earlier promises.
     joined_in: BTreeMap<NodeId, Epoch>,
     /// The latest epoch in which each node has made a promise.
     epochs: BTreeMap<NodeId, Epoch>,
-    /// Ballot of each key's last tombstone that acceptors started to erase, along with their
-    /// promises.
+    /// Ballot of each key's latest garbage-collected tombstone. Promises up to that ballot are
+    /// erased with the tombstone, and need not be on disk.
     collected: FxHashMap<Key, Ballot>,
 }
 
-/// Returns `true` if `message` asserts state that must survive a crash of its sender.
+/// Returns `true` if `message` is a Paxos phase 1 or phase 2 message. The sender must persist the
+/// ballots in these before sending them.
 pub(super) fn is_promise(message: &Message) -> bool {
     matches!(
         message.body,
@@ -49,7 +51,8 @@ pub(super) fn is_promise(message: &Message) -> bool {
 }
 
 impl KeptPromises {
-    /// Records that acceptors have started to erase a tombstone.
+    /// Records that acceptors have started to garbage-collect the tombstone of `key` at ballot
+    /// `tombstone`.
     pub(super) fn collecting(&mut self, key: &Key, tombstone: Ballot) {
         let known = self.collected.entry(key.clone()).or_default();
         *known = (*known).max(tombstone);
@@ -61,7 +64,8 @@ impl KeptPromises {
         self.joined_in.insert(node, epoch);
     }
 
-    /// Checks a sent promise against `disk`, the sender's durable records, and records it.
+    /// Checks that the ballots in a sent message are backed by `disk`, the sender's durable
+    /// records. Also remembers them, for the check after a restart.
     pub(super) fn check_sent(
         &mut self,
         node: NodeId,
@@ -70,7 +74,8 @@ impl KeptPromises {
     ) -> Result<(), InvariantViolation> {
         let key = &message.key;
         let collected = self.collected.get(key).copied().unwrap_or_default();
-        // A promise also reports the last accepted ballot, possibly for the first time.
+        // A `Promise` also reports the acceptor's last accepted ballot, so that must be durable
+        // too.
         let (ballot, accepted) = match message.body {
             Body::Promise { ballot, accepted, .. } => (ballot, accepted),
             Body::Accepted { ballot } => (ballot, ballot),
@@ -94,7 +99,8 @@ impl KeptPromises {
             |what: String| Err(InvariantViolation::new(NAME, format!("{node}, key {key}: {what}")));
         if adopted < ballot.epoch {
             return violation(format!(
-                "ballot {ballot} is promised, but the disk only has configuration {adopted}"
+                "ballot {ballot} is promised before its configuration is durable; the disk has \
+                 configuration {adopted}"
             ));
         }
         // A duplicate accept is acknowledged again, even if a higher ballot has been promised
@@ -114,7 +120,8 @@ impl KeptPromises {
             Some(Record::Promised(stored)) if *stored >= ballot => {}
             found => {
                 return violation(format!(
-                    "ballot {ballot} is promised, but the disk has {found:?}"
+                    "ballot {ballot} is promised before the promise is durable; the disk has \
+                     {found:?}"
                 ));
             }
         }
@@ -127,7 +134,8 @@ impl KeptPromises {
         }
     }
 
-    /// Checks a restarted node against its promises. Returns the number of keys checked.
+    /// Checks that a restarted node still has the ballots that it had promised and accepted.
+    /// Returns the number of keys checked.
     pub(super) fn recovered(&self, node: NodeId, core: &Paxos) -> Result<u64, InvariantViolation> {
         let mut kept = 0;
         let (acceptor, epoch) = (core.acceptor(), core.configuration().epoch);
@@ -157,7 +165,8 @@ impl KeptPromises {
     }
 }
 
-/// Checks that `ballot` is reserved on disk, so that it cannot be reused after a crash.
+/// Checks that the proposer has persisted a counter bound above `ballot`, so that it cannot reuse
+/// the ballot after a crash.
 fn check_reserved(
     node: NodeId,
     ballot: Ballot,
@@ -200,7 +209,8 @@ mod tests {
         Message { key: "x".into(), body: Body::Accepted { ballot: ballot(counter) } }
     }
 
-    /// Returns a disk with the given ballot counters for key `x`; 0 omits the record.
+    /// Returns a disk with a promised and an accepted ballot for key `x`, given by their counters.
+    /// A counter of 0 omits that record.
     fn disk(promised: u64, accepted: u64) -> Records<Paxos> {
         let key: Key = "x".into();
         let mut disk = Records::<Paxos>::default();
@@ -254,7 +264,7 @@ mod tests {
         assert_eq!(
             known.check_sent(NODE, &accepted(2), &disk(3, 2)),
             Ok(()),
-            "a duplicate acknowledgement"
+            "a duplicate acknowledgement is allowed"
         );
         assert!(known.check_sent(NODE, &promise(2, 2), &disk(3, 2)).is_err());
     }

@@ -1,4 +1,5 @@
-//! Invariants that must hold in every reachable state of CASPaxos, one per file with its source.
+//! Invariants that must hold in every reachable state of CASPaxos. Each has its own file, which
+//! cites the literature.
 
 mod chosen_quorum;
 mod chosen_stays;
@@ -33,7 +34,7 @@ pub struct PaxosInvariants {
     coverage: Coverage,
 }
 
-/// Coverage counters for situations that runs should sometimes reach.
+/// Counts of rare situations that occurred, which show how much of the protocol a run exercised.
 #[derive(Clone, Debug, Default)]
 struct Coverage {
     prepared: u64,
@@ -148,8 +149,8 @@ impl InvariantChecker<Paxos> for PaxosInvariants {
 
     fn recovered(&mut self, node: NodeId, core: &Paxos) -> Result<(), InvariantViolation> {
         self.coverage.promises_kept += self.kept_promises.recovered(node, core)?;
-        // The initial configuration is never announced by an event, and no state is chosen before
-        // it.
+        // Nodes emit no event for the initial configuration, so record it here. No state can have
+        // been chosen before it, hence the empty iterator.
         self.configurations.adopted(node, core.configuration(), std::iter::empty())
     }
 
@@ -175,7 +176,7 @@ impl InvariantChecker<Paxos> for PaxosInvariants {
             ("proposals from before a collection", counters.stale_age),
             ("promises kept over a crash", counters.promises_kept),
         ];
-        // Report these only for runs with membership changes.
+        // Report the membership counters only for runs with membership changes.
         if counters.configurations > 0 {
             all.push(("configurations", counters.configurations));
             all.push(("nodes that joined", counters.joined));

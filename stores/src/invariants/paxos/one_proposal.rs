@@ -10,7 +10,7 @@ use crate::replica::NodeId;
 
 use crate::witness::InvariantViolation;
 
-/// The proposer of each key and ballot.
+/// The node that made the proposal, for each pair of key and ballot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OneProposal(FxHashMap<(Key, Ballot), NodeId>);
 

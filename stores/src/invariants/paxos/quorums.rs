@@ -1,9 +1,10 @@
-//! Quorums: proposing a state, choosing it and erasing a tombstone each require enough responses
-//! from the acceptors of the ballot's configuration. Responses from other nodes must not count.
+//! Invariant: a proposer acts only on responses from a real quorum. Proposing a state, choosing it
+//! and erasing a tombstone each require enough responses from the acceptors of the ballot's
+//! configuration. Responses from other nodes must not count, because a removed node may still hold
+//! values that have since been deleted.
 //!
 //! Lamport, *The Part-Time Parliament* (1998), condition B2. For tombstones, which require all
-//! members, see Rystsov, *CASPaxos* (2018), §3.1. A removed node may still hold values that have
-//! since been deleted.
+//! members, see Rystsov, *CASPaxos* (2018), §3.1.
 
 use crate::kv::Key;
 use crate::paxos::membership::Configuration;
@@ -13,7 +14,7 @@ use crate::replica::{NodeId, NodeSet};
 use super::configurations::Configurations;
 use crate::witness::InvariantViolation;
 
-/// A proposer, a key and a ballot.
+/// Identifies a proposal by its proposer, key and ballot.
 type Proposal<'a> = (NodeId, &'a Key, Ballot);
 
 /// Checks that the promises from the nodes in `by` form a prepare quorum.
@@ -37,14 +38,15 @@ pub(super) fn accepted(
     check(known, proposal, by, "acceptances", enough)
 }
 
-/// Checks that all members have retired a key before its tombstone is erased.
+/// Checks that every member is in `by`, the nodes that have dropped their cached state of the key.
+/// Only then may the key's tombstone be erased.
 pub(super) fn retired(
     known: &Configurations,
     proposal: Proposal<'_>,
     by: &[NodeId],
 ) -> Result<(), InvariantViolation> {
     let enough = |it: &Configuration| it.members.nodes.keys().all(|node| by.contains(node));
-    check(known, proposal, by, "retirements", enough)
+    check(known, proposal, by, "cache invalidations", enough)
 }
 
 fn check(
@@ -59,7 +61,7 @@ fn check(
     let outsiders = by.iter().copied().filter(|node| !acceptors.contains(node)).collect();
     let problem = match names(&outsiders) {
         outsiders if !outsiders.is_empty() => format!("{outsiders} is not an acceptor"),
-        _ if !enough(configuration) => "these are too few".to_owned(),
+        _ if !enough(configuration) => "these nodes do not form a quorum".to_owned(),
         _ => return Ok(()),
     };
     let (by, acceptors) = (names(&by.iter().copied().collect()), names(&acceptors));

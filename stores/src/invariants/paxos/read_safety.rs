@@ -1,8 +1,8 @@
-//! Read safety: a read is served by a proposal at least as recent as any that was known to be
-//! chosen when the read arrived.
+//! Invariant: CASPaxos reads are not stale. If any node knew of a chosen ballot when a read
+//! arrived, the read is served from that ballot or a higher one.
 //!
-//! Rystsov, *CASPaxos* (2018), §2.2: a read is an identity change, and must be chosen like any
-//! other.
+//! Rystsov, *CASPaxos* (2018), §2.2: a read proposes the current state unchanged, and that proposal
+//! must be chosen like any other.
 
 use std::collections::BTreeMap;
 
@@ -34,8 +34,8 @@ impl ReadSafety {
         }
     }
 
-    /// Records that `node` received the result of a request forwarded to `by`, and so inherits that
-    /// node's chosen ballot.
+    /// Records that `node` received the result of a request that it had forwarded to `by`. From
+    /// then on, `node` counts as knowing the highest chosen ballot that `by` knows.
     pub(super) fn forward_completed(&mut self, node: NodeId, key: &Key, by: NodeId) {
         let known = self.chosen.get(key).and_then(|nodes| nodes.get(&by)).copied();
         if let Some(ballot) = known {
@@ -43,7 +43,8 @@ impl ReadSafety {
         }
     }
 
-    /// Records the minimum state that a newly arrived read must observe.
+    /// Records the highest ballot chosen for `key` when `read` arrives. The read must not return an
+    /// older state.
     pub(super) fn read_arrived(&mut self, read: RequestId, key: &Key) {
         let last = self.chosen.get(key).and_then(|nodes| nodes.values().max());
         if let Some(last) = last {
@@ -51,7 +52,8 @@ impl ReadSafety {
         }
     }
 
-    /// Checks that `node` served `read` from a sufficiently recent ballot.
+    /// Checks that `node` served `read` from a ballot at least as high as any chosen before the
+    /// read arrived.
     pub(super) fn check_read(
         &mut self,
         node: NodeId,

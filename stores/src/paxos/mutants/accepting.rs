@@ -10,9 +10,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-ballot-accepted",
             area: Area::Proposals,
             broken: "an acceptor accepts a ballot below the one it has promised",
-            wild: "Lamport, The Part-Time Parliament (1998), B3; Rystsov, CASPaxos §2.2",
+            wild: "Lamport, The Part-Time Parliament (1998), condition B3; Rystsov, \
+                   CASPaxos §2.2",
             shows: BugSymptom::Anomaly(
-                "two compare-and-sets succeed on one value: acknowledged writes are lost",
+                "two compare-and-sets from the same value succeed: acknowledged writes are lost",
             ),
             fault: "concurrent proposals and delayed messages",
             hunt: Hunt {
@@ -29,8 +30,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "promise-forgotten",
             area: Area::Durability,
             broken: "after a crash, an acceptor's promise falls back to its last accepted ballot",
-            wild: "Rystsov, CASPaxos §2.2: both are persisted; Chandra et al., Paxos Made Live \
-                   (2007), §5.1",
+            wild: "Rystsov, CASPaxos §2.2: the promise must be persisted too; Chandra et al., \
+                   Paxos Made Live (2007), §5.1",
             shows: BugSymptom::Anomaly(
                 "a preempted proposal is still chosen: acknowledged writes are lost",
             ),
@@ -46,7 +47,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "an acceptor responds before its promise or accepted state is fsynced",
             wild: "Jepsen: etcd, Redpanda and others run without fsync; Lamport 1998 requires \
                    stable storage",
-            shows: BugSymptom::Anomaly("a chosen value that only one disk holds is lost"),
+            shows: BugSymptom::Anomaly("a chosen value is lost, because too few acceptors had persisted it"),
             fault: "simultaneous power loss on several nodes",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
@@ -57,7 +58,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "promise-without-value",
             area: Area::Proposals,
             broken: "a promise omits the accepted state if another node proposed it",
-            wild: "Lamport 1998, B3(B): LastVote carries the vote",
+            wild: "Lamport 1998, condition B3: a promise must report the last accepted value",
             shows: BugSymptom::Anomaly(
                 "later proposals ignore acknowledged writes, which are lost",
             ),
@@ -71,7 +72,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "accept-unpromised",
             area: Area::Proposals,
             broken: "an acceptor accepts a ballot without raising its promise to that ballot",
-            wild: "Lamport, Paxos Made Simple (2001): an accepted proposal binds like a promise",
+            wild: "Lamport, Paxos Made Simple (2001): accepting a ballot implies promising it",
             shows: BugSymptom::Invariant(
                 "a lower ballot can be accepted later; clients notice only if it is also chosen",
             ),

@@ -10,7 +10,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "collected-early",
             area: Area::Deletion,
             broken: "a tombstone is erased once a quorum holds it, instead of all acceptors",
-            wild: "Rystsov, CASPaxos §3.1, step 2a; resurrected rows of Cassandra, \
+            wild: "Rystsov, CASPaxos §3.1, step 2a; deleted rows that reappear in Cassandra after \
                    gc_grace_seconds",
             shows: BugSymptom::Anomaly("a deleted value comes back"),
             fault: "isolate a node while a key is deleted",
@@ -39,7 +39,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "age-unchecked",
             area: Area::Deletion,
-            broken: "an acceptor accepts proposals that predate a tombstone collection",
+            broken: "an acceptor accepts proposals sent before a tombstone was garbage-collected",
             wild: "Rystsov, CASPaxos §3.1, step 2c",
             shows: BugSymptom::Anomaly("a long-delayed message resurrects a deleted value"),
             fault: "messages delayed for seconds",
@@ -58,7 +58,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Deletion,
             broken: "erasing a tombstone also discards the client sessions that deduplicate \
                      retries",
-            wild: "a gap in CASPaxos §3.1, which has no sessions; RIFL (Lee et al., SOSP 2015), \
+            wild: "CASPaxos §3.1 does not cover client sessions; RIFL (Lee et al., SOSP 2015), \
                    §3.4: garbage collection of completion records",
             shows: BugSymptom::Anomaly("a retried command takes effect twice"),
             fault: "a client retries an executed command after its key was deleted",

@@ -1,5 +1,5 @@
-//! Controls: changes that look like bugs but violate no guarantee. Reporting one is a false
-//! positive.
+//! Harmless changes to CASPaxos that look like bugs. They serve as negative controls: a violation
+//! reported for one is a false positive.
 
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "ballots-in-tens",
             area: Area::Proposals,
             broken: "ballot counters increase in steps of ten",
-            wild: "Lamport 1998: any unbounded set of numbers will do",
+            wild: "Lamport 1998: ballot numbers need not be consecutive",
             shows: BugSymptom::Nothing("only the order of ballots matters"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
@@ -23,7 +23,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "everything-twice",
             area: Area::Replication,
             broken: "an acceptor sends every acknowledgement twice",
-            wild: "Lamport 1998, §1.3: messengers may deliver a message more than once",
+            wild: "Lamport 1998, §1.3: a message may be delivered more than once",
             shows: BugSymptom::Nothing("responses are deduplicated by sender"),
             fault: "lost and duplicated messages",
             hunt: Hunt {
@@ -40,8 +40,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "two-rounds-always",
             area: Area::Proposals,
             broken: "every proposal runs the prepare phase",
-            wild: "CASPaxos without §2.2.1",
-            shows: BugSymptom::Nothing("proposals only take an extra round trip"),
+            wild: "CASPaxos without the one-round-trip optimisation (§2.2.1)",
+            shows: BugSymptom::Nothing("proposals take an extra round trip, but their results are correct"),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -53,7 +53,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "every proposal carries a single request, without batching",
             wild: "CASPaxos as described in the paper",
-            shows: BugSymptom::Nothing("requests only stay queued for longer"),
+            shows: BugSymptom::Nothing("requests wait longer in the queue, but their results are correct"),
             fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 3, reads: "read-index" },
         },

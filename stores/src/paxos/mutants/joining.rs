@@ -20,9 +20,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "no-rescan",
             area: Area::Membership,
-            broken: "new members take over without the keys being re-proposed to them",
-            wild: "Rystsov, CASPaxos §2.3: the identity transition for every key; the README of \
-                   gryadka, growing a cluster",
+            broken: "a membership change completes without re-proposing the keys to the new members",
+            wild: "Rystsov, CASPaxos §2.3: every key must be re-proposed; the README of gryadka \
+                   (a CASPaxos implementation), on growing a cluster",
             shows: SYMPTOM,
             fault: "membership changes",
             hunt: HUNT,
@@ -47,7 +47,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "non-member-counted",
             area: Area::Membership,
             broken: "promises and acceptances from removed nodes are counted",
-            wild: "this project, found in simulation: a removed node resurrected a deleted value",
+            wild: "found in this store by simulation: a removed node resurrected a deleted value",
             shows: BugSymptom::Invariant(
                 "a removed node may hold the value of a key that has since been deleted",
             ),
@@ -61,7 +61,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-state-kept",
             area: Area::Membership,
             broken: "a rejoining node keeps the stale state from its earlier membership",
-            wild: "Rystsov, CASPaxos §2.3; replicas that return with old data",
+            wild: "Rystsov, CASPaxos §2.3; replicas that rejoin with stale data",
             shows: BugSymptom::Invariant("a deleted key may come back"),
             fault: "remove a node and add it again",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 5, reads: "read-index" },

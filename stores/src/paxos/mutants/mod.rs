@@ -1,7 +1,7 @@
-//! Planted bugs, and controls: harmless changes that only look like bugs. See
-//! [`crate::raft::mutants`].
+//! Planted bugs in CASPaxos, and harmless changes that only look like bugs and serve as negative
+//! controls. See [`crate::raft::mutants`].
 //!
-//! Each is implemented at one place in the core, guarded by `Paxos::bug`.
+//! Each is implemented in the protocol code, behind a check of the `bug` option.
 
 mod accepting;
 mod collecting;
@@ -19,8 +19,8 @@ use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{Command, Key, Output, Register};
 use crate::replica::Effects;
 
-/// A planted bug or control for the CASPaxos core. Its entry in [`table`] has the same name in
-/// kebab case.
+/// A planted bug in CASPaxos, or a harmless change that serves as a negative control. Its entry in
+/// [`table`] has the same name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// An acceptor accepts ballots below its promise.
@@ -33,17 +33,20 @@ pub enum Bug {
     AnswerBeforeFsync,
     /// A promise omits the accepted state if another node proposed it.
     PromiseWithoutValue,
-    /// A proposer uses the first state that it receives instead of the one with the highest ballot.
+    /// After phase 1, a proposer builds on the first state that it received instead of the one with
+    /// the highest ballot.
     FirstValueChosen,
     /// Ballots omit the node ID, so different nodes use the same ballots.
     BallotsCollide,
-    /// A proposer sends a ballot before its counter reservation is durable.
+    /// A proposer uses a ballot before persisting that it is taken, so it may reuse the ballot
+    /// after a crash.
     BallotUnreserved,
-    /// A read returns a state that may not be chosen.
+    /// A read returns the state found in phase 1 without proposing it, so the state may never be
+    /// chosen.
     ReadNotProposed,
-    /// A proposer keeps its cache after a conflict.
+    /// A preempted proposer retries from its cached state instead of running phase 1 again.
     CacheKept,
-    /// A proposer counts acceptances of earlier proposals.
+    /// A proposer counts acceptances of its earlier proposals towards the current one.
     OldAckCounted,
     /// A proposer treats a state as chosen after a single acceptance.
     OneAckIsEnough,
@@ -51,15 +54,16 @@ pub enum Bug {
     QuorumsApart,
     /// A write that may still be chosen is reported as failed.
     CertainRefusal,
-    /// A proposer reapplies its batch in a different order when it resends an accept.
+    /// When a proposer resends an `Accept`, it recomputes the state with the batched requests in a
+    /// different order.
     ChangedWhenResent,
-    /// A re-proposed command is executed again.
+    /// A command that is proposed a second time is also executed a second time.
     AppliedAgain,
-    /// A tombstone is collected before all acceptors have it.
+    /// A tombstone is garbage-collected before all acceptors have it.
     CollectedEarly,
-    /// A proposer keeps its cache for a garbage-collected key.
+    /// A proposer keeps its cached state of a garbage-collected key.
     CacheOutlivesTombstone,
-    /// An acceptor accepts proposals that predate a tombstone collection.
+    /// An acceptor accepts proposals that were sent before a tombstone was garbage-collected.
     AgeUnchecked,
     /// The client sessions of a garbage-collected key are discarded.
     SessionsBuried,
@@ -67,19 +71,19 @@ pub enum Bug {
     OldStateKept,
     /// A membership change re-proposes only the first page of keys.
     FirstPageListed,
-    /// New members take over without the keys being re-proposed.
+    /// A membership change completes without re-proposing the keys to the new members.
     NoRescan,
     /// The new members replace the old ones without a joint configuration.
     OneStepChange,
     /// Responses from non-members are counted.
     NonMemberCounted,
-    /// Control: ballot counters increase in steps of ten.
+    /// Harmless change: ballot counters increase in steps of ten.
     BallotsInTens,
-    /// Control: every acknowledgement is sent twice.
+    /// Harmless change: every acknowledgement is sent twice.
     EverythingTwice,
-    /// Control: phase 1 is never skipped.
+    /// Harmless change: phase 1 is never skipped.
     TwoRoundsAlways,
-    /// Control: requests are not batched.
+    /// Harmless change: requests are not batched.
     OneAtATime,
 }
 
@@ -90,7 +94,8 @@ fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
     AREAS.iter().copied().flatten()
 }
 
-/// Returns the catalogue entries: planted bugs by area, then controls.
+/// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
+/// harmless changes.
 pub fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, mutant)| mutant)
 }
@@ -116,7 +121,7 @@ pub(super) fn quorums(nodes: usize, options: &Options) -> Result<Quorums, Quorum
 }
 
 impl Options {
-    /// Returns the options adjusted for controls that are implemented as option changes.
+    /// Applies the enabled harmless change, if it consists only of different option values.
     pub(super) fn with_controls(self) -> Self {
         match self.bug {
             Some(Bug::TwoRoundsAlways) => Options { one_round: false, ..self },
@@ -140,7 +145,8 @@ impl Paxos {
         register.apply(&Command { session: None, op: command.op.clone() })
     }
 
-    /// Reapplies the current proposal's requests in reverse order, for [`Bug::ChangedWhenResent`].
+    /// Implements the planted bug [`Bug::ChangedWhenResent`]: recomputes the current proposal with
+    /// its requests in reverse order.
     pub(super) fn reapply_reversed(&mut self, key: &Key) {
         let key_state = self.key_states.get_mut(key);
         let Some(Phase::Accept(proposal)) =
@@ -164,7 +170,8 @@ impl Paxos {
         }
     }
 
-    /// Serves the queued reads from `state` without proposing it, for [`Bug::ReadNotProposed`].
+    /// Implements the planted bug [`Bug::ReadNotProposed`]: serves the queued reads from `state`
+    /// without proposing it first.
     pub(super) fn serve_reads_unproposed(
         &mut self,
         key: &Key,

@@ -11,7 +11,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "a proposer builds on the first state it receives instead of the one with the \
                      highest ballot",
-            wild: "Lamport 1998, B3(B); the MIT 6.824 Paxos lab",
+            wild: "Lamport 1998, condition B3; the MIT 6.824 Paxos lab",
             shows: BugSymptom::Anomaly("acknowledged writes are lost, and old values come back"),
             fault: "make a node miss writes, for example with a partition",
             hunt: Hunt {
@@ -30,7 +30,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "ballots omit the node ID, so they are not unique",
             wild: "Rystsov, CASPaxos §2.2 and the README of gryadka: a ballot holds the unique id \
                    of its proposer",
-            shows: BugSymptom::Anomaly("two states at one ballot: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("two states are proposed at the same ballot: acknowledged writes are lost"),
             fault: "two concurrent proposers",
             hunt: Hunt {
                 workload: "register",
@@ -45,9 +45,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ballot-unreserved",
             area: Area::Durability,
-            broken: "a proposal is sent before its ballot is durably reserved",
-            wild: "this project, found in simulation: a ballot reused after a crash; Chandra et \
-                   al., Paxos Made Live (2007), §5.1",
+            broken: "a proposer sends a ballot before persisting that the ballot is taken",
+            wild: "found in this store by simulation: a ballot was reused after a crash; Chandra \
+                   et al., Paxos Made Live (2007), §5.1",
             shows: BugSymptom::Invariant(
                 "a ballot may be reused after a crash; clients notice only if both uses reach a \
                  quorum",
@@ -63,7 +63,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a read returns the latest state from the prepare phase, which may not be \
                      chosen",
-            wild: "the first, retracted claim against CASPaxos (2017); CASSANDRA-12126",
+            wild: "an early, later retracted bug report against CASPaxos (2017); CASSANDRA-12126",
             shows: BugSymptom::Anomaly("a read returns an older value than an earlier read"),
             fault: "crash or isolate a proposer after it has reached only some acceptors",
             hunt: Hunt {
@@ -94,7 +94,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-ack-counted",
             area: Area::Proposals,
             broken: "an acceptance of an earlier proposal counts towards the current one",
-            wild: "Lamport 1998, B2: a quorum of one ballot; the MIT 6.824 Paxos lab",
+            wild: "Lamport 1998, condition B2: a quorum must accept the same ballot; the MIT \
+                   6.824 Paxos lab",
             shows: BugSymptom::Anomaly(
                 "a state that only a minority has accepted counts as chosen: acknowledged writes \
                  are lost",
@@ -149,8 +150,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "certain-refusal",
             area: Area::Sessions,
             broken: "a preempted write is reported as failed instead of indeterminate",
-            wild: "scylladb issue 25602: an uncertain lightweight transaction that is reported as \
-                   failed",
+            wild: "scylladb issue 25602: an indeterminate lightweight transaction is reported \
+                   as failed",
             shows: BugSymptom::Anomaly("a read returns the value of a failed write"),
             fault: "concurrent proposals",
             hunt: Hunt {
@@ -180,8 +181,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "changed-when-resent",
             area: Area::Proposals,
             broken: "a resent proposal reapplies its requests in a different order",
-            wild: "a change function with side effects; Rystsov, CASPaxos §2.2",
-            shows: BugSymptom::Anomaly("two states at one ballot: replicas hold different values"),
+            wild: "a state update function with side effects; Rystsov, CASPaxos §2.2",
+            shows: BugSymptom::Anomaly("two states are proposed at the same ballot: replicas hold different values"),
             fault: "lost messages under load",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

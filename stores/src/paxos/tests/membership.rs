@@ -77,7 +77,8 @@ fn node_unaware_of_its_removal_cannot_write() {
     assert_eq!(cluster.call(2, without_session(put(2))), Ok(Output::Done));
     cluster.isolate(&[]);
     assert_eq!(cluster.members_at(1), (vec![1, 2, 3], vec![]), "n1 is unaware of its removal");
-    // n1 proposes from its cache in the old epoch, which the acceptors ignore.
+    // n1 skips phase 1 and proposes in the old configuration epoch, so the acceptors ignore its
+    // proposal.
     let not_chosen = Err(Refusal::NotChosen { proposed: true });
     assert_eq!(cluster.call(1, with_session("a", 1, put(3))), not_chosen);
     let refusal = cluster.call(1, with_session("a", 2, put(3)));
@@ -147,8 +148,8 @@ fn concurrent_changes_are_atomic() {
     assert_eq!(cluster.call(2, Request::Read(key())), value(1));
 }
 
-/// A change builds on the configuration that it read, so even a no-op change in between fences it
-/// off.
+/// A membership change is a compare-and-set on the configuration that it read. Any change in
+/// between, even one that keeps the same members, therefore makes it fail.
 #[test]
 fn delayed_change_does_not_undo_a_later_one() {
     let mut cluster = Cluster::new(3, options());
@@ -168,7 +169,8 @@ fn delayed_change_does_not_undo_a_later_one() {
     assert_eq!(cluster.members_at(2), (vec![1, 2, 3], vec![]));
 }
 
-/// A node that was absent while a key was deleted and collected would otherwise resurrect it.
+/// If a rejoining node kept its old state, it could resurrect a key that was deleted and
+/// garbage-collected in its absence.
 #[test]
 fn rejoining_node_starts_empty() {
     let collecting = Options { collect_after: Duration::from_millis(200), ..options() };
@@ -180,7 +182,7 @@ fn rejoining_node_starts_empty() {
     assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
     cluster.advance(Duration::from_secs(10));
     for id in 1..=3 {
-        assert_eq!(cluster.node(id).core.acceptor().cell(&key()), None, "n{id} has collected it");
+        assert_eq!(cluster.node(id).core.acceptor().cell(&key()), None, "n{id} has garbage-collected the key");
     }
     assert!(cluster.node(4).core.acceptor().cell(&key()).is_some());
     cluster.isolate(&[]);
@@ -188,8 +190,8 @@ fn rejoining_node_starts_empty() {
     cluster.run();
     assert_eq!(cluster.node(4).core.acceptor().cell(&key()), None);
     assert_eq!(cluster.call(4, Request::Read(key())), Ok(Output::Value(Value::Null)));
-    // The rejoined node has also received the key's archived sessions.
-    assert_eq!(cluster.call(4, with_session("a", 1, put(1))), Ok(Output::Done), "a retry");
+    // The rejoined node has also received the client sessions of the garbage-collected key.
+    assert_eq!(cluster.call(4, with_session("a", 1, put(1))), Ok(Output::Done), "a retry is deduplicated");
     assert_eq!(cluster.call(4, Request::Read(key())), Ok(Output::Value(Value::Null)));
 }
 
@@ -223,14 +225,14 @@ fn with_removed_node() -> Cluster {
     cluster
 }
 
-/// Regression test from simulation: a removed node sends `Behind`, receives a prepare, and responds
-/// with a value that has since been deleted.
+/// Regression test from simulation. A removed node asks for the new configuration and is sent a
+/// `Prepare` too. It responds with a value that has since been deleted, which must be ignored.
 #[test]
 fn removed_node_does_not_resurrect_a_deleted_value() {
     let mut cluster = with_removed_node();
     assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
     cluster.advance(Duration::from_secs(10));
-    assert_eq!(cluster.node(1).core.acceptor().cell(&key()), None, "the key is collected");
+    assert_eq!(cluster.node(1).core.acceptor().cell(&key()), None, "the key is garbage-collected");
     cluster.isolate(&[]);
     let read = cluster.submit(1, Request::Read(key()));
     let others: Vec<_> = cluster.network.drain(..).collect();
@@ -243,8 +245,8 @@ fn removed_node_does_not_resurrect_a_deleted_value() {
     assert_eq!(cluster.replies.remove(&read), Some(Ok(Output::Value(Value::Null))));
 }
 
-/// Returns the response of a removed node that acknowledges every request and still holds the state
-/// `old`.
+/// Returns the response that a removed node would give to `body` if it acknowledged every request
+/// and still held the state `old`.
 fn acknowledgement(body: &Body, old: &std::sync::Arc<kv::Register>) -> Option<Body> {
     Some(match body {
         Body::Prepare { ballot, .. } => {
@@ -295,7 +297,7 @@ fn responses_from_a_removed_node_are_ignored() {
     run(&mut cluster, &[2, 3, 4], Duration::from_secs(3));
     let not_chosen = Some(Err(Refusal::NotChosen { proposed: false }));
     assert_eq!(cluster.replies.remove(&write), not_chosen, "n1 has no quorum");
-    assert!(responses > 10, "{responses} responses");
+    assert!(responses > 10, "the removed node sent only {responses} responses");
     cluster.isolate(&[4]);
     assert_eq!(cluster.call(3, Request::Read(key())), Ok(Output::Value(Value::Null)));
 }

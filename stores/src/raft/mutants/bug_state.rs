@@ -15,14 +15,15 @@ use crate::replica::{Effects, NodeId, RequestId, Time};
 pub(in crate::raft) struct BugState {
     /// Pending client writes from this node's earlier terms as leader, by log index.
     stale_writes: BTreeMap<Index, RequestId>,
-    /// Time of this leader's last quorum check.
+    /// Time at which this leader last checked that it was still in contact with a majority.
     last_quorum_check: Time,
     /// Match index of each follower when this node was last the leader.
     matched: BTreeMap<NodeId, Index>,
 }
 
 impl Raft {
-    /// Saves the leader state that a planted bug carries over when the node steps down.
+    /// Called when a leader steps down. Saves its pending writes or its followers' match indices,
+    /// if the enabled planted bug wrongly keeps them.
     pub(in crate::raft) fn save_leader_state(&mut self, leader: &mut Leader) {
         if self.bug(Bug::AnsweredByIndex) {
             self.bug_state.stale_writes.append(&mut mem::take(&mut leader.writes));
@@ -33,15 +34,16 @@ impl Raft {
         }
     }
 
-    /// Restores the saved match indices when the node becomes leader.
+    /// Gives a new leader the match indices from its previous leadership. They are all 0 unless the
+    /// planted bug `match-remembered` saved them.
     pub(in crate::raft) fn restore_leader_state(&self, leader: &mut Leader) {
         for (id, progress) in leader.followers.iter_mut() {
             progress.matched = self.bug_state.matched.get(&id).copied().unwrap_or(0);
         }
     }
 
-    /// Replies with `output` to a client from an earlier term that is waiting for `index`, even if
-    /// a different entry was applied there.
+    /// Implements the planted bug `answered-by-index`: sends `output` to the client whose write had
+    /// log index `index` in an earlier term, even if a different entry was applied there.
     pub(in crate::raft) fn reply_by_index(
         &mut self,
         index: Index,
@@ -53,12 +55,13 @@ impl Raft {
         }
     }
 
-    /// Records the time of a quorum check.
+    /// Records when the leader last checked its contact with a majority, for the planted bug
+    /// `lease-from-check`.
     pub(in crate::raft) fn record_quorum_check(&mut self, now: Time) {
         self.bug_state.last_quorum_check = now;
     }
 
-    /// Returns the time of the last quorum check.
+    /// Returns the time at which the leader last checked its contact with a majority.
     pub(in crate::raft) fn last_check(&self) -> Time {
         self.bug_state.last_quorum_check
     }
@@ -74,8 +77,8 @@ impl Raft {
     }
 }
 
-/// Returns a session derived from the command's content, so that identical commands count as
-/// duplicates.
+/// Returns a session ID derived from the command's content, so that two identical commands wrongly
+/// count as a retry.
 pub(super) fn session_from_content(command: &kv::Command) -> Option<kv::Session> {
     let session = command.session.as_ref()?;
     let client = Arc::from(format!("{} {:?}", session.client, command.op));

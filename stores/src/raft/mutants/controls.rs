@@ -1,5 +1,5 @@
-//! Controls: changes that look like bugs but violate no guarantee. Reporting one is a false
-//! positive.
+//! Harmless changes to Raft that look like bugs. They serve as negative controls: a violation
+//! reported for one is a false positive.
 
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
@@ -11,9 +11,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "eager-voter",
             area: Area::Membership,
             broken: "a new server becomes a voter before it has caught up",
-            wild: "Raft without §4.2.1",
+            wild: "Raft without the catch-up phase for new servers (thesis §4.2.1)",
             shows: BugSymptom::Nothing(
-                "commits slow down, but the server acknowledges only entries that it has",
+                "commits slow down, but stay safe: a server acknowledges only entries that it has",
             ),
             fault: "membership changes",
             hunt: Hunt {
@@ -30,9 +30,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "eager-transfer",
             area: Area::Membership,
             broken: "the leader sends TimeoutNow before the transfer target has caught up",
-            wild: "Raft without the second step of §3.10",
+            wild: "leadership transfer without the catch-up step (Raft thesis §3.10)",
             shows: BugSymptom::Nothing(
-                "the target still needs votes, and gets them only if its log is up to date",
+                "the target must still win an election, which requires an up-to-date log",
             ),
             fault: "leadership transfers",
             hunt: Hunt {
@@ -49,7 +49,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "slow-heartbeats",
             area: Area::Elections,
             broken: "the heartbeat interval is just below the election timeout",
-            wild: "a common setting on busy machines",
+            wild: "a common configuration on busy machines",
             shows: BugSymptom::Nothing(
                 "there are more elections, but safety does not depend on timing",
             ),
@@ -63,8 +63,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "terms-in-tens",
             area: Area::Elections,
             broken: "a candidate raises its term by ten",
-            wild: "terms with gaps, as after lost elections",
-            shows: BugSymptom::Nothing("terms need only increase (Ongaro §3.3)"),
+            wild: "gaps between terms, which failed elections also cause",
+            shows: BugSymptom::Nothing("terms must increase, but need not be consecutive (Raft thesis §3.3)"),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -74,8 +74,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "disruptable",
             area: Area::Elections,
-            broken: "nodes do not ignore candidates while they have a leader",
-            wild: "Raft without §4.2.3 and pre-vote",
+            broken: "nodes grant votes even if they have recently heard from a leader",
+            wild: "Raft without the protection against disruptive servers (thesis §4.2.3)",
             shows: BugSymptom::Nothing(
                 "there are more elections, but each is safe, and reads still need a quorum",
             ),
@@ -96,7 +96,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "every command with a session is appended to the log twice",
             wild: "at-least-once delivery",
             shows: BugSymptom::Nothing(
-                "the session table detects the duplicate, so it has no effect",
+                "the client session table detects the duplicate entry, so it has no effect",
             ),
             fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
@@ -120,8 +120,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "one-by-one",
             area: Area::Replication,
             broken: "an AppendEntries request carries at most one entry",
-            wild: "no batching",
-            shows: BugSymptom::Nothing("replication is only slower"),
+            wild: "Raft without batching of log entries",
+            shows: BugSymptom::Nothing("replication is slower, but still correct"),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -132,9 +132,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "slow-backup",
             area: Area::Replication,
             broken: "a follower rejects AppendEntries without a hint about where the logs diverge",
-            wild: "Raft without the optimisation at the end of §3.5",
+            wild: "Raft without the fast log backtracking optimisation (thesis §3.5)",
             shows: BugSymptom::Nothing(
-                "the leader finds the same match point with more round trips",
+                "the leader needs more round trips to find where the logs diverge",
             ),
             fault: "any fault",
             hunt: Hunt {
@@ -151,8 +151,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "leader-waits-for-disk",
             area: Area::Durability,
             broken: "a leader sends entries only after they are durable on its own disk",
-            wild: "Raft without §10.2.1",
-            shows: BugSymptom::Nothing("replication is only slower"),
+            wild: "Raft without parallel disk writes on the leader (thesis §10.2.1)",
+            shows: BugSymptom::Nothing("replication is slower, but still correct"),
             fault: "slow disks",
             hunt: Hunt {
                 workload: "register",
@@ -168,8 +168,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "reads-ask-twice",
             area: Area::Reads,
             broken: "a read waits for one more heartbeat round than necessary",
-            wild: "overcautious reads",
-            shows: BugSymptom::Nothing("a later round confirms the leadership just as well"),
+            wild: "an overly conservative implementation of ReadIndex",
+            shows: BugSymptom::Nothing("reads are slower, but any heartbeat round that starts after a read arrives \
+                 proves that the node is still the leader"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",
@@ -198,9 +199,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "short-lease",
             area: Area::Leases,
-            broken: "leases last only a quarter of the election timeout, under clock drift",
-            wild: "an overcautious setting",
-            shows: BugSymptom::Nothing("a shorter lease only causes more quorum rounds"),
+            broken: "leases last only a quarter of the minimum election timeout",
+            wild: "an overly conservative configuration",
+            shows: BugSymptom::Nothing("a shorter lease is safe; more reads have to wait for a heartbeat round"),
             fault: "clock faults and process pauses",
             hunt: Hunt {
                 workload: "register",
@@ -215,10 +216,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "all-validated",
             area: Area::Transactions,
-            broken: "snapshot isolation validates a transaction's read set as well as its write \
-                     set",
-            wild: "an overcautious setting",
-            shows: BugSymptom::Nothing("more conflicts, and fewer anomalies than the level allows"),
+            broken: "snapshot isolation checks a transaction's reads for conflicts, not only its \
+                     writes",
+            wild: "an overly conservative configuration",
+            shows: BugSymptom::Nothing("more transactions abort, but the result is stricter than snapshot isolation"),
             fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -231,7 +232,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "read-only transactions go through the log",
             wild: "a store without a fast path for reads",
             shows: BugSymptom::Nothing(
-                "they are slower and can conflict, but return the same values",
+                "read-only transactions are slower and may abort, but return the same values",
             ),
             fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
@@ -242,10 +243,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "pipelined-snapshot",
             area: Area::Transactions,
-            broken: "a writing transaction reads all earlier entries in the leader's log, \
-                     committed or not",
-            wild: "resembles a dirty read",
-            shows: BugSymptom::Nothing("the transaction commits only if all earlier entries do"),
+            broken: "a read-write transaction sees the effects of uncommitted entries in the \
+                     leader's log",
+            wild: "an optimisation that resembles a dirty read",
+            shows: BugSymptom::Nothing("the transaction follows those entries in the log, so it commits only if they do"),
             fault: "any fault",
             hunt: Hunt {
                 workload: "list-append",

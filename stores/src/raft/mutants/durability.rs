@@ -34,8 +34,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "leader-counts-unsynced",
             area: Area::Durability,
             broken: "a leader counts itself towards a commit before its own write is durable",
-            wild: "Ongaro §10.2.1: the leader may write in parallel, but counts itself only \
-                   afterwards",
+            wild: "Ongaro §10.2.1: the leader may write to disk while replicating, but \
+                   counts itself only after the write",
             shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "slow disks, then crash the leader and another node",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
@@ -47,7 +47,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "vote-before-fsync",
             area: Area::Durability,
             broken: "a vote is sent before it is durable",
-            wild: "Ongaro, figure 3.1: updated on stable storage before responding; nodedb#161",
+            wild: "Ongaro, figure 3.1: the vote must be persisted before responding; \
+                   nodedb#161",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "slow disks, and crashes during elections",
             hunt: Hunt { workload: "append", nemesis: "kill,link", nodes: 3, reads: "read-index" },
@@ -88,7 +89,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "tail-forgotten",
             area: Area::Durability,
             broken: "recovery mistakes the last log entry for a torn write and drops it",
-            wild: "Alagappan et al., Protocol-Aware Recovery (FAST 2018): truncating at a mismatch loses committed entries",
+            wild: "Alagappan et al., Protocol-Aware Recovery (FAST 2018): truncating the log at \
+                   a checksum mismatch loses committed entries",
             shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "crash all nodes",
             hunt: Hunt { workload: "append", nemesis: "kill", nodes: 5, reads: "read-index" },

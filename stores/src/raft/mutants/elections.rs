@@ -40,9 +40,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "length-first",
             area: Area::Elections,
-            broken: "logs are compared by length before the term of their last entries",
+            broken: "a voter compares logs by length first, instead of by the term of the last entry",
             wild: "Ongaro §3.6.1; MIT 6.824 lab 2B, TestBackup",
-            shows: BugSymptom::Anomaly("a long stale log wins: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly("a candidate with a long but stale log wins: acknowledged writes are lost"),
             fault: "isolate a leader with pending writes, heal, then crash the next leader",
             hunt: Hunt {
                 workload: "append",
@@ -70,7 +70,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "vote-counted-twice",
             area: Area::Elections,
             broken: "a duplicated vote is counted twice",
-            wild: "Ongaro §3.4: a majority of nodes, not of messages; MIT 6.824, students' guide",
+            wild: "Ongaro §3.4: votes must come from a majority of distinct nodes; MIT \
+                   6.824, students' guide",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "duplicated messages while several candidates compete",
             hunt: Hunt {
@@ -87,7 +88,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-vote-counted",
             area: Area::Elections,
             broken: "votes from an earlier term count in the current election",
-            wild: "MIT 6.824, students' guide: term confusion",
+            wild: "MIT 6.824, students' guide: replies from old terms must be dropped",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "delay votes until the candidate starts another election",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
@@ -99,11 +100,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "term-adopted",
             area: Area::Elections,
             broken: "a leader that sees a higher term adopts it without stepping down",
-            wild: "hashicorp/raft#695: a heartbeat raised the term under a leader",
+            wild: "hashicorp/raft#695: a heartbeat changed the term of a running leader",
             shows: BugSymptom::Anomaly(
                 "two leaders in a term: conflicting entries and lost writes",
             ),
-            fault: "isolate the leader and heal",
+            fault: "isolate the leader, then heal the partition",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
     ),

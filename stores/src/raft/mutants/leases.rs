@@ -26,7 +26,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a lease lasts the full minimum election timeout, with no margin for clock \
                      drift",
-            wild: "Ongaro §6.4.1: divide by the clock drift bound; etcd#6005",
+            wild: "Ongaro §6.4.1: the lease must allow for clock drift; etcd#6005",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -65,7 +65,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a lease starts when heartbeat responses arrive, not when the heartbeats were \
                      sent",
-            wild: "Ongaro §6.4.1: from the start of the round of heartbeats",
+            wild: "Ongaro §6.4.1: a lease counts from when the heartbeats were sent",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -103,7 +103,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "lease-unprotected",
             area: Area::Leases,
             broken: "followers grant votes while their leader may hold a lease",
-            wild: "Ongaro §6.4.1 relies on §4.2.3",
+            wild: "Ongaro §6.4.1: leases rely on followers ignoring candidates (§4.2.3)",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -135,8 +135,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-from-check",
             area: Area::Leases,
-            broken: "a lease starts at the leader's last quorum check, not at the acknowledged \
-                     heartbeat",
+            broken: "a lease starts when the leader last checked for a quorum, not when the \
+                     acknowledged heartbeat was sent",
             wild: "sofa-jraft#34",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",

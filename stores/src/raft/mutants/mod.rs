@@ -1,8 +1,9 @@
-//! Planted bugs, which a tester must detect, and controls, which it must not report.
+//! Planted bugs in Raft, which a test must detect, and harmless changes (negative controls), which
+//! it must not report.
 //!
-//! Each is enabled by name and guarded at one place in the core by a call to `Raft::bug`. The
-//! tables, one file per area, hold the descriptions and the test configurations that expose the
-//! bugs.
+//! Each is enabled by name, and is implemented in the protocol code behind checks of the `bug`
+//! option. The submodules, one per protocol area, hold the descriptions and the test configurations
+//! that expose the bugs.
 
 mod bug_state;
 mod controls;
@@ -27,209 +28,220 @@ use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{self, Command, Op, Session};
 use crate::replica::Effects;
 
-/// A planted bug or control in the Raft core. Its entry in [`table`] has the same name in kebab
-/// case.
+/// A planted bug in Raft, or a harmless change that serves as a negative control. Its entry in
+/// [`table`] has the same name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Votes twice in a term.
+    /// A node votes for more than one candidate in a term.
     SecondVote,
-    /// Clears its vote when it first hears from the leader of the term.
+    /// A follower clears its vote when it first hears from the leader of the term.
     VoteErased,
-    /// Does not record its vote for itself.
+    /// A candidate does not record its vote for itself.
     OwnVoteUnrecorded,
-    /// Votes without comparing logs.
+    /// A node votes without checking that the candidate's log is up to date.
     VoteUnchecked,
-    /// Compares logs by their length first.
+    /// A voter compares logs by length first, instead of by the term of the last entry.
     LengthFirst,
-    /// Treats half of the nodes as a majority.
+    /// Exactly half of the nodes count as a majority.
     HalfIsEnough,
-    /// Counts duplicate votes.
+    /// A candidate counts a duplicated vote twice.
     VoteCountedTwice,
-    /// Counts votes of an earlier term.
+    /// A candidate counts votes from an earlier term.
     OldVoteCounted,
-    /// Stays leader in a later term without an election.
+    /// A leader that sees a higher term adopts it without stepping down.
     TermAdopted,
-    /// Accepts entries from a leader of an earlier term.
+    /// A follower accepts entries from a leader of an earlier term.
     OldLeaderHeard,
-    /// Accepts AppendEntries responses from an earlier term.
+    /// A leader accepts AppendEntries responses from an earlier term.
     OldAnswerCounted,
-    /// Commits entries from earlier terms by counting replicas.
+    /// A leader commits entries from earlier terms by counting replicas.
     OldTermCommitted,
-    /// Skips the `prevLogTerm` comparison in the consistency check.
+    /// A follower skips the `prevLogTerm` comparison in AppendEntries.
     PrevTermUnchecked,
-    /// Truncates the log on every AppendEntries request, even without a conflict.
+    /// A follower truncates its log on every AppendEntries request, even without a conflict.
     TruncateAlways,
-    /// Keeps entries that conflict with the leader's.
+    /// A follower keeps log entries that conflict with the leader's.
     ConflictKept,
-    /// Keeps a conflicting entry if it is the last in the log.
+    /// A follower keeps a conflicting entry if it is the last in its log.
     LastEntryKept,
-    /// Advances a follower's commit index beyond the entries known to match.
+    /// A follower advances its commit index beyond the entries known to match the leader's.
     CommitBeyondSent,
-    /// Counts sent entries as received.
+    /// On any successful response, a leader assumes that the follower has all entries sent to it.
     OptimisticMatch,
-    /// Reports its whole log as matching the leader's.
+    /// A follower reports its whole log as matching the leader's, not only the entries that were
+    /// checked.
     OwnLengthMatched,
-    /// Acknowledges a write before it is replicated.
+    /// A leader acknowledges a write before it is replicated.
     AckBeforeCommit,
-    /// Lets a delayed message lower the commit index.
+    /// A delayed message can lower a follower's commit index.
     CommitGoesBack,
-    /// Acknowledges entries before they are durable.
+    /// A follower acknowledges entries before they are durable.
     AckBeforeFsync,
-    /// Treats every batch as durable before it is written.
+    /// A node treats every disk write as durable without waiting for the fsync.
     DurableAtOnce,
-    /// Counts the leader's own entries towards a commit before they are durable.
+    /// A leader counts itself towards a commit before its own copy of the entry is durable.
     LeaderCountsUnsynced,
-    /// Sends its vote before it is durable.
+    /// A node sends its vote before the vote is durable.
     VoteBeforeFsync,
-    /// Forgets its vote in a crash.
+    /// A node forgets its vote in a crash.
     VoteForgotten,
-    /// Forgets its term in a crash.
+    /// A node forgets its current term in a crash.
     TermForgotten,
-    /// Loses its last log entry in a crash.
+    /// A node loses its last log entry in a crash.
     TailForgotten,
-    /// Loses all its state in a crash and rejoins under the same id.
+    /// A node loses all its state in a crash and rejoins under the same id.
     Amnesia,
-    /// Executes a retried command again.
+    /// A retried command is executed again, because client sessions are ignored.
     NoSessions,
-    /// Deduplicates commands only while it is the leader.
+    /// Only the leader deduplicates retried commands; followers execute them again.
     LeaderOnlySessions,
-    /// Treats a client's next command as a duplicate.
+    /// Deduplication ignores sequence numbers, so a client's next command is treated as a retry.
     SessionWithoutSequence,
-    /// Matches applied entries to waiting clients by index only, ignoring the term.
+    /// A waiting client gets the result of whichever entry is applied at its log index, even
+    /// another leader's.
     AnsweredByIndex,
-    /// Rejects a write as overloaded, but appends it to the log anyway.
+    /// An overloaded leader rejects a write, but appends it to the log anyway.
     BusyButLogged,
-    /// Deduplicates commands by content instead of sequence number.
+    /// Commands are deduplicated by content instead of sequence number.
     RepetitionByContent,
-    /// Evicts the newest session from a full session table.
+    /// A full client session table evicts the newest session instead of the least recently used.
     NewestSessionDropped,
-    /// Executes a write without a session twice.
+    /// A write without a client session is executed twice.
     SessionlessTwice,
-    /// Splits a multi-byte character across snapshot chunks.
+    /// A multi-byte character that spans two snapshot chunks is corrupted.
     CutInCharacter,
-    /// Keeps its followers' match indices when it is re-elected.
+    /// A re-elected leader keeps its followers' old match indices.
     MatchRemembered,
-    /// Reports a write as definitely failed although it is in the log.
+    /// A deposed leader reports a write as definitely failed, although the write is in its log.
     CertainFailure,
-    /// Evaluates a compare-and-set on the leader, before it is in the log.
+    /// A leader evaluates a compare-and-set on its own state, before the command is in the log.
     CasAtLeader,
-    /// Serves reads as the leader without confirming its leadership.
+    /// A leader serves reads without confirming its leadership. It also stays leader after losing
+    /// contact with a majority.
     StaleRead,
-    /// Serves reads as a follower.
+    /// Followers serve reads from their local state.
     FollowerRead,
-    /// Serves reads from uncommitted entries.
+    /// A leader's reads include uncommitted entries.
     DirtyRead,
-    /// Serves reads before an entry of its term is committed.
+    /// A new leader serves reads before an entry of its own term is committed.
     ReadBeforeNoop,
-    /// Confirms a read with responses to an earlier heartbeat round.
+    /// A leader confirms its leadership for a read with responses to heartbeats sent before the
+    /// read arrived.
     OldRoundRead,
-    /// Adds a read to a heartbeat round that is already in flight.
+    /// A read waits for a heartbeat round that is already in flight, instead of a new one.
     RoundJoined,
-    /// Leaves the sessions out of its snapshots.
+    /// Snapshots omit the client session table.
     SessionsNotInSnapshot,
-    /// Writes a snapshot's position before its content.
+    /// A snapshot's index and term are persisted before its contents.
     SnapshotInTwoSteps,
-    /// Installs snapshots that are older than its commit index.
+    /// A follower installs a snapshot that is older than its commit index.
     StaleSnapshot,
-    /// Discards the entries after a snapshot when compacting.
+    /// Log compaction also discards the entries after the snapshot.
     SnapshotDropsLog,
-    /// Installs a snapshot's position, but not its state.
+    /// A follower installs a snapshot's index and term, but keeps its old state machine.
     SnapshotWithoutState,
-    /// Omits the last included entry from a snapshot's state.
+    /// A snapshot's state omits the last entry that the snapshot claims to cover.
     SnapshotLacksLast,
-    /// Sends no snapshot to a follower whose next entry is the snapshot's last one.
+    /// A leader fails to send its snapshot to a follower that lacks only the last compacted entry
+    /// and those after it.
     SnapshotWithheld,
-    /// Skips the entry after its snapshot.
+    /// A restarted node never applies the first entry after its snapshot.
     EntrySkipped,
-    /// Leaves no margin for clock drift in its lease.
+    /// A leader's lease has no margin for clock drift.
     LeaseWithoutMargin,
-    /// Holds a lease for longer than the election timeout.
+    /// A leader's lease lasts longer than the election timeout.
     LeaseTooLong,
-    /// Starts its lease when responses arrive, not when the round started.
+    /// A leader's lease starts when heartbeat responses arrive, not when the heartbeats were sent.
     LeaseFromAnswer,
-    /// Starts its lease at the last quorum check.
+    /// A leader's lease starts when it last checked for a quorum, not when the acknowledged
+    /// heartbeat was sent.
     LeaseFromCheck,
-    /// Treats its lease as valid for as long as it is the leader.
+    /// A lease never expires while the node considers itself the leader.
     LeaseByRole,
-    /// Votes while a leader may have a lease.
+    /// Followers grant votes while their leader may hold a lease.
     LeaseUnprotected,
-    /// Votes immediately after a restart, although a leader may hold a lease.
+    /// A node grants votes immediately after a restart, although a leader may hold a lease.
     LeaseForgotten,
-    /// Starts a membership change before an entry of its own term is committed.
+    /// A leader starts a membership change before an entry of its own term is committed.
     EarlyReconfiguration,
-    /// Starts a membership change while another is in progress.
+    /// A leader starts a membership change while another is in progress.
     TwoChangesAtOnce,
-    /// Remains leader and counts itself after its removal.
+    /// A leader that was removed from the cluster stays leader and counts itself towards
+    /// majorities.
     RemovedLeaderLeads,
-    /// Counts learners as if they were voters.
+    /// Learners count towards quorums as if they were voters.
     LearnerCounts,
-    /// Leaves the current configuration out of its snapshots.
+    /// Snapshots store the initial cluster configuration instead of the current one.
     ConfigNotInSnapshot,
-    /// Votes without comparing logs in a leadership transfer.
+    /// In a leadership transfer, nodes vote without checking that the candidate's log is up to
+    /// date.
     TransferUnchecked,
-    /// Keeps its lease during a leadership transfer.
+    /// A leader keeps its lease during a leadership transfer.
     TransferKeepsLease,
-    /// Executes a retried transaction again.
+    /// A retried transaction is executed again.
     TransactionTwice,
-    /// Drops the last write of a transaction from an earlier term.
+    /// A transaction from an earlier term is applied without its last write.
     HalfTransaction,
-    /// Puts the last write of a transaction in a separate log entry.
+    /// The last write of a transaction goes into a separate log entry.
     SplitTransaction,
-    /// Executes all reads of a transaction before its writes.
+    /// A transaction executes all its reads before its writes, so it does not see its own writes.
     OwnChangesUnseen,
-    /// Does not validate a transaction's write set.
+    /// Transactions are not checked for write-write conflicts.
     FirstCommitterForgotten,
-    /// Does not validate the keys that a transaction appends to.
+    /// The keys that a transaction appends to are not checked for conflicts.
     AppendsUnvalidated,
-    /// Does not validate a transaction's read set.
+    /// The keys that a serializable transaction reads are not checked for conflicts.
     ReadsUnvalidated,
-    /// Validates transactions only while it is the leader.
+    /// Only the leader checks transactions for conflicts; followers apply them all.
     LeaderOnlyValidation,
-    /// Leaves key versions out of its snapshots.
+    /// Raft snapshots omit the key versions that are used to detect transaction conflicts.
     VersionsNotInSnapshot,
-    /// Assigns a transaction a snapshot timestamp later than its reads.
+    /// A transaction's snapshot timestamp is later than its reads, so some conflicts are missed.
     LateTimestamp,
-    /// Applies the writes of a transaction that aborted with a conflict.
+    /// A transaction's writes are applied although it aborted with a conflict.
     ConflictWritten,
-    /// Reads the keys of one transaction snapshot at different times.
+    /// A transaction reads its keys at different times instead of from one snapshot.
     TornSnapshot,
-    /// Takes a transaction snapshot without confirming its leadership.
+    /// A leader serves a transaction's reads without confirming its leadership.
     SnapshotUnasked,
-    /// Includes uncommitted entries in a transaction snapshot.
+    /// A transaction's reads include uncommitted log entries.
     DirtySnapshot,
-    /// Computes new values during the read phase and writes them without validation.
+    /// A transaction computes its new values before it is proposed, and overwrites concurrent
+    /// updates with them.
     ComputedTooEarly,
-    /// A control: every key of a transaction is validated.
+    /// Harmless change: every key that a transaction reads or writes is checked for conflicts,
+    /// whatever the isolation level.
     AllValidated,
-    /// A control: read-only transactions go through the log.
+    /// Harmless change: read-only transactions go through the log.
     ReadsInLog,
-    /// A control: a writing transaction reads all earlier log entries, committed or not.
+    /// Harmless change: a read-write transaction sees the uncommitted entries that precede it in
+    /// the log.
     PipelinedSnapshot,
-    /// A control: heartbeats are infrequent.
+    /// Harmless change: heartbeats are infrequent.
     SlowHeartbeats,
-    /// A control: terms increase in steps of ten.
+    /// Harmless change: terms increase in steps of ten.
     TermsInTens,
-    /// A control: every command with a session is appended to the log twice.
+    /// Harmless change: every command with a session is appended to the log twice.
     ProposedTwice,
-    /// A control: every AppendEntries response is sent twice.
+    /// Harmless change: every AppendEntries response is sent twice.
     AnsweredTwice,
-    /// A control: every AppendEntries request carries at most one entry.
+    /// Harmless change: every AppendEntries request carries at most one entry.
     OneByOne,
-    /// A control: a leader sends entries only after they are durable on its own disk.
+    /// Harmless change: a leader sends entries only after they are durable on its own disk.
     LeaderWaitsForDisk,
-    /// A control: a leader backtracks one entry at a time after a conflict.
+    /// Harmless change: a leader backtracks one entry at a time after a conflict.
     SlowBackup,
-    /// A control: nodes do not ignore candidates while they have a leader.
+    /// Harmless change: nodes grant votes even if they have recently heard from a leader.
     Disruptable,
-    /// A control: reads wait for two rounds.
+    /// Harmless change: a read waits for one more heartbeat round than necessary.
     ReadsAskTwice,
-    /// A control: every entry is compacted as soon as it is applied.
+    /// Harmless change: every entry is compacted as soon as it is applied.
     EagerSnapshots,
-    /// A control: leases are much shorter than necessary.
+    /// Harmless change: leases are much shorter than necessary.
     ShortLease,
-    /// A control: a new server becomes a voter before it has caught up.
+    /// Harmless change: a new server becomes a voter before it has caught up.
     EagerVoter,
-    /// A control: TimeoutNow is sent before the target has caught up.
+    /// Harmless change: a leadership transfer sends TimeoutNow before the target has caught up.
     EagerTransfer,
 }
 
@@ -259,7 +271,8 @@ pub(super) use bug_state::BugState;
 pub(super) use transactions::apply_aborted_writes;
 pub use transactions::isolation;
 
-/// Returns the catalogue: the planted bugs by area, then the controls.
+/// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
+/// harmless changes.
 pub fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, mutant)| mutant)
 }
@@ -297,7 +310,8 @@ pub(super) fn apply_recovery_bug(
     recovered
 }
 
-/// Returns `true` if the payload has a session, so that duplicates of it take effect only once.
+/// Returns `true` if the payload carries a client session, so that duplicates of it take effect
+/// only once.
 pub(super) fn has_session(payload: &Payload) -> bool {
     match payload {
         Payload::Command(command) => command.session.is_some(),
@@ -345,8 +359,9 @@ impl Raft {
         Cow::Owned(Payload::Command(Arc::new(Command { session, op: command.op.clone() })))
     }
 
-    /// Evaluates a compare-and-set against the leader's state. Returns a plain write if the
-    /// comparison matches, and the client's output otherwise.
+    /// Implements the planted bug `cas-at-leader`: evaluates a compare-and-set on the leader's
+    /// state before logging it. Returns an unconditional write if the comparison matches, and
+    /// otherwise the output for the client.
     pub(super) fn evaluate_cas_early(&self, payload: Payload) -> Result<Payload, kv::Output> {
         let Payload::Command(command) = &payload else { return Ok(payload) };
         let Op::Cas { key, expected, new } = &command.op else { return Ok(payload) };

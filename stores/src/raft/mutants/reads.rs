@@ -30,7 +30,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "follower-read",
             area: Area::Reads,
             broken: "every node serves reads from its local state",
-            wild: "etcd 2.0 with quorum=false (Jepsen, 2014); ZooKeeper documents it",
+            wild: "etcd 2.0 with quorum=false (Jepsen, 2014); documented behaviour of ZooKeeper",
             shows: BugSymptom::Anomaly(
                 "stale read: a follower has not yet applied the latest write",
             ),
@@ -86,9 +86,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a heartbeat response sent before a read arrived counts as confirmation for \
                      that read",
-            wild: "Ongaro §6.4, step 3: a heartbeat that began after the read",
+            wild: "Ongaro §6.4, step 3: the heartbeat must be sent after the read arrives",
             shows: BugSymptom::Anomaly(
-                "stale read: the leader may have been deposed since that response",
+                "stale read: the leader may have been deposed since the follower responded",
             ),
             fault: "delay messages until a new leader is active",
             hunt: Hunt {
@@ -104,10 +104,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "round-joined",
             area: Area::Reads,
-            broken: "a read joins a heartbeat round that started before the read arrived",
-            wild: "etcd#20418 and its family; Ongaro §6.4, step 3",
+            broken: "a leader confirms its leadership for a read with a heartbeat round that \
+                     started before the read arrived",
+            wild: "etcd#20418 and related issues; Ongaro §6.4, step 3",
             shows: BugSymptom::Invariant(
-                "a read can be stale, but only if another leader commits a write within that round",
+                "a read can be stale, but only if a new leader commits a write while the \
+                 heartbeats are in flight",
             ),
             fault: "responses in flight while the leader is deposed",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },

@@ -10,7 +10,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-answer-counted",
             area: Area::Replication,
             broken: "a leader accepts AppendEntries responses from an earlier term",
-            wild: "MIT 6.824, students' guide: term confusion",
+            wild: "MIT 6.824, students' guide: replies from old terms must be dropped",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "depose and re-elect a leader while responses are in flight",
             hunt: Hunt {
@@ -48,7 +48,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a follower skips the prevLogTerm comparison in AppendEntries",
             wild: "Ongaro §3.5, the consistency check",
             shows: BugSymptom::Anomaly("logs diverge: different replicas have different values"),
-            fault: "isolate a leader with writes pending, and heal",
+            fault: "isolate a leader with writes pending, then heal the partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -82,7 +82,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
-            fault: "isolate a leader with writes pending, and heal",
+            fault: "isolate a leader with writes pending, then heal the partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -98,11 +98,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a follower adopts the leader's commit index even beyond the entries it \
                      received",
-            wild: "Ongaro, figure 3.1: min(leaderCommit, index of last new entry); MIT 6.824, students' guide",
+            wild: "Ongaro, figure 3.1: commitIndex = min(leaderCommit, index of last new \
+                   entry); MIT 6.824, students' guide",
             shows: BugSymptom::Anomaly(
                 "an uncommitted entry is applied: replicas differ after a failover",
             ),
-            fault: "isolate a leader with writes pending, and heal",
+            fault: "isolate a leader with writes pending, then heal the partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -138,7 +139,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
                      checked",
             wild: "MIT 6.824, students' guide: matchIndex",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "isolate a leader with writes pending, and heal",
+            fault: "isolate a leader with writes pending, then heal the partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -183,7 +184,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
-            fault: "isolate a leader with one write pending, and heal",
+            fault: "isolate a leader with one write pending, then heal the partition",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -194,7 +195,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a re-elected leader keeps its followers' old match indices",
             wild: "Ongaro, figure 3.1: matchIndex is reinitialized after election",
-            shows: BugSymptom::Invariant("an entry is committed without being on a majority"),
+            shows: BugSymptom::Invariant("an entry is committed although no majority has stored it"),
             fault: "re-elect a former leader after its log was truncated",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

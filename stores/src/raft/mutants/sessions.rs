@@ -27,7 +27,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "leader-only-sessions",
             area: Area::Sessions,
             broken: "only the leader records which commands were executed",
-            wild: "Ongaro §6.3: the table is part of the replicated state",
+            wild: "Ongaro §6.3: the session table must be part of the replicated state",
             shows: BugSymptom::Anomaly("after a failover an append takes effect twice"),
             fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
@@ -44,7 +44,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "session-without-sequence",
             area: Area::Sessions,
             broken: "a client's next command is treated as a duplicate of its previous one",
-            wild: "MIT 6.824, lab 3A: the table needs the sequence number",
+            wild: "MIT 6.824, lab 3A: deduplication must compare sequence numbers",
             shows: BugSymptom::Anomaly("an acknowledged write never takes effect"),
             fault: "none needed",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
@@ -75,8 +75,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "a leader evaluates a compare-and-set against its own state and replicates \
                      only the result",
-            wild: "check-then-act outside the log; in Ongaro §6.3 commands execute only from the \
-                   log",
+            wild: "a check-then-act race; Ongaro §6.3: commands execute only when applied \
+                   from the log",
             shows: BugSymptom::Anomaly(
                 "lost update: two compare-and-sets of the same value succeed",
             ),
@@ -145,9 +145,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "sessionless-twice",
             area: Area::Sessions,
             broken: "a write without a session is executed twice",
-            wild: "a branch that tests never take, because all their clients have sessions",
+            wild: "a code path that goes untested because all test clients use sessions",
             shows: BugSymptom::Anomaly("an append takes effect twice"),
-            fault: "none needed; a client without a session",
+            fault: "none needed; a client must write without a session",
             hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
     ),

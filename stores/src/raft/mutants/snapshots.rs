@@ -29,7 +29,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a snapshot's metadata is persisted before its contents",
             wild: "redisraft#14",
             shows: BugSymptom::Anomaly(
-                "a restarted node has an empty state: stale and lost values",
+                "a node restarts with an empty state machine: reads are stale and writes are lost",
             ),
             fault: "slow disks, and crashes during compaction",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
@@ -41,9 +41,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "stale-snapshot",
             area: Area::Snapshots,
             broken: "a node installs a snapshot that is older than its commit index",
-            wild: "Ongaro §5.3 and §7.1; etcd tests against it",
+            wild: "Ongaro §5.3 and §7.1; etcd has a test for this case",
             shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
-            fault: "duplicated or delayed chunks, then elections",
+            fault: "duplicated or delayed snapshot chunks, then elections",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 3, reads: "read-index" },
         },
     ),
@@ -116,8 +116,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-withheld",
             area: Area::Snapshots,
-            broken: "a leader sends no snapshot to a follower whose next entry is the snapshot's \
-                     last one",
+            broken: "a leader fails to send its snapshot if the next entry that a follower needs \
+                     is the last compacted one",
             wild: "off-by-one errors when a log is compacted",
             shows: BugSymptom::Invariant("the leader enters an infinite loop"),
             fault: "keep a follower disconnected while the log is compacted",

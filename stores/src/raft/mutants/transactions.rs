@@ -32,7 +32,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "half-transaction",
             area: Area::Transactions,
             broken: "transactions from an earlier term are applied without their last write",
-            wild: "recovery that stops in the middle of a transaction; ARIES (TODS 1992) rules it out",
+            wild: "crash recovery that replays only part of a transaction, which ARIES (TODS \
+                   1992) prevents",
             shows: BugSymptom::Anomaly(
                 "money disappears after a failover: half of a transfer is missing",
             ),
@@ -51,9 +52,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "split-transaction",
             area: Area::Transactions,
             broken: "the last write of a transaction goes into a separate log entry",
-            wild: "a batch written in two records",
+            wild: "an atomic batch that is written as two separate records",
             shows: BugSymptom::Anomaly("a read sees a partially applied transaction"),
-            fault: "crash the leader between the two entries",
+            fault: "crash the leader between the transaction's two log entries",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill,link",
@@ -93,7 +94,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "the keys that a transaction appends to are missing from its write set",
             wild: "a write set that tracks only plain writes",
-            shows: BugSymptom::Anomaly("lost update, where the second writer appends"),
+            shows: BugSymptom::Anomaly("lost update, if the second of two concurrent writers uses append"),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -103,7 +104,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "reads-unvalidated",
             area: Area::Transactions,
-            broken: "a serializable transaction validates only its write set",
+            broken: "a serializable transaction checks only its writes for conflicts, not its reads",
             wild: "PostgreSQL 12.3 (Jepsen, 2020): conflicts over updated rows went unnoticed",
             shows: BugSymptom::Anomaly("write skew"),
             fault: "none needed; slow disks widen the race window",
@@ -115,8 +116,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "leader-only-validation",
             area: Area::Transactions,
-            broken: "only the leader validates transactions; followers apply them all",
-            wild: "a decision that is not part of the replicated state",
+            broken: "only the leader checks transactions for conflicts; followers apply them all",
+            wild: "a commit decision that is made outside the replicated state machine",
             shows: BugSymptom::Anomaly(
                 "writes of an aborted transaction become visible after a failover",
             ),
@@ -134,8 +135,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "versions-not-in-snapshot",
             area: Area::Transactions,
-            broken: "a Raft snapshot omits the key versions used for validation",
-            wild: "the same mistake as a snapshot without sessions; Ongaro §6.3",
+            broken: "a Raft snapshot omits the key versions used to detect transaction conflicts",
+            wild: "analogous to omitting client sessions from a snapshot (Ongaro §6.3)",
             shows: BugSymptom::Anomaly(
                 "a restarted node accepts transactions that the others reject",
             ),
@@ -194,7 +195,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "a leader takes transaction snapshots without confirming its leadership with \
                      a quorum",
-            wild: "stale-read, for transactions",
+            wild: "the stale-read bug, applied to transactions",
             shows: BugSymptom::Anomaly(
                 "a read-only transaction misses writes that committed before it started",
             ),
@@ -229,8 +230,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "computed-too-early",
             area: Area::Transactions,
-            broken: "read committed computes the result of an append during the read phase, from \
-                     stale values",
+            broken: "at read committed, the result of an append is computed before the \
+                     transaction is logged, from values that may become stale",
             wild: "TiDB 2.1.7 (Jepsen, 2019): writes were retried with old reads",
             shows: BugSymptom::Anomaly("appended list elements are lost"),
             fault: "none needed; slow disks widen the race window",
@@ -261,7 +262,8 @@ pub fn isolation(name: &str) -> Option<Isolation> {
     }
 }
 
-/// Applies the writes of a transaction even though it aborted with a conflict.
+/// Implements the planted bug `conflict-written`: applies the writes of a transaction even though
+/// it aborted with a conflict.
 pub(in crate::raft) fn apply_aborted_writes(payload: &Payload, output: &Output, store: &mut Store) {
     if let (Payload::Transaction(transaction), Output::Rejected(Rejection::Conflict { .. })) =
         (payload, output)
@@ -278,7 +280,8 @@ fn pop_last_write(transaction: &mut Transaction) -> Option<Step> {
 }
 
 impl Raft {
-    /// Returns the transaction from an entry of `term`, as altered by the planted bug.
+    /// Returns the transaction `original`, from a log entry of `term`, as altered by the enabled
+    /// planted bug.
     pub(super) fn altered_transaction(&self, term: Term, original: &Transaction) -> Payload {
         let is_leader = matches!(self.state, State::Leader(_));
         let mut transaction = original.clone();
@@ -311,7 +314,8 @@ impl Raft {
         (Payload::Transaction(first.into()), rest)
     }
 
-    /// Returns the state that the read phase of `transaction` sees.
+    /// Returns the state from which the leader serves the reads of `transaction` before proposing
+    /// it. Some planted changes make it include uncommitted entries.
     pub(in crate::raft) fn read_phase_state(&self, transaction: &Transaction) -> Cow<'_, Store> {
         match self.options.bug {
             Some(Bug::DirtySnapshot) => Cow::Owned(self.uncommitted_state()),
@@ -322,8 +326,8 @@ impl Raft {
         }
     }
 
-    /// Evaluates the transaction's updates against the current state and appends the results as
-    /// plain writes.
+    /// Implements the planted bug `computed-too-early`: evaluates the transaction's updates on the
+    /// current state, and adds steps that overwrite each key with the result.
     pub(in crate::raft) fn precompute_writes(&self, transaction: &mut Transaction) {
         let mut state = self.store.clone();
         state.transact(&Transaction { session: None, ..transaction.clone() });

@@ -4,7 +4,7 @@ use super::*;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// Returns a leader in round 1 whose no-op entry is committed.
+/// Returns a leader that has sent its first heartbeat round and committed its no-op entry.
 fn established_leader(options: Options) -> Node {
     let mut node = Node::leader(options);
     node.stored();
@@ -39,7 +39,7 @@ fn pre_vote_checks_the_log_and_is_not_binding() {
     let request = |last_index, last_term| Body::RequestPreVote { last_index, last_term };
     let sent = node.sent.len();
     node.receive(N3, 2, request(9, 2));
-    assert_eq!(node.sent.len(), sent, "it recently heard from a leader");
+    assert_eq!(node.sent.len(), sent, "a node that recently heard from a leader ignores pre-vote requests");
     node.now += Duration::from_secs(1);
     for (last, granted) in [((2, 2), true), ((1, 2), false), ((9, 1), false), ((1, 3), true)] {
         node.receive(N3, 2, request(last.0, last.1));
@@ -62,7 +62,7 @@ fn a_leader_without_a_majority_steps_down_after_an_election_timeout() {
     node.acknowledged(N3, 1, 2);
     node.now += options.election_max;
     node.step(Input::Timer(Timer::Heartbeat));
-    assert_eq!(node.raft.role(), Role::Leader, "a majority acknowledged that round");
+    assert_eq!(node.raft.role(), Role::Leader, "a majority acknowledged the last heartbeat");
     node.now += MILLISECOND;
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!((node.raft.role(), node.raft.hard.term), (Role::Follower, 1));
@@ -102,21 +102,21 @@ fn leader_with_check_quorum_ignores_vote_requests() {
 fn lease_serves_reads_until_another_leader_could_be_elected() {
     let mut node = established_leader(lease_options());
     node.read(1);
-    assert!(node.replies.is_empty(), "no lease until a majority acknowledges a round");
+    assert!(node.replies.is_empty(), "no lease until a majority acknowledges a heartbeat");
     node.acknowledged(N2, 1, 1);
     node.acknowledged(N2, 1, 2);
     assert_eq!(node.replies, [(1, Ok(Output::Value(Value::Null)))]);
     let lease_end = lease_options().election_min * 95 / 105;
     node.now = lease_end - MILLISECOND;
     node.read(2);
-    assert_eq!(node.replies.len(), 2, "served from the lease");
+    assert_eq!(node.replies.len(), 2, "the lease allows a local read");
     node.now = lease_end;
     node.read(3);
     assert_eq!(node.replies.len(), 2, "the lease has ended");
     node.acknowledged(N3, 1, 3);
-    assert_eq!(node.replies.len(), 3, "served after a quorum round");
+    assert_eq!(node.replies.len(), 3, "the read is served after a heartbeat round");
     node.read(4);
-    assert_eq!(node.replies.len(), 4, "the round renewed the lease");
+    assert_eq!(node.replies.len(), 4, "the heartbeat round renewed the lease");
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn candidate_retries_unanswered_vote_requests() {
     node.receive(N3, 1, Body::Vote { granted: true });
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!(vote_requests(&mut node), [N4, N5].map(|to| (to, false)));
-    // A new term starts with all peers unanswered.
+    // In a new term, the candidate asks all peers again.
     node.step(Input::Timer(Timer::Election));
     assert_eq!(vote_requests(&mut node).len(), 4);
     node.stored();

@@ -33,7 +33,8 @@ impl Node {
         self.step(Input::Request { id: RequestId(id), request: Request::Transaction(transaction) });
     }
 
-    /// Syncs the disk and has node 2 acknowledge the log up to `index` in the latest round.
+    /// Syncs the leader's disk, and delivers node 2's acknowledgement of the log up to `index` and
+    /// of the latest heartbeat round.
     fn acknowledge_up_to(&mut self, index: Index) {
         self.stored();
         let State::Leader(leader) = &self.raft.state else { panic!("not the leader") };
@@ -51,7 +52,7 @@ fn both_commit(isolation: Option<Isolation>, transactions: [&[Step]; 2]) -> bool
     assert!(node.replies.is_empty(), "neither transaction is durable yet");
     node.stored();
     let [(1, Ok(Output::Reads(_))), (2, second)] = &node.replies[..] else {
-        panic!("the first commits: {:?}", node.replies)
+        panic!("expected the first transaction to commit: {:?}", node.replies)
     };
     match second {
         Ok(Output::Reads(_)) => true,
@@ -77,8 +78,8 @@ fn each_level_allows_exactly_its_anomalies() {
     }
 }
 
-/// Without an isolation level, the second transaction sees the first. At read committed, it reads
-/// the earlier value.
+/// Without an isolation level, a transaction sees the write of an earlier one that is still
+/// pending. At read committed, it reads the value from before that write.
 #[test]
 fn read_phase_sees_the_state_before_pending_transactions() {
     for (isolation, seen) in [(None, Value::Int(1)), (Some(ReadCommitted), Value::Null)] {
@@ -125,8 +126,9 @@ fn only_read_committed_reads_from_several_states() {
     }
 }
 
-/// The values read are replicated, so they must fit in a message. The transaction is still rejected
-/// only when applied, because an earlier attempt may have taken effect.
+/// The values that a transaction has read are replicated, so they are truncated to fit in a
+/// message. The transaction is rejected only when its entry is applied, because an earlier attempt
+/// may have taken effect.
 #[test]
 fn oversized_read_set_is_rejected_and_truncated_in_the_log() {
     let mut node = Node::sole_leader(options(Some(Serializable)));
@@ -137,11 +139,12 @@ fn oversized_read_set_is_rejected_and_truncated_in_the_log() {
     node.transact(2, &steps);
     node.stored();
     assert_eq!(node.replies[1], (2, Ok(Output::Rejected(Rejection::ReadsTooMuch))));
-    assert!(node.raft.log.get(3).expect("its entry").size() < 2 * kv::APPENDED_MAX);
+    assert!(node.raft.log.get(3).expect("the transaction is logged").size() < 2 * kv::APPENDED_MAX);
     assert_eq!(node.raft.store.get("y"), Value::Null);
 }
 
-/// A transaction that is still in its read phase when the leader is deposed definitely fails.
+/// If the leader is deposed while it is still performing a transaction's reads, the transaction
+/// definitely fails.
 #[test]
 fn unproposed_transaction_fails_when_the_leader_is_deposed() {
     let mut node = Node::leader(options(Some(Snapshot)));

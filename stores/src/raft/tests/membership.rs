@@ -47,7 +47,7 @@ fn new_server_catches_up_before_becoming_a_voter() {
     assert_eq!((node.raft.commit, voters(&node)), (2, vec![1, 2, 3, 4]));
     node.stored();
     node.acknowledged(N4, 3, 0);
-    assert_eq!((node.raft.commit, node.replies.len()), (2, 0), "two of four");
+    assert_eq!((node.raft.commit, node.replies.len()), (2, 0), "two of four voters are not a majority");
     node.acknowledged(N3, 3, 0);
     assert_eq!((node.raft.commit, &node.replies[..]), (3, &[(1, done())][..]));
     node.admin(2, add(N4));
@@ -62,7 +62,7 @@ fn a_server_that_cannot_keep_up_stays_a_learner() {
     node.stored();
     node.acknowledged(N2, 2, 0);
     for round in 0..=10 {
-        assert!(node.replies.is_empty(), "round {round}");
+        assert!(node.replies.is_empty(), "still catching up in round {round}");
         node.now += options.election_min + Duration::from_millis(1);
         node.acknowledged(N4, node.raft.log.last_index(), 0);
     }
@@ -84,7 +84,8 @@ fn a_server_that_cannot_keep_up_stays_a_learner() {
     );
 }
 
-/// Covers the 2015 erratum to the thesis: the previous leader may also have started a change.
+/// Covers the 2015 erratum to the Raft thesis: a new leader must commit an entry of its own term
+/// first, because the previous leader may also have started a membership change.
 #[test]
 fn change_requires_a_commit_in_the_term_and_no_other_change() {
     let mut node = Node::leader(Options::default());
@@ -109,7 +110,7 @@ fn configuration_applies_when_appended_and_reverts_when_truncated() {
     );
     assert_eq!((voters(&node), node.raft.quorum()), (vec![1, 2], 2));
     let recovered = Node::recovered(Options::default(), node.disk.clone());
-    assert_eq!(voters(&recovered), [1, 2], "also after a crash");
+    assert_eq!(voters(&recovered), [1, 2], "the configuration survives a crash");
     node.receive(N3, 2, append((1, 1), entries(2, &[2]), 0));
     assert_eq!(voters(&node), [1, 2, 3]);
 }
@@ -125,7 +126,7 @@ fn a_configuration_survives_in_a_snapshot() {
     );
     node.stored();
     assert_eq!((node.raft.log.base().index, voters(&node)), (2, vec![1, 2]));
-    let snapshot = node.raft.snapshot().expect("it has one").clone();
+    let snapshot = node.raft.snapshot().expect("the log was compacted").clone();
     assert_eq!(voters(&Node::recovered(options, node.disk)), [1, 2]);
 
     let mut other = Node::new(Options::default());
@@ -142,7 +143,7 @@ fn removed_leader_commits_its_removal_without_counting_itself() {
     node.admin(1, remove(N1));
     node.stored();
     node.acknowledged(N2, 2, 0);
-    assert_eq!((node.raft.role(), node.raft.commit), (Role::Leader, 1), "one of two");
+    assert_eq!((node.raft.role(), node.raft.commit), (Role::Leader, 1), "one of two voters is not a majority");
     node.acknowledged(N3, 2, 0);
     assert_eq!((node.raft.role(), node.raft.commit), (Role::Follower, 2));
     assert_eq!(node.replies, [(1, done())]);
@@ -156,7 +157,7 @@ fn removed_leader_commits_its_removal_without_counting_itself() {
     restarted.step(Input::Timer(Timer::Election));
     assert_eq!(restarted.sent.len(), 2);
     restarted.receive(N2, 1, Body::PreVote { granted: true });
-    assert_eq!(restarted.raft.hard.term, 1, "one of two: its own vote does not count");
+    assert_eq!(restarted.raft.hard.term, 1, "the removed node's own pre-vote does not count");
     restarted.receive(N3, 1, Body::PreVote { granted: true });
     assert_eq!(restarted.raft.hard.term, 2);
 }

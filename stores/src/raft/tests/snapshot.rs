@@ -15,7 +15,7 @@ fn compacted_leader() -> Node {
     (1..=4).for_each(|id| node.write(id));
     node.stored();
     node.acknowledged(N2, 5, 0);
-    assert_eq!(node.raft.log.base().index, 0, "compaction waits for the next step");
+    assert_eq!(node.raft.log.base().index, 0, "compaction happens only with the next input");
     node.stored();
     assert_eq!(node.raft.log.base(), EntryId { index: 5, term: 1 });
     node
@@ -52,7 +52,7 @@ fn applied_entries_are_compacted_and_recovered() {
     let mut node = compacted_leader();
     assert!(node.raft.log.entries().is_empty());
     node.write(5);
-    assert_eq!(node.disk.len(), 3, "term and vote, the snapshot, and one entry");
+    assert_eq!(node.disk.len(), 3, "the disk holds the term and vote, the snapshot, and one entry");
     let recovered = Node::recovered(options(), node.disk).raft;
     assert_eq!((recovered.commit, recovered.log.last_index()), (5, 6));
     assert_eq!((&recovered.store, recovered.store.get("x")), (&node.raft.store, Value::Int(4)));
@@ -77,7 +77,7 @@ fn follower_that_needs_compacted_entries_gets_a_chunked_snapshot() {
         .sent
         .iter()
         .filter(|(to, message)| *to == N3 && matches!(message.body, Body::InstallSnapshot { .. }));
-    assert!(chunks.count() >= 3, "it is longer than two chunks");
+    assert!(chunks.count() >= 3, "the snapshot needs at least three chunks");
     assert_eq!(follower.raft.store, leader.raft.store);
     assert_eq!((follower.raft.commit, follower.raft.log.base().index), (5, 5));
     leader.acknowledged(N3, 5, 0);
@@ -180,9 +180,9 @@ fn entries_after_a_matching_snapshot_are_kept() {
         node.receive(N2, 1, append((0, 0), entries(1, &[1, 1, 1]), 0));
         node.stored();
         node.receive(N2, 3, snapshot(term));
-        assert_eq!(node.raft.log.last_index(), last_index, "up to 2 of {term}");
+        assert_eq!(node.raft.log.last_index(), last_index, "the snapshot ends at entry 2 of term {term}");
         let entries = node.raft.log.entries().len();
-        assert_eq!(node.disk.len(), 2 + entries, "term and vote, the snapshot, entries");
+        assert_eq!(node.disk.len(), 2 + entries, "the disk holds the term and vote, the snapshot, and the entries");
         node.stored();
         assert_eq!(node.raft.durable, last_index);
     }

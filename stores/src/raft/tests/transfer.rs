@@ -132,12 +132,12 @@ fn timeout_now_revokes_the_lease_for_the_rest_of_the_term() {
     node.admin(2, Admin::Transfer { to: N2 });
     assert_eq!(timeout_now_count(&node, N2), 1);
     node.read(3);
-    assert_eq!(node.replies.len(), 1, "the read needs a quorum round");
+    assert_eq!(node.replies.len(), 1, "without a lease, the read waits for a heartbeat round");
     node.now += Options::default().election_max;
     node.acknowledged(N2, 1, 2);
     assert_eq!(node.replies.len(), 3, "the read is served and the transfer aborted");
     node.step(Input::Timer(Timer::Heartbeat));
     node.acknowledged(N2, 1, 3);
     node.read(4);
-    assert_eq!(node.replies.len(), 3, "no lease: TimeoutNow may still arrive");
+    assert_eq!(node.replies.len(), 3, "the lease stays revoked, because TimeoutNow may still arrive");
 }
