@@ -44,8 +44,8 @@ impl Store {
         }
     }
 
-    /// Returns this store and its variants whose settings exercise different code paths. Variants
-    /// that a random choice should favour are listed twice.
+    /// Returns this store, plus versions of it with other settings that exercise different code
+    /// paths. Settings that should be picked more often at random are listed twice.
     pub fn variants(self) -> Vec<Store> {
         let settings: &[&str] = match self {
             Store::Raft(_) => &[
@@ -67,7 +67,8 @@ impl Store {
                 "w=2,sessions",
                 "r=3",
             ],
-            // Paxos quorum sizes are varied in `tuning` instead.
+            // Paxos has no variants here, because the simulator randomises its quorum sizes in
+            // `tuning`.
             Store::Paxos(_) | Store::Single => &[],
         };
         let with_settings =
@@ -87,7 +88,8 @@ impl Store {
     pub fn changes_members(self) -> bool {
         match self {
             Store::Raft(_) => true,
-            // With both quorum sizes fixed, only a few cluster sizes are valid.
+            // If both quorum sizes are fixed, most changes of the cluster size would make them
+            // invalid.
             Store::Paxos(settings) => settings.prepare.is_none() || settings.accept.is_none(),
             Store::Single | Store::Eventual(_) => false,
         }
@@ -172,7 +174,7 @@ impl Store {
         }
     }
 
-    /// Returns this store's planted bugs and controls.
+    /// Returns this store's planted bugs, and its harmless changes that serve as negative controls.
     pub fn mutants(self) -> Box<dyn Iterator<Item = &'static Mutant>> {
         match self {
             Store::Raft(_) => Box::new(raft::mutants::table()),
@@ -265,10 +267,11 @@ impl FromStr for Store {
     }
 }
 
-/// A planted bug, or a control: a correct change that looks like a bug.
+/// Description of a planted bug, or of a negative control: a harmless change that only looks like a
+/// bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Mutant {
-    /// Name that enables the bug.
+    /// Name with which the bug is enabled, as in `--bug stale-read`.
     pub name: &'static str,
     /// Affected part of the protocol.
     pub area: Area,
@@ -278,14 +281,15 @@ pub struct Mutant {
     pub wild: &'static str,
     /// Symptom of the bug.
     pub shows: BugSymptom,
-    /// Description of the fault that triggers the bug, or that stresses the control.
+    /// Description of the fault that triggers the bug, or under which a harmless change is tested.
     pub fault: &'static str,
-    /// Test configuration in which to search for the bug.
+    /// Workload, faults and cluster size that expose the bug.
     pub hunt: Hunt,
 }
 
 impl Mutant {
-    /// Returns `true` for a control. Any violation reported for a control is a false positive.
+    /// Returns `true` for a negative control: a harmless change, for which any reported violation
+    /// is a false positive.
     pub fn is_control(&self) -> bool {
         matches!(self.shows, BugSymptom::Nothing(_))
     }
@@ -303,7 +307,7 @@ pub enum Area {
     Durability,
     /// Exactly-once execution of commands, and the responses to clients.
     Sessions,
-    /// Reads.
+    /// Serving reads.
     Reads,
     /// Log compaction and snapshots.
     Snapshots,
@@ -311,13 +315,13 @@ pub enum Area {
     Leases,
     /// Membership changes and leadership transfer.
     Membership,
-    /// Ballots, promises and quorums.
+    /// Paxos ballots, promises and quorums.
     Proposals,
-    /// The order of writes.
+    /// Causal ordering of writes, and conflict resolution.
     Causality,
-    /// Convergence of replicas.
+    /// Convergence of replicas: anti-entropy, read repair and hinted handoff.
     Repair,
-    /// Deleted keys.
+    /// Deletion of keys, and garbage collection of their tombstones.
     Deletion,
     /// Multi-key transactions.
     Transactions,
@@ -355,20 +359,22 @@ pub enum BugSymptom {
     Broken(&'static str),
     /// An internal invariant is violated as described, possibly unnoticed by clients.
     Invariant(&'static str),
-    /// No symptom: the change is a control, and the text explains why it is safe.
+    /// No symptom, because the change is harmless (a negative control). The text explains why it is
+    /// safe.
     Nothing(&'static str),
 }
 
-/// The test configuration in which to search for a planted bug.
+/// The workload, faults and cluster settings that expose a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Hunt {
-    /// Workload name. With `any`, each seed chooses a random workload, clients and values.
+    /// Workload name. With `any`, the workload, clients and values are chosen at random for each
+    /// seed.
     pub workload: &'static str,
-    /// Comma-separated fault kinds.
+    /// Kinds of faults to inject, separated by commas.
     pub nemesis: &'static str,
     /// Number of nodes.
     pub nodes: u16,
-    /// Read mode: `read-index` or `lease`.
+    /// Raft's read mode: `read-index` or `lease`.
     pub reads: &'static str,
 }
 
@@ -384,7 +390,7 @@ pub enum ClusterSizeError {
     /// The store supports only one node.
     #[error("the store `single` runs on exactly one node")]
     Alone,
-    /// The store's settings need more nodes.
+    /// The eventual store's read or write quorum is larger than the cluster.
     #[error(transparent)]
     TooMany(#[from] eventual::settings::QuorumTooLarge),
     /// Quorums might not intersect, or are larger than the cluster.
@@ -392,7 +398,7 @@ pub enum ClusterSizeError {
     Quorums(#[from] paxos::QuorumError),
 }
 
-/// Error for a name that is not in the catalogue, or a setting that is given twice.
+/// Error for an unknown store, bug or setting name, or for a setting that is given twice.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem} {kind} {name:?}{hint}")]
 pub struct UnknownName {
@@ -400,7 +406,8 @@ pub struct UnknownName {
     problem: &'static str,
     kind: &'static str,
     name: String,
-    /// Message suffix with the closest known name and, if there are few, all known names.
+    /// End of the error message: suggests the most similar known name, and lists all known names if
+    /// there are few.
     hint: String,
 }
 
@@ -453,8 +460,8 @@ pub(crate) mod checks {
         name
     }
 
-    /// Asserts that names are unique and match their variants, that no description is missing, and
-    /// that there are at least `minimum` (bugs, controls).
+    /// Asserts that each bug has a unique name that matches its enum variant, and has all its
+    /// descriptions. `minimum` is the required number of bugs and of harmless changes.
     pub(crate) fn catalogue_is_sound<B>(
         entries: impl Iterator<Item = (B, Mutant)>,
         minimum: (usize, usize),
@@ -478,7 +485,7 @@ pub(crate) mod checks {
             }
         }
         let count = (names.len() - controls, controls);
-        assert!(count.0 >= minimum.0 && count.1 >= minimum.1, "{count:?}");
+        assert!(count.0 >= minimum.0 && count.1 >= minimum.1, "too few (bugs, controls): {count:?}");
         assert!("no-such-bug".parse::<B>().is_err());
     }
 }

@@ -10,10 +10,10 @@
 //! | [`eventual`] | a leaderless, eventually consistent store |
 //! | [`single`] | an unreplicated store, as a baseline |
 //! | [`catalogue`] | the stores and their planted bugs, by name |
-//! | [`observe`] | traces with vector clocks, and consistent snapshots, recorded by hosts |
-//! | [`node`] | the live host of a core: HTTP for clients and peers, and durable storage |
-//! | [`witness`], [`invariants`] | invariants of the cores, checked from outside in every state |
-//! | [`tuning`] | random settings of the cores for simulated runs, generated from a seed |
+//! | [`observe`] | per-node event traces with vector clocks, and consistent cluster snapshots |
+//! | [`node`] | runs a protocol core as a real server, with HTTP and durable storage |
+//! | [`witness`], [`invariants`] | checks of protocol invariants on the nodes' internal state |
+//! | [`tuning`] | random node settings for simulated runs, generated from a seed |
 //!
 //! The stores contain no test-specific logic except for *mutants*: planted bugs that are enabled by
 //! name and serve to test Rashomon itself. Each store lists them in its `mutants` module.

@@ -67,7 +67,7 @@ pub use effects::Effects;
 pub use gate::Gate;
 pub use nodes::{NodeMap, NodeSet};
 
-/// Time on the node's own monotonic clock, since an epoch of the host's choosing.
+/// A reading of the node's own monotonic clock, relative to an arbitrary starting point.
 pub type Time = Duration;
 
 /// A node of the cluster, numbered from 1 and printed as `n1`, `n2`, ...
@@ -81,41 +81,43 @@ impl Display for NodeId {
     }
 }
 
-/// The sequence number of a persisted batch; see the [module documentation](self). `Ticket::NONE`
-/// precedes the first batch.
+/// The sequence number of a batch of disk writes; see the [module documentation](self).
+/// `Ticket::NONE` precedes the first batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ticket(pub u64);
 
 impl Ticket {
-    /// The ticket before the first batch. An effect with this ticket does not wait for the disk.
+    /// The sequence number before the first batch of disk writes. A message or reply that depends
+    /// on it does not wait for the disk.
     pub const NONE: Ticket = Ticket(0);
 }
 
-/// The host-assigned id of a client request, unique within one incarnation of the node.
+/// The id of a client request, unique on a node until it restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId(pub u64);
 
-/// The storage key of a record on the node's disk. The `u8` is a protocol-defined area. Slots are
-/// ordered by variant, then area, then number or name.
+/// The storage key of a record on the node's disk. The `u8` is a namespace that the protocol
+/// chooses. Keys are ordered by variant, then namespace, then number or name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Slot {
-    /// A position in a sequence, such as a log. A singleton record uses number 0 in a separate
-    /// area.
+    /// A position in a sequence, such as a log. A single record uses number 0 in a separate
+    /// namespace.
     Numbered(u8, u64),
     /// A record identified by name, such as a key's register.
     Named(u8, Arc<str>),
 }
 
-/// One change to the disk, within a batch.
+/// One write or deletion in an atomic batch of disk writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Write<Record> {
-    /// Stores the record in the slot, replacing any previous record.
+    /// Stores the record under the storage key, replacing any previous record.
     Put(Slot, Record),
-    /// Removes all records in the inclusive range of slots.
+    /// Removes all records whose storage keys are in the inclusive range.
     Erase(Slot, Slot),
 }
 
-/// An input to a protocol core.
+/// An event for a protocol to handle: a message, a client request, a timer, or a completed disk
+/// write.
 #[derive(Clone, Debug)]
 pub enum Input<R: Replica> {
     /// A peer's message arrived.
@@ -134,34 +136,34 @@ pub enum Input<R: Replica> {
     },
     /// The named timer expired.
     Timer(R::Timer),
-    /// Every batch up to and including this ticket is durable.
+    /// All batches of disk writes up to and including this sequence number are durable.
     Stored(Ticket),
 }
 
-/// An action that a core asks its host to perform.
+/// An I/O action that a protocol asks the live node or the simulator to perform.
 #[derive(Clone, Debug)]
 // A word-sized tag makes matching and moving effects faster.
 #[repr(u64)]
 pub enum Effect<R: Replica> {
-    /// Start writing the batch, and report its completion with [`Input::Stored`].
+    /// Start an atomic batch of disk writes, and report its completion with [`Input::Stored`].
     Persist {
-        /// Sequence number of the batch.
+        /// Sequence number of the batch of writes.
         ticket: Ticket,
         /// Writes to apply atomically and in order.
         writes: Vec<Write<R::Record>>,
     },
-    /// Send a message to a peer once the ticket is durable.
+    /// Send a message to a peer, once the disk writes that it depends on are durable.
     Send {
-        /// Ticket that must be durable before the message is sent.
+        /// Sequence number of the last disk write that must be durable before the message is sent.
         after: Ticket,
-        /// The peer.
+        /// The recipient.
         to: NodeId,
         /// The message.
         message: R::Message,
     },
-    /// Reply to a client once the ticket is durable.
+    /// Reply to a client, once the disk writes that the reply depends on are durable.
     Reply {
-        /// Ticket that must be durable before the reply is sent.
+        /// Sequence number of the last disk write that must be durable before the reply is sent.
         after: Ticket,
         /// Id of the client's request.
         to: RequestId,
@@ -170,46 +172,49 @@ pub enum Effect<R: Replica> {
     },
     /// Set the named timer, replacing any earlier deadline.
     SetTimer {
-        /// The timer.
+        /// The timer to set.
         timer: R::Timer,
         /// Deadline, on the node's own clock.
         at: Time,
     },
-    /// An event for logs, traces and coverage counters. It has no influence on the run.
+    /// A diagnostic event for logging, tracing and coverage counters. It has no influence on the
+    /// run.
     Note(R::Note),
 }
 
-/// Protocol-independent settings that every core gets from its host.
+/// The settings that every protocol receives at startup: node id, initial members and random seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
     /// This node's id.
     pub id: NodeId,
-    /// The cluster's initial members, sorted and without duplicates. The list is the same on every
-    /// node, including nodes that join later and are not in it.
+    /// The cluster's initial members, sorted and without duplicates. Every node gets the same list,
+    /// even a node that joins later and so is not in the list.
     pub members: Vec<NodeId>,
-    /// Seed for the core's random number generator; different for each node and incarnation.
+    /// Seed for the protocol's random number generator; different for each node and each restart.
     pub seed: u64,
 }
 
-/// A protocol core; see the [module documentation](self) for the contract. A clone shares no
-/// mutable state with the original.
+/// One node's protocol logic, as a deterministic state machine without I/O; see the [module
+/// documentation](self) for the contract. A clone shares no mutable state with the original.
 pub trait Replica: Clone + Debug + Send + 'static {
     /// Type of the messages between peers.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
     /// Type of the records written to disk.
     type Record: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
-    /// Type that names the core's timers.
+    /// Type that identifies the protocol's timers.
     type Timer: Copy + Debug + Ord + Send + 'static;
-    /// The events that the core reports to logs, traces and coverage counters.
+    /// Type of the diagnostic events that the protocol emits for logging, tracing and coverage
+    /// counters.
     type Note: Clone + Debug + Display + Send + 'static;
     /// The protocol's settings: timing, limits, a planted bug.
     type Options: Clone + Debug + Send + 'static;
 
-    /// Starts an incarnation from the records in `disk`, which are in slot order. An empty disk
-    /// means that the node has never run. Startup effects, such as the first timer, go to `out`.
+    /// Starts or restarts a node from the records in `disk`, which are sorted by storage key. An
+    /// empty disk means that the node has never run. Startup effects, such as the first timer, go
+    /// to `out`.
     ///
     /// # Errors
-    /// Fails if this protocol cannot have written the records.
+    /// Fails if the records are not a valid state of this protocol.
     fn recover(
         setup: Setup,
         options: Self::Options,
@@ -224,8 +229,8 @@ pub trait Replica: Clone + Debug + Send + 'static {
     /// Returns the node's view of itself and of the cluster.
     fn status(&self) -> Status;
 
-    /// Returns the current term if this node is the leader. Simulated runs call this ten times a
-    /// second.
+    /// Returns the current term if this node is the leader. The simulator calls this ten times per
+    /// simulated second, so it should be cheap.
     fn leads(&self) -> Option<u64> {
         let status = self.status();
         (status.role == Role::Leader).then_some(status.term)
@@ -254,7 +259,7 @@ pub trait Replica: Clone + Debug + Send + 'static {
     }
 }
 
-/// The disk holds records that the protocol cannot have written.
+/// Error for stored records that are not a valid state of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the stored state is inconsistent: {0}")]
 pub struct RecoverError(pub String);
@@ -272,8 +277,8 @@ pub enum Request {
     /// An administrative request. A reply of [`kv::Output::Done`] means that the change is
     /// complete.
     Admin(Admin),
-    /// A read or write with the client's causal context for the key, taken from an earlier reply. A
-    /// store without contexts rejects it with [`Refusal::no_contexts`].
+    /// A read or write that carries the client's causal context for the key, taken from an earlier
+    /// reply. Stores that do not use causal contexts reject it with [`Refusal::no_contexts`].
     Causal {
         /// The versions that the client has seen.
         context: kv::Context,
@@ -293,14 +298,14 @@ pub enum Admin {
     },
     /// Adds a node to the cluster.
     AddServer {
-        /// The node.
+        /// The node to add.
         node: NodeId,
         /// Base URL at which other nodes reach the new node, if they need one.
         address: Option<Arc<str>>,
     },
     /// Removes a node from the cluster.
     RemoveServer {
-        /// The node.
+        /// The node to remove.
         node: NodeId,
     },
 }
@@ -312,22 +317,26 @@ pub type Reply = Result<kv::Output, Refusal>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// This node is not the leader; the request was not accepted.
-    #[error("this node does not lead{}", leader_hint(.leader))]
+    #[error("this node is not the leader{}", leader_hint(.leader))]
     NotLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
     },
     /// The node lost its leadership after it accepted the request: a write may still take effect.
-    #[error("this node lost its leadership before it knew the outcome{}", leader_hint(.leader))]
+    #[error("this node lost its leadership before the request completed{}", leader_hint(.leader))]
     LostLeadership {
         /// The new leader, as far as this node knows.
         leader: Option<NodeId>,
     },
     /// Too many requests are waiting; this one was not accepted.
-    #[error("too many requests are waiting for an outcome")]
+    #[error("the node is busy: too many requests are pending")]
     Busy,
     /// A quorum was not reached before the timeout.
-    #[error("{}", if *.proposed { "this was proposed, but no quorum is known to have chosen it" } else { "this was not proposed in time" })]
+    #[error("{}", if *.proposed {
+        "the write was proposed, but no quorum confirmed it; it may still take effect"
+    } else {
+        "the request timed out without taking effect"
+    })]
     NotChosen {
         /// Whether the request is a write that was already proposed, and so may have been chosen or
         /// may be chosen later.
@@ -336,36 +345,36 @@ pub enum Refusal {
     /// This node is not a member of the cluster; the request was not accepted.
     #[error("this node is not a member of the cluster")]
     NotMember {
-        /// A member, as far as this node knows.
+        /// A cluster member to try instead, if this node knows one.
         member: Option<NodeId>,
     },
     /// The request is unsupported or invalid in the current state, and was not started.
     #[error("this cannot be done: {why}")]
     Inapplicable {
-        /// The reason.
+        /// Reason that the request cannot be executed.
         why: String,
     },
     /// The request was started and then abandoned. It may have partly taken effect, or may take
     /// effect later.
-    #[error("this was given up: {why}")]
+    #[error("the request was abandoned: {why}")]
     Unfinished {
-        /// The reason.
+        /// Reason that the request was abandoned.
         why: String,
     },
 }
 
 fn leader_hint(leader: &Option<NodeId>) -> String {
-    leader.map(|id| format!("; {id} does")).unwrap_or_default()
+    leader.map(|id| format!("; the leader is {id}")).unwrap_or_default()
 }
 
 impl Refusal {
-    /// Returns the error for a request with a causal context, in a store that does not support
-    /// them.
+    /// Returns the error for a request with a causal context, for stores that do not support causal
+    /// contexts.
     pub fn no_contexts() -> Self {
         Refusal::Inapplicable { why: "this store has no contexts".into() }
     }
 
-    /// Returns the error for a transaction, in a store that does not support them.
+    /// Returns the error for a transaction, for stores that do not support transactions.
     pub fn no_transactions() -> Self {
         let why = "this store replicates every key separately, and has no transactions";
         Refusal::Inapplicable { why: why.into() }
@@ -421,7 +430,8 @@ pub struct Status {
     /// Index of the last entry that the snapshot covers, or 0 without a snapshot.
     #[serde(default)]
     pub snapshot_index: u64,
-    /// Index of the last log entry. A store has recovered only when this entry is committed.
+    /// Index of the last log entry. After a fault, a store counts as recovered only once this entry
+    /// is committed.
     pub last_index: u64,
     /// Highest index known to be committed.
     pub commit_index: u64,
@@ -437,8 +447,8 @@ pub struct Status {
     pub writes_proposed: u64,
     /// Number of reads that this node has served.
     pub reads_served: u64,
-    /// Hash of the node's data, in leaderless stores that converge. Barring collisions, two digests
-    /// are equal exactly if the data is equal.
+    /// Hash of the node's data, in eventually consistent stores. Two replicas have the same hash if
+    /// and only if they have the same data, barring collisions.
     #[serde(default)]
     pub digest: u64,
 }

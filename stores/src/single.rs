@@ -39,20 +39,20 @@ pub enum Record {
         /// The state after that command.
         state: Store,
     },
-    /// A command.
+    /// A command in the write-ahead log.
     Command(Command),
-    /// A transaction.
+    /// A transaction in the write-ahead log.
     Transaction(Transaction),
 }
 
 const SNAPSHOT: Slot = Slot::Numbered(0, 0);
 
-/// Returns the slot of the command with this index.
+/// Returns the storage key of the log record with index `number`.
 fn slot(number: u64) -> Slot {
     Slot::Numbered(1, number)
 }
 
-/// The protocol core of the single-node store.
+/// The protocol logic of the single-node store.
 #[derive(Clone, Debug)]
 pub struct Single {
     id: NodeId,
@@ -74,7 +74,7 @@ pub enum Message {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {}
 
-/// An event at the node.
+/// A diagnostic event at the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// A snapshot replaced the log.
@@ -106,7 +106,7 @@ impl Replica for Single {
         _out: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
         if setup.members != [setup.id] {
-            return Err(RecoverError("this store has only one node".into()));
+            return Err(RecoverError("the single-node store cannot have other members".into()));
         }
         let (store, last, snapshot_index) = read_disk(disk)?;
         Ok(Single { id: setup.id, options, store, last, snapshot_index, writes: 0, reads: 0 })
@@ -185,8 +185,8 @@ fn refusal(admin: &Admin) -> Refusal {
     Refusal::Inapplicable { why: why.into() }
 }
 
-/// Replays the disk. Returns the state, the index of the last command, and the last index that the
-/// snapshot covers.
+/// Restores the state from the snapshot and log on disk. Returns the state, the index of the last
+/// command, and the last index that the snapshot covers.
 fn read_disk(disk: Vec<(Slot, Record)>) -> Result<(Store, u64, u64), RecoverError> {
     let (mut store, mut last, mut snapshot_index) = (Store::default(), 0, 0);
     for (stored_slot, record) in disk {
@@ -204,7 +204,7 @@ fn read_disk(disk: Vec<(Slot, Record)>) -> Result<(Store, u64, u64), RecoverErro
             }
             _ => {
                 return Err(RecoverError(format!(
-                    "{stored_slot:?} does not follow command {last}"
+                    "unexpected record at {stored_slot:?} after command {last}"
                 )));
             }
         }
@@ -261,8 +261,8 @@ mod tests {
     }
 
     proptest! {
-        /// For any commands, crash point and amount of surviving unsynced data, all acknowledged
-        /// commands are recovered in order.
+        /// All acknowledged commands are recovered in order, wherever the crash happens and however
+        /// many unsynced writes survive it.
         #[test]
         fn acknowledged_commands_survive_a_crash(
             commands in proptest::collection::vec(command(), 1..60),
@@ -299,7 +299,8 @@ mod tests {
             let (recovered, _) = start(&disk, snapshot_every);
             let executed = batches[..kept].last().map_or(0, |(number, _)| *number);
             prop_assert_eq!(&recovered.store, &oracle[executed]);
-            // Every reply whose ticket was durable belongs to a recovered command.
+            // Every command whose reply could have been sent before the crash must have been
+            // recovered.
             for (after, number) in replies {
                 prop_assert!(after > Ticket(kept as u64) || number <= executed);
             }

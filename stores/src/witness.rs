@@ -1,5 +1,5 @@
-//! Invariant checkers, which inspect the cores during a run and report violations that clients
-//! might never notice.
+//! Invariant checkers, which inspect the nodes' internal state during a simulated run and report
+//! violations that clients might never notice.
 
 use std::fmt;
 
@@ -26,14 +26,16 @@ impl InvariantViolation {
         InvariantViolation { invariant, what: what.into() }
     }
 
-    /// Records when the violation was detected, as a tag at the end of [`what`](Self::what).
+    /// Records at which point the violation was detected, by appending a tag such as ` [restart]`
+    /// to [`what`](Self::what).
     #[must_use]
     pub fn at(mut self, occasion: Occasion) -> Self {
         self.what += occasion.tag();
         self
     }
 
-    /// Returns the occasion recorded by [`at`](Self::at), if any. It does not depend on the message's wording.
+    /// Returns the point at which the violation was detected, if [`at`](Self::at) recorded one. Use
+    /// this instead of matching the description's wording.
     pub fn occasion(&self) -> Option<Occasion> {
         [Occasion::Restart, Occasion::Vote].into_iter().find(|it| self.what.ends_with(it.tag()))
     }
@@ -64,7 +66,7 @@ impl fmt::Display for InvariantViolation {
     }
 }
 
-/// An invariant checker that checks nothing, for cores that are tested only through client
+/// An invariant checker that checks nothing, for protocols that are tested only through client
 /// histories.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoInvariants;
@@ -89,7 +91,8 @@ impl<R: Replica> InvariantChecker<R> for NoInvariants {
     }
 }
 
-/// A sent message that binds its sender even across a crash, such as a vote or a Paxos promise.
+/// A sent message that its sender must honour even after a crash, such as a Raft vote or a Paxos
+/// promise.
 #[derive(Clone, Debug)]
 pub struct Promise<M> {
     /// The sender.
@@ -103,29 +106,32 @@ pub struct Promise<M> {
 /// The durable records on a node's disk.
 pub type Records<R> = FxHashMap<Slot, <R as Replica>::Record>;
 
-/// An invariant checker that inspects the cores during a run without influencing it.
+/// An invariant checker, which inspects the nodes' internal state during a simulated run without
+/// influencing it.
 ///
-/// The checker is cloned together with its run when a scenario is shrunk.
+/// The checker must be `Clone` because the simulator clones a run's state while it shrinks a
+/// scenario.
 pub trait InvariantChecker<R: Replica>: Clone + 'static {
-    /// Called for each event that a node emitted in its latest step.
+    /// Called for each diagnostic event that a node emitted while handling its latest input.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
     fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> Result<(), InvariantViolation>;
 
-    /// Called after each step of a node.
+    /// Called each time a node has handled an input.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
     fn stepped(&mut self, node: NodeId, core: &R) -> Result<(), InvariantViolation>;
 
-    /// Returns `true` if the message asserts state that must survive a crash of its sender. Such
-    /// messages are passed to [`InvariantChecker::promised`]. The default is `false`.
+    /// Returns `true` if the sender of `message` must persist its state before sending it, as for a
+    /// vote. Such messages are passed to [`InvariantChecker::promised`]. The default is `false`.
     fn is_promise(_message: &R::Message) -> bool {
         false
     }
 
-    /// Called when a [`Promise`] has left its sender, which may have crashed since.
+    /// Called when a [`Promise`], such as a vote, has been sent over the network. The sender may
+    /// have crashed since.
     fn said(&mut self, _promise: &Promise<R::Message>) {}
 
     /// Returns `true` if the checker needs the read callbacks, [`InvariantChecker::asked`] and
@@ -134,10 +140,10 @@ pub trait InvariantChecker<R: Replica>: Clone + 'static {
         false
     }
 
-    /// Called when a client's read arrives at a node and triggers a step.
+    /// Called when a client's read request arrives at a node.
     fn asked(&mut self, _node: NodeId, _read: RequestId, _key: &Key) {}
 
-    /// Called when a node has served a read in its latest step.
+    /// Called when a node has served a client's read.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
@@ -150,7 +156,8 @@ pub trait InvariantChecker<R: Replica>: Clone + 'static {
         Ok(())
     }
 
-    /// Called after a step of a node that has sent a [`Promise`], with the node's durable records.
+    /// Called after a node has sent a [`Promise`], such as a vote. Receives the node's durable
+    /// records, so that the checker can verify that the promised state is on disk.
     ///
     /// # Errors
     /// Returns any invariant violation detected.
@@ -174,8 +181,9 @@ pub trait InvariantChecker<R: Replica>: Clone + 'static {
     /// Called when a node crashes and loses its volatile state.
     fn crashed(&mut self, node: NodeId);
 
-    /// Called periodically with all running cores. At the end of the run, `whole` requests a check
-    /// of their complete state.
+    /// Called periodically with the state of all running nodes, to check invariants that span
+    /// several nodes. `whole` is set at the end of the run, to request a complete check instead of
+    /// an incremental one.
     ///
     /// # Errors
     /// Returns any invariant violation detected across the nodes.
@@ -189,7 +197,7 @@ pub trait InvariantChecker<R: Replica>: Clone + 'static {
         Ok(())
     }
 
-    /// Returns coverage counters: the name of each situation that runs should *sometimes* reach,
-    /// and how often it occurred.
+    /// Returns coverage counters: the name of each rare situation that tests should exercise, and
+    /// how often it occurred in this run.
     fn sightings(&self) -> Vec<(&'static str, u64)>;
 }

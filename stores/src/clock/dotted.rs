@@ -25,12 +25,14 @@ pub struct Dot {
     pub count: u64,
 }
 
-/// A set of updates. It is serialised as text, the vector followed by the dots: `n1:3,n2:5+n2:9`.
+/// A set of updates, stored as a version vector plus individual updates (dots) beyond it. Its text
+/// form is the vector followed by the dots: `n1:3,n2:5+n2:9`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Dotted {
     vector: Vector,
-    /// The updates that are neither in the vector nor contiguous with it.
+    /// Updates that the version vector cannot represent, because an earlier update of the same node
+    /// is missing.
     dots: BTreeSet<Dot>,
 }
 
@@ -58,15 +60,15 @@ impl Dotted {
         }
     }
 
-    /// Adds `dot` and all earlier updates of its node. Used by the originating node, which has seen
-    /// them all.
+    /// Adds `dot` and all earlier updates of the same node. The node that made the update calls
+    /// this, because it has seen all its own updates.
     pub fn learn(&mut self, dot: Dot) {
         self.vector.learn(dot.node, dot.count);
         self.compact();
     }
 
-    /// Prunes the vector to the `max_nodes` nodes with the most updates. Used only by a planted
-    /// bug.
+    /// Drops version vector entries until only the `max_nodes` nodes with the most updates remain.
+    /// Used only by a planted bug.
     pub(crate) fn prune(&mut self, max_nodes: usize) {
         while self.vector.iter().count() > max_nodes
             && let Some((node, _)) = self.vector.iter().min_by_key(|(_, count)| *count)
@@ -83,8 +85,8 @@ impl Dotted {
         self.compact();
     }
 
-    /// Moves contiguous dots into the vector, so that equal sets have the same representation. Dots
-    /// are visited in order, so one pass absorbs a whole run.
+    /// Moves each dot that directly follows its node's vector entry into the vector, so that equal
+    /// sets have the same representation. Dots are visited in order, so one pass is enough.
     fn compact(&mut self) {
         let vector = &mut self.vector;
         self.dots.retain(|dot| {
@@ -143,8 +145,8 @@ mod tests {
 
     use super::*;
 
-    /// Generates a set of single dots and prefixes, both as a reference `BTreeSet` and as a
-    /// [`Dotted`].
+    /// Generates a random set of updates in two representations: a plain `BTreeSet` as the
+    /// reference, and a [`Dotted`].
     fn changes() -> impl Strategy<Value = (BTreeSet<Dot>, Dotted)> {
         vec((1u16..4, 1u64..6, any::<bool>()), 0..8).prop_map(|changes| {
             let (mut reference, mut dotted) = (BTreeSet::new(), Dotted::default());

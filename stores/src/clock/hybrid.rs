@@ -97,7 +97,7 @@ impl Clock {
     }
 }
 
-/// Converts `time` to nanoseconds, saturating after 584 years.
+/// Converts `time` to nanoseconds, saturating at `u64::MAX` (about 584 years).
 fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -32,30 +32,31 @@ pub enum Body {
     Stored {
         /// The key.
         key: Key,
-        /// The updates included in the sender's state of the key.
+        /// Version vector of the state that the sender has stored.
         seen: Dotted,
     },
     /// Requests the recipient's state of a key.
     Fetch {
         /// The key.
         key: Key,
-        /// ID of the read, echoed in the response.
+        /// ID of the client read that needs the state. The response echoes it.
         read: u64,
     },
     /// Response to [`Body::Fetch`].
     Fetched {
         /// The key.
         key: Key,
-        /// ID of the read.
+        /// ID of the client read, echoed from the request.
         read: u64,
-        /// The sender's state.
+        /// The sender's state of the key.
         object: Arc<Object>,
     },
-    /// Anti-entropy, round 1: the leaves of the sender's Merkle tree.
+    /// Anti-entropy, round 1: the leaf hashes of the sender's Merkle tree.
     Leaves(Vec<u64>),
-    /// Anti-entropy, round 2: the sender's keys in the leaves that differ from the recipient's.
+    /// Anti-entropy, round 2: the sender's keys under the Merkle leaves whose hashes differ from
+    /// the recipient's.
     Keys {
-        /// Indices of the leaves that differ.
+        /// Indices of the Merkle leaves whose hashes differ.
         leaves: Vec<usize>,
         /// The keys, each with the digest of its state.
         keys: Vec<(Key, u64)>,
@@ -72,14 +73,14 @@ pub enum Body {
     Dead {
         /// The key.
         key: Key,
-        /// The digest of the sender's state.
+        /// Hash of the sender's tombstone.
         digest: u64,
     },
     /// Acknowledges that the sender has the same tombstone on disk.
     IsDead {
         /// The key.
         key: Key,
-        /// The digest of both states.
+        /// Hash of the tombstone that both nodes hold.
         digest: u64,
     },
     /// Asks the recipient to remove a tombstone that all nodes have acknowledged, unless the key

@@ -13,11 +13,11 @@
 //! | [`mod@self`] | node state, message dispatch, the clock |
 //! | [`settings`] | conflict resolution, quorum sizes and optional features |
 //! | [`object`] | the state of a key, and its merge function |
-//! | `coordinate` | requests: quorums, sessions, read repair (§4.5, §5) |
-//! | `operate` | executing a command on the state of a key |
-//! | `handoff` | hinted handoff (§4.6) |
-//! | `exchange` | anti-entropy (§4.7) |
-//! | `tree` | the Merkle tree of a node's data |
+//! | `coordinator` | requests: quorums, sessions, read repair (§4.5, §5) |
+//! | `commands` | executing a command on the state of a key |
+//! | `hinted_handoff` | hinted handoff (§4.6) |
+//! | `anti_entropy` | anti-entropy (§4.7) |
+//! | `merkle_tree` | the Merkle tree of a node's data |
 //! | `tombstones` | garbage collection of tombstones |
 //! | [`message`] | peer messages |
 //! | [`mutants`] | planted bugs |
@@ -74,7 +74,7 @@ use tree::MerkleTree;
 /// Configuration options of an eventual store node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The settings that follow the store's name.
+    /// Conflict resolution, quorum sizes and optional features, as in `eventual:siblings,r=2`.
     pub settings: Settings,
     /// Mean interval between anti-entropy exchanges.
     pub exchange_every: Duration,
@@ -86,17 +86,18 @@ pub struct Options {
     /// Timeout for a request to reach its quorum.
     pub patience: Duration,
     /// Grace period: the time for which a tombstone is kept after all nodes have acknowledged it.
-    /// Messages at least this old are ignored.
+    /// Messages at least this old are ignored, so that they cannot resurrect a deleted key.
     pub grace: Duration,
     /// Number of leaves in the Merkle tree; must be the same on every node.
     pub leaves: usize,
-    /// Maximum number of keys in one anti-entropy message, unless a single leaf has more.
+    /// Maximum number of keys in one anti-entropy message, unless a single Merkle leaf covers more.
     pub keys_max: usize,
     /// Maximum number of pending client requests.
     pub requests_max: usize,
-    /// Maximum number of hinted keys per peer.
+    /// Maximum number of unacknowledged keys that hinted handoff tracks for each peer.
     pub hints_max: usize,
-    /// Number of siblings at which a key rejects writes that carry no causal context.
+    /// Maximum number of concurrent values (siblings) of a key. At this limit, writes without a
+    /// causal context are rejected.
     pub siblings_max: usize,
     /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
@@ -135,7 +136,8 @@ pub enum Timer {
 pub enum Record {
     /// Node-wide metadata.
     Node {
-        /// Counter of the node's last update, persisted so that dots are never reused.
+        /// Sequence number of the node's last update. It is persisted so that update IDs (dots) are
+        /// not reused after a restart.
         count: u64,
         /// A lower bound on the node's hybrid logical clock.
         at: Stamp,
@@ -147,17 +149,17 @@ pub enum Record {
 const NODE: Slot = Slot::Numbered(0, 0);
 const OBJECTS: u8 = 1;
 
-/// Returns the storage slot of the state of `key`.
+/// Returns the storage key under which the state of `key` is persisted.
 pub fn slot(key: &Key) -> Slot {
     Slot::Named(OBJECTS, key.clone())
 }
 
-/// A key's state, with its digest.
+/// A key's state, with its hash for the Merkle tree.
 #[derive(Clone, Debug)]
 struct StoredObject {
     object: Arc<Object>,
     digest: u64,
-    /// Ticket of the write batch that persists the state.
+    /// Sequence number of the disk write that persists this state.
     ticket: Ticket,
 }
 
@@ -168,23 +170,24 @@ pub struct Eventual {
     others: Vec<NodeId>,
     options: Options,
     rng: ChaCha8Rng,
-    /// Local clock time of the current step.
+    /// Local clock time at which the current input is being handled.
     now: Time,
     /// Amount by which the local clock lags the latest time seen in a message.
     clock_lag: Duration,
     clock: Clock,
-    /// Counter of this node's last update, used to generate dots.
+    /// Sequence number of this node's last update, from which update IDs (dots) are generated.
     count: u64,
     objects: BTreeMap<Key, StoredObject>,
     tree: MerkleTree,
-    /// Requests that are waiting for other replicas, by number.
+    /// Client requests that are waiting for other replicas, by a locally assigned ID.
     pending: BTreeMap<u64, Pending>,
     next_pending: u64,
     hints: Hints,
     tombstones: BTreeMap<Key, Tombstone>,
     writes: u64,
     reads: u64,
-    /// For [`Bug::OlderRepaired`]: the older of two versions that a read found.
+    /// Used only by the planted bug [`Bug::OlderRepaired`]: for each key, the older of two values
+    /// that a read found.
     older_values: BTreeMap<Key, Value>,
 }
 
@@ -207,8 +210,8 @@ impl Replica for Eventual {
             id: setup.id,
             others: setup.members.into_iter().filter(|member| *member != setup.id).collect(),
             tree: MerkleTree::new(options.leaves),
-            // Start at a random number, so that responses to reads from before a restart do not
-            // match new reads.
+            // Start request IDs at a random number, so that late responses to reads from before a
+            // restart are not mistaken for responses to new reads.
             next_pending: rng.random(),
             rng,
             options,
@@ -410,8 +413,8 @@ impl Eventual {
         let had_value = self.get(key).is_some_and(|object| !object.is_tombstone());
         self.drop_object(key);
         let slot = slot(key);
-        // Persist the clock too, so that messages that are too old now are still too old after a
-        // restart.
+        // Persist the clock too, so that delayed messages that could resurrect the key are still
+        // rejected as too old after a restart.
         let at = self.clock.tick(self.time());
         let node = Record::Node { count: self.count, at };
         out.persist(vec![Write::Put(NODE, node), Write::Erase(slot.clone(), slot)]);
@@ -449,7 +452,7 @@ impl Eventual {
         self.objects.get(key).map_or(0, |stored| stored.digest)
     }
 
-    /// Returns the ticket of the write batch that persists the state of `key`.
+    /// Returns the sequence number of the disk write that persists the state of `key`.
     fn write_ticket(&self, key: &Key) -> Ticket {
         self.objects.get(key).map_or(Ticket::NONE, |stored| stored.ticket)
     }
@@ -505,7 +508,7 @@ impl Eventual {
 struct Update {
     /// The key's state after the update.
     object: Arc<Object>,
-    /// The dot that identifies the update.
+    /// The unique ID (dot) of the update.
     dot: Dot,
     /// The update's timestamp.
     at: Stamp,

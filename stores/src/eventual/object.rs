@@ -30,11 +30,11 @@ use crate::replica::NodeId;
 /// One version of a register; a null value is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Version {
-    /// The dot of the update that created this version.
+    /// Unique ID (dot) of the update that created this version.
     pub dot: Dot,
     /// Timestamp from the hybrid logical clock of the writing node.
     pub at: Stamp,
-    /// The value.
+    /// The value written, or null for a deletion.
     pub value: Value,
 }
 
@@ -54,7 +54,7 @@ pub struct Tally {
     pub taken: u64,
 }
 
-/// The rules for merging states.
+/// The settings that determine how two states of a key are merged.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
     /// The conflict resolution policy for concurrent writes.
@@ -63,21 +63,23 @@ pub struct Rule {
     pub bug: Option<Bug>,
 }
 
-/// The versions that a write supersedes when siblings are kept.
+/// The existing versions that a write overwrites, in a store that keeps concurrent values as
+/// siblings.
 #[derive(Clone, Copy, Debug)]
 pub enum Replaced<'a> {
     /// All versions that the client has seen.
     Seen(&'a Dotted),
-    /// Only the version with this dot, if any.
+    /// Only the version with this update ID (dot), if any.
     Only(Option<Dot>),
 }
 
 /// The state of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Object {
-    /// All updates that this state includes.
+    /// Version vector: all updates that this state includes.
     pub seen: Dotted,
-    /// The register's current versions (siblings), sorted by dot.
+    /// The register's current versions, sorted by update ID. There are several (siblings) after
+    /// concurrent writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<Version>,
     /// The elements of the grow-only set.
@@ -111,8 +113,8 @@ impl Object {
         }
     }
 
-    /// Keeps each version that both states hold or that the other state has not seen. A version
-    /// that a state has seen but does not hold was overwritten.
+    /// Merges the concurrent versions of two states. A version is dropped if the other state has
+    /// seen it but does not hold it, because it was overwritten there.
     fn merge_siblings(&mut self, other: &Object, bug: Option<Bug>) {
         let has =
             |object: &Object, dot: Dot| object.versions.iter().any(|existing| existing.dot == dot);
@@ -169,13 +171,15 @@ impl Object {
             }
             (Conflicts::Siblings, Replaced::Seen(seen)) => {
                 self.versions.retain(|existing| !seen.contains(existing.dot));
-                // This also supersedes versions that the client saw on other replicas.
+                // Merging the client's context also marks as overwritten the versions that the
+                // client saw on other replicas.
                 self.seen.merge(seen);
             }
             (Conflicts::Siblings, Replaced::Only(dot)) => {
                 self.versions.retain(|existing| Some(existing.dot) != dot);
             }
-            // The node's clock is ahead of every stamp that the node or its client has seen.
+            // Under last-writer-wins, the new version normally wins, because the node's clock is
+            // ahead of every timestamp that the node or its client has seen.
             (Conflicts::LastWriter, replaced) => {
                 self.versions.retain(|existing| existing.order() > version.order());
                 if let Replaced::Seen(seen) = replaced {
@@ -193,7 +197,8 @@ impl Object {
         }
     }
 
-    /// Returns the version with the latest timestamp, which compare-and-set compares against.
+    /// Returns the version with the latest timestamp. A compare-and-set compares its expected value
+    /// with this version.
     pub fn latest(&self) -> Option<&Version> {
         self.versions.iter().max_by_key(|version| version.order())
     }
@@ -292,7 +297,7 @@ mod tests {
 
     const REPLICAS: usize = 3;
 
-    /// An operation on a set of replicas, each with its own clock.
+    /// A generated operation on the test's replicas, which are identified by index.
     #[derive(Clone, Copy, Debug)]
     enum Step {
         /// A client writes at the first replica after reading from the second.

@@ -19,9 +19,9 @@ use crate::clock::vector::ParseVectorError;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Context {
-    /// Set of writes that these versions include.
+    /// The writes that the client has seen, as a dotted version vector.
     pub seen: Dotted,
-    /// Timestamp of the latest of these writes.
+    /// Timestamp of the latest write that the client has seen.
     pub latest: Stamp,
 }
 
@@ -49,7 +49,7 @@ impl From<Context> for String {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseContextError {
     /// The `@` separator is missing.
-    #[error("a context is like n1:3,n2:5@1500000000.0, not {0:?}")]
+    #[error("invalid causal context {0:?}; expected a form such as n1:3,n2:5@1500000000.0")]
     Form(String),
     /// The version vector before the `@` is invalid.
     #[error(transparent)]

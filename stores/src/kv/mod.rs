@@ -67,14 +67,14 @@ pub enum Op {
     Add {
         /// The key.
         key: Key,
-        /// The element.
+        /// The element to add.
         element: Value,
     },
     /// Adds to an integer counter. An absent key counts as 0.
     Increment {
         /// The key.
         key: Key,
-        /// The amount, which may be negative.
+        /// The amount to add, which may be negative.
         by: i64,
     },
 }
@@ -138,9 +138,9 @@ pub enum Output {
     /// An output with the causal context for the client's next request on the key. Returned by
     /// stores without a total order of writes.
     Causal {
-        /// The context.
+        /// The causal context to send with the next request.
         context: Context,
-        /// The output.
+        /// The output of the read or write.
         output: Box<Output>,
     },
 }
@@ -170,8 +170,8 @@ pub enum Rejection {
         /// The value of that key.
         current: Value,
     },
-    /// Another transaction or command modified a key after this transaction's read phase, which its
-    /// isolation level forbids.
+    /// A key was modified after the transaction performed its reads, and the isolation level
+    /// forbids that conflict.
     #[error("conflict: {key} has been changed meanwhile")]
     Conflict {
         /// The key.
@@ -180,7 +180,8 @@ pub enum Rejection {
     /// A transaction reads more than [`APPENDED_MAX`] bytes.
     #[error("the transaction would read more than {APPENDED_MAX} bytes")]
     ReadsTooMuch,
-    /// The client has since executed a later command, so this command's output has been discarded.
+    /// The command is a stale retry: its client has since executed a later command, so the saved
+    /// output is gone.
     #[error("the session has already executed command {last}, which is later than this one")]
     StaleSequence {
         /// Sequence number of the client's latest command.
@@ -193,7 +194,8 @@ pub enum Rejection {
 pub struct Store {
     map: BTreeMap<Key, Value>,
     sessions: Sessions,
-    /// Version of each key; present only if transactions are validated.
+    /// Version of each key, for detecting transaction conflicts; `None` if conflicts are not
+    /// checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     versions: Option<Versions>,
     /// Capacity of the session table, if it differs from [`SESSIONS_MAX`].
@@ -214,8 +216,9 @@ impl Store {
         empty.with_full_session_table(self.sessions_max)
     }
 
-    /// Limits the session table to `sessions_max` entries and fills it with sessions of departed
-    /// clients, as in a long-running store. `None` selects the default limit and adds no sessions.
+    /// Limits the session table to `sessions_max` entries and fills it with dummy sessions, so that
+    /// new clients cause evictions as in a long-running store. `None` selects the default limit and
+    /// adds no sessions.
     pub fn with_full_session_table(mut self, sessions_max: Option<usize>) -> Self {
         self.sessions.fill(sessions_max.unwrap_or(0));
         Store { sessions_max, ..self }
@@ -226,8 +229,8 @@ impl Store {
         &self.sessions
     }
 
-    /// Restores the session table to `before` if the last command evicted its oldest session. Used
-    /// by a planted bug.
+    /// If the last command evicted the oldest client session, restores the session table to
+    /// `before`, which drops the newest session instead. Used by a planted bug.
     pub(crate) fn drop_new_session(&mut self, before: Sessions) {
         let is_kept = |(session, _): (Session, _)| self.sessions.look_up(&session) != Lookup::New;
         if !before.iter().next().is_none_or(is_kept) {
@@ -235,7 +238,8 @@ impl Store {
         }
     }
 
-    /// Returns the sequence number of the latest modification, or 0 if versions are not tracked.
+    /// Returns the store's version: the number of key modifications so far, or 0 if versions are
+    /// not tracked.
     pub fn changes(&self) -> u64 {
         self.versions.as_ref().map_or(0, Versions::latest)
     }
@@ -255,8 +259,8 @@ impl Store {
         self.execute_once(command.session.as_ref(), |store| store.execute(&command.op))
     }
 
-    /// Calls `execute` and caches its output, unless `session` identifies a command that was
-    /// already handled.
+    /// Calls `execute` and saves its output in the client's session. If the command is a retry,
+    /// returns the saved output without calling `execute`.
     fn execute_once(
         &mut self,
         session: Option<&Session>,
@@ -322,7 +326,8 @@ fn evaluate(current: &Value, op: &Op) -> (Option<Value>, Output) {
     }
 }
 
-/// Converts a computed value into the result of `evaluate`, enforcing the size limit.
+/// Turns the result of an append, add or increment into the value to store and the client's output.
+/// Rejects a value that is too large.
 fn update_result(computed: Result<Value, Rejection>) -> (Option<Value>, Output) {
     match computed.and_then(check_size) {
         Ok(value) => (Some(value), Output::Done),

@@ -31,14 +31,15 @@ pub struct Session {
     pub sequence: u64,
 }
 
-/// The result of looking a command up in the table.
+/// The result of looking a command up in the session table, to detect retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
     /// The command is new: execute it and store its output with [`Sessions::remember`].
     New,
     /// The command is a duplicate; this is its cached output.
     Repeated(Output),
-    /// The client has executed a later command, so this command's output has been discarded.
+    /// The command is a stale retry: its client has since executed a later command, so the saved
+    /// output is gone.
     Stale {
         /// Sequence number of the client's latest command.
         last: u64,
@@ -46,7 +47,8 @@ pub enum Lookup {
 }
 
 impl Lookup {
-    /// Classifies `sequence`, given the sequence number and output of the client's last command.
+    /// Determines whether the command with number `sequence` is new, a retry or stale. `last` is
+    /// the sequence number and output of the client's last command.
     pub(crate) fn after(last: Option<(u64, &Output)>, sequence: u64) -> Self {
         match last {
             Some((last, output)) if last == sequence => Lookup::Repeated(output.clone()),
@@ -68,7 +70,7 @@ impl Lookup {
 
 /// The session table: the last command of each client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Clients")]
+#[serde(from = "SerializedSessions")]
 pub struct Sessions {
     /// Sessions sorted by client name. A `Vec` is cheap to clone, and Paxos clones the table for
     /// every proposal.
@@ -80,7 +82,7 @@ pub struct Sessions {
 
 type Client = (Arc<str>, LastCommand);
 
-/// The serialized form of the table.
+/// The serialized form of the session table.
 #[derive(Deserialize)]
 struct Clients {
     #[serde(deserialize_with = "read_clients")]
@@ -90,15 +92,15 @@ struct Clients {
 impl From<Clients> for Sessions {
     fn from(Clients { mut clients }: Clients) -> Self {
         clients.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        // The most recently used session is never evicted, so its `used` value restores the
-        // counter.
+        // The LRU counter is not serialized. It equals the highest `used` value, because the most
+        // recently used session is never evicted.
         let uses = clients.iter().map(|(_, last)| last.used).max().unwrap_or(0);
         Sessions { clients, uses }
     }
 }
 
-/// Serializes the table. Binary formats get tuples without field names, because the table makes up
-/// most of a Paxos message.
+/// Serializes the session table. Binary formats get tuples without field names, because the table
+/// makes up most of a Paxos message.
 fn write_clients<S: Serializer>(clients: &[Client], serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
         return serializer.collect_map(clients.iter().map(|(name, last)| (name, last)));
@@ -124,7 +126,7 @@ struct LastCommand {
 }
 
 impl Sessions {
-    /// Looks up a command.
+    /// Looks up whether the command identified by `session` is new, a retry or stale.
     pub fn look_up(&self, session: &Session) -> Lookup {
         let last = self.position(session).ok().map(|position| &self.clients[position].1);
         Lookup::after(last.map(|last| (last.sequence, &last.output)), session.sequence)
@@ -132,7 +134,7 @@ impl Sessions {
 
     /// Returns the client's position in `clients`, or the position at which to insert it.
     fn position(&self, session: &Session) -> Result<usize, usize> {
-        // Names are so short that comparing bytes inline is faster than calling `memcmp`.
+        // Client names are short, so comparing their bytes inline is faster than calling `memcmp`.
         self.clients.binary_search_by(|(name, _)| name.bytes().cmp(session.client.bytes()))
     }
 
@@ -149,7 +151,8 @@ impl Sessions {
             Ok(position) => self.clients[position].1 = last,
             Err(position) => self.clients.insert(position, (session.client.clone(), last)),
         }
-        // Always keep the newest session: deserialization restores `uses` from it.
+        // Never evict the newest session, because deserialization restores the LRU counter `uses`
+        // from it.
         if self.len() > capacity.max(1)
             && let Some(oldest) =
                 (0..self.len()).min_by_key(|position| self.clients[*position].1.used)
@@ -158,7 +161,7 @@ impl Sessions {
         }
     }
 
-    /// Adds sessions of departed clients until the table has `count` entries.
+    /// Adds dummy sessions until the table has `count` entries.
     pub(super) fn fill(&mut self, count: usize) {
         for number in self.len()..count {
             let session = Session { client: format!("gone {number}").into(), sequence: 1 };

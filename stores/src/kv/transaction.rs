@@ -57,7 +57,7 @@ pub enum Step {
     Increment {
         /// The key.
         key: Key,
-        /// The amount, which may be negative.
+        /// The amount to add, which may be negative.
         by: i64,
     },
 }
@@ -103,22 +103,22 @@ pub struct Transaction {
     pub session: Option<Session>,
     /// The steps, in order.
     pub steps: Vec<Step>,
-    /// Result of the read phase, if the reads were performed before execution.
+    /// The values that the leader read before logging the transaction, if it runs optimistically at
+    /// an isolation level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<View>,
 }
 
-/// The result of an optimistic transaction's read phase: the values read, and the keys to validate
-/// at execution.
+/// The result of an optimistic transaction's read phase: the values read in advance, and the keys
+/// to check for conflicts when the transaction is applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct View {
-    /// Values for the leading reads of keys that the transaction has not yet written, in step
-    /// order. The remaining reads are performed at execution.
+    /// The values read in advance, in step order. Reads of the transaction's own writes, and reads
+    /// beyond the end of this list, are performed when it is applied.
     pub values: Vec<Value>,
-    /// Sequence number of the store's latest modification at the time of the last read; see
-    /// [`Store::changes`].
+    /// The store's version at the time of the last read; see [`Store::changes`].
     pub at: u64,
-    /// Keys that must not have been modified after `at`.
+    /// Keys to check for conflicts: the transaction aborts if one was modified after version `at`.
     pub unchanged: BTreeSet<Key>,
 }
 
@@ -128,10 +128,11 @@ impl View {
         self.values.iter().map(Value::size).sum()
     }
 
-    /// Drops the values after the first one that exceeds the read limit.
+    /// Drops the values read after the point at which their total size exceeds the limit for one
+    /// transaction.
     ///
-    /// The transaction is still rejected only at execution, because an earlier attempt may already
-    /// have taken effect.
+    /// The transaction is not rejected until it is applied, because it may be a retry of an attempt
+    /// that has already taken effect.
     pub fn truncate_to_read_limit(&mut self) {
         let mut size = 0;
         let is_needed = |value: &&Value| {
@@ -174,7 +175,7 @@ impl Transaction {
 struct Execution<'store, 'steps> {
     store: &'store Store,
     changed: BTreeMap<&'steps Key, Value>,
-    /// Remaining values from the read phase.
+    /// The values that were read in advance and that no step has consumed yet.
     prefetched: Iter<'steps, Value>,
     reads: Vec<Value>,
     /// Total size of `reads` in bytes.
@@ -206,7 +207,8 @@ impl Store {
         Output::Reads(reads)
     }
 
-    /// Returns a key that fails validation because it was modified after the read phase.
+    /// Returns a key that was modified after the transaction performed its reads, if there is one
+    /// among the keys to check.
     fn conflicting_key<'a>(&self, view: &'a View) -> Option<&'a Key> {
         let versions = self.versions.as_ref()?;
         view.unchanged.iter().find(|key| versions.has_changed(key, view.at))

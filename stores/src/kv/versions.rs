@@ -1,5 +1,5 @@
-//! Per-key versions, used to validate that a transaction's keys were not modified after its read
-//! phase.
+//! Per-key version numbers, used to detect that a key was modified after an optimistic transaction
+//! read it.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Key;
 
-/// Minimum number of recent modifications that are tracked. A transaction whose read phase is older
-/// fails validation.
+/// Minimum number of recent key modifications that are remembered. A transaction whose reads are
+/// older than all of them is aborted as a conflict.
 const RETAINED_CHANGES: u64 = 1 << 16;
 
 /// The sequence number of each key's last modification, for recently modified keys.
@@ -47,8 +47,8 @@ impl Versions {
 mod tests {
     use super::*;
 
-    /// Pruning never hides a conflict: a version is dropped only once every reader that needs it is
-    /// too old to pass validation.
+    /// Pruning old versions never hides a conflict, because a transaction that is old enough to
+    /// need a pruned version is always aborted.
     #[test]
     fn conflict_is_detected_after_old_versions_are_pruned() {
         let mut versions = Versions::default();

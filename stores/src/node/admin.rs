@@ -47,7 +47,7 @@ pub(super) async fn add(State(api): Shared, body: Body) -> Result<Response, Fail
         return Err(Failure::bad("node numbers start at 1"));
     }
     if let Some(address) = &address {
-        check_url(address).map_err(|why| Failure::bad(format!("the address: {why}")))?;
+        check_url(address).map_err(|why| Failure::bad(format!("invalid address: {why}")))?;
     }
     submit_admin(&api, Admin::AddServer { node, address }).await
 }

@@ -23,31 +23,32 @@ pub struct Config {
     #[serde(default = "loopback")]
     pub listen: SocketAddr,
     /// Base URL at which this node reaches each peer, such as `http://127.0.0.1:4002`. Nodes that
-    /// join later may be missing.
+    /// join the cluster later need not be listed.
     #[serde(default)]
     pub peers: BTreeMap<NodeId, String>,
-    /// The cluster's initial members; defaults to this node and all its peers. The set must be the
-    /// same on every node, including nodes that join later and are not in it. Later membership
-    /// changes are stored in the log.
+    /// The cluster's initial members; defaults to this node and all its peers. Every node must be
+    /// given the same set, even a node that joins later and so is not in the set. Later membership
+    /// changes are replicated by the store itself.
     #[serde(default)]
     pub members: Option<BTreeSet<NodeId>>,
     /// Directory for the node's data; created if it does not exist.
     pub data_dir: PathBuf,
-    /// The store to run: a [`Store`] with its settings, or the name of a core passed to
+    /// The store to run: a [`Store`] with its settings, or the name of a custom protocol passed to
     /// [`Node::start_core`](super::Node::start_core).
     #[serde(default = "default_store")]
     pub store: String,
     /// The name of a planted bug, from [`Store::mutants`].
     #[serde(default)]
     pub bug: Option<String>,
-    /// Seed for the node's randomness, mixed with its id and incarnation.
+    /// Seed for the node's random number generator. It is mixed with the node's id and restart
+    /// count.
     #[serde(default)]
     pub seed: u64,
     /// Name of the cluster. Nodes reject messages and data from other clusters, so a process left
     /// over from another run does no harm.
     #[serde(default = "default_cluster")]
     pub cluster: String,
-    /// Timeouts.
+    /// Heartbeat interval, election timeouts and request timeout.
     #[serde(default)]
     pub timing: Timing,
     /// Method that Raft uses to serve reads.
@@ -59,8 +60,8 @@ pub struct Config {
     /// Log compaction settings.
     #[serde(default)]
     pub snapshots: Snapshots,
-    /// File to which the node appends its trace ([`crate::observe::trace`]). Tracing is off if
-    /// absent.
+    /// File to which the node appends its events with their vector clocks
+    /// ([`crate::observe::trace`]). Tracing is off if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<PathBuf>,
 }
@@ -139,9 +140,9 @@ impl Timing {
         Duration::from_millis(self.request_timeout_ms)
     }
 
-    /// Returns how long a core waits for other nodes before it fails a request. This is shorter
-    /// than the request timeout, so that the client gets the core's error, which states whether the
-    /// request may have taken effect.
+    /// Returns how long the protocol waits for other nodes before it fails a request. This is
+    /// shorter than the HTTP request timeout, so that the client gets the protocol's error, which
+    /// states whether the request may have taken effect.
     fn core_timeout(&self) -> Duration {
         self.request_timeout() * 3 / 4
     }
@@ -158,20 +159,20 @@ pub enum ConfigError {
     #[error("node numbers start at 1, but there is a node 0")]
     NodeZero,
     /// A peer has this node's own number.
-    #[error("{0} is among its own peers; name only the other nodes")]
+    #[error("{0} is among its own peers; list only the other nodes in `peers`")]
     OwnPeer(NodeId),
     /// The member list is empty.
-    #[error("members must name at least one node, or be absent for this node and its peers")]
+    #[error("`members` must list at least one node; omit it to default to this node and its peers")]
     NoMembers,
     /// A single-node store has peers or other members.
     #[error("the store {0} has exactly one node: it cannot have peers or other members")]
     NotAlone(Store),
     /// A peer's address is invalid.
-    #[error("the address of {peer} must be like http://127.0.0.1:4002, not {url:?}: {why}")]
+    #[error("the address of {peer}, {url:?}, is invalid: {why}; use the form http://127.0.0.1:4002")]
     PeerUrl {
-        /// The peer.
+        /// The peer whose address is invalid.
         peer: NodeId,
-        /// The address.
+        /// The invalid address.
         url: String,
         /// Reason that the address is invalid.
         why: String,
@@ -183,7 +184,8 @@ pub enum ConfigError {
     )]
     Timing(Timing),
     /// The snapshot settings are out of range.
-    #[error("snapshots need 0 < every and 0 < chunk_bytes <= {CHUNK_BYTES_MAX}, not {0:?}")]
+    #[error("invalid snapshot settings {0:?}: `every` must be positive, and `chunk_bytes` must be \
+         from 1 to {CHUNK_BYTES_MAX}")]
     Snapshots(Snapshots),
     /// Quorums might not intersect, or are larger than the cluster.
     #[error(transparent)]
@@ -217,7 +219,7 @@ impl Config {
         self.check_store(self.store.parse()?)
     }
 
-    /// Validates the settings that are common to all cores.
+    /// Validates the settings that do not depend on the store.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let members = self.members();
         if [&self.id].into_iter().chain(self.peers.keys()).chain(&members).any(|id| id.0 == 0) {
@@ -334,9 +336,9 @@ impl Config {
 pub(super) fn check_url(url: &str) -> Result<(), String> {
     let parsed = reqwest::Url::parse(url).map_err(|error| error.to_string())?;
     if parsed.scheme() != "http" {
-        return Err(format!("its scheme is {:?}", parsed.scheme()));
+        return Err(format!("the URL scheme must be http, not {:?}", parsed.scheme()));
     }
-    if parsed.host().is_none() { Err("it names no host".to_owned()) } else { Ok(()) }
+    if parsed.host().is_none() { Err("the URL has no host".to_owned()) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -386,7 +388,7 @@ mod tests {
             (r#""id": 1, "timing": {"request_timeout_ms": 0}"#, "request_timeout_ms"),
             (r#""id": 1, "snapshots": {"every": 0}"#, "every"),
             (r#""id": 1, "snapshots": {"chunk_bytes": 2000000}"#, "chunk_bytes"),
-            (r#""id": 1, "quorums": {"prepare": 2}"#, "do not suit 1 nodes"),
+            (r#""id": 1, "quorums": {"prepare": 2}"#, "are invalid for 1 nodes"),
             (
                 r#""id": 1, "members": [1, 2, 3], "quorums": {"prepare": 1, "accept": 2}"#,
                 "more than 3",

@@ -1,8 +1,9 @@
-//! [MessagePack](https://msgpack.org) encoding of any core's messages and records.
+//! [MessagePack](https://msgpack.org) encoding of the peer messages and disk records of any
+//! protocol.
 //!
 //! Field names are encoded, so every type that works with JSON works here, including types that
 //! skip fields. The transport and storage layers see only type-erased values, so they are compiled
-//! once instead of once per core.
+//! once instead of once per protocol.
 
 use std::fmt::Debug;
 
@@ -14,7 +15,8 @@ use serde::de::DeserializeOwned;
 /// Maximum nesting depth when decoding, so that no input can overflow the stack.
 const DEPTH_MAX: usize = 128;
 
-/// A type-erased message or record. The task or thread that sends or stores it also encodes it.
+/// A type-erased message or record. It is encoded later, by the network task or storage thread,
+/// rather than by the event loop.
 pub(super) trait Encode: Debug + Send {
     /// Appends the encoded value to `buffer`.
     fn write(&self, buffer: &mut Vec<u8>) -> Result<(), EncodeError>;
@@ -33,7 +35,7 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeEr
     T::deserialize(&mut decoder)
 }
 
-/// Converts a `T` from JSON, the encoding of the first release, to MessagePack.
+/// Converts a stored `T` from JSON, which the first release used on disk, to MessagePack.
 pub(super) fn from_json<T: DeserializeOwned + Encode>(json: &[u8]) -> Result<Vec<u8>, String> {
     let value: T = serde_json::from_slice(json).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();

@@ -46,10 +46,10 @@ pub const DEPTH_MAX: usize = 16;
 /// Maximum length of a session's client name, in bytes.
 pub const CLIENT_MAX: usize = 128;
 
-/// The header that names the client of a session.
+/// The HTTP header with the client's session name, which is used to deduplicate retries.
 pub const SESSION_HEADER: &str = "rashomon-session";
-/// Optional header that names the intended node, in the format of [`addressee`]. It keeps a request
-/// from being served by a node of another cluster that has reused the port of a stopped node.
+/// Optional header that names the intended node, in the format of [`addressee`]. If a node of
+/// another cluster has taken over a stopped node's port, this makes it reject the request.
 pub const TO_HEADER: &str = "rashomon-to";
 
 /// Formats a node for [`TO_HEADER`], as in `CLUSTER/3`.
@@ -64,14 +64,15 @@ pub const SEQUENCE_HEADER: &str = "rashomon-sequence";
 /// earlier response.
 pub const CONTEXT_HEADER: &str = "rashomon-context";
 
-/// Maximum size of a client's request body: enough for two values with every byte escaped as six.
+/// Maximum size of a client's request body: enough for two maximum-size values, even if JSON
+/// escapes every byte as six characters.
 const CLIENT_BODY_MAX: usize = 2 * 6 * VALUE_MAX + 1024;
 
 /// State shared by the HTTP handlers.
 #[derive(Debug)]
 pub(super) struct Api {
     pub(super) calls: mpsc::Sender<Call>,
-    /// Decoder for the core's peer messages.
+    /// Function that decodes the protocol's peer messages.
     pub(super) deliver: Deliver,
     pub(super) traffic: Arc<Traffic>,
     pub(super) commits: Arc<AtomicU64>,
@@ -82,7 +83,7 @@ pub(super) struct Api {
     pub(super) request_timeout: Duration,
 }
 
-/// Information that does not change while a node runs.
+/// A node's identity and configuration, which do not change while it runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// Name of the node's cluster.
@@ -101,14 +102,14 @@ pub struct StatusBody {
     /// The status of the protocol.
     #[serde(flatten)]
     pub status: Status,
-    /// Information that does not change while the node runs.
+    /// The node's identity and configuration.
     #[serde(flatten)]
     pub about: NodeInfo,
     /// Number of messages successfully sent to peers.
     pub messages_sent: u64,
     /// The number of messages dropped because a link failed, hung, or was too slow.
     pub messages_dropped: u64,
-    /// Number of database commits, each of which may contain several batches.
+    /// Number of database commits. Group commit may put several batches of writes into one.
     #[serde(default)]
     pub disk_commits: u64,
 }
@@ -163,15 +164,16 @@ async fn check_addressee(
     if request.headers().get(TO_HEADER).is_none_or(is_this_node) {
         return next.run(request).await;
     }
-    let message = format!("this is {}", api.addressee);
+    let message = format!("the request is addressed to another node; this node is {}", api.addressee);
     Failure::new(StatusCode::MISDIRECTED_REQUEST, "misdirected", message).into_response()
 }
 
-const NO_ROUTE: &str = "there is only /kv/{key}, /kv/{key}/cas, /kv/{key}/append, /kv/{key}/add, \
-                        /kv/{key}/increment, /txn, /status, /snapshot, /snapshot/{number}, /admin/transfer, \
-                        /admin/add and /admin/remove";
-const NO_METHOD: &str = "GET, PUT and DELETE go to /kv/{key}; POST to its /cas, /append, /add and \
-                         /increment, to /txn, /admin/... and /snapshot; GET to /status, /snapshot and \
+const NO_ROUTE: &str = "unknown path; use /kv/{key}, /kv/{key}/cas, /kv/{key}/append, \
+                        /kv/{key}/add, /kv/{key}/increment, /txn, /status, /snapshot, \
+                        /snapshot/{number}, /admin/transfer, /admin/add or /admin/remove";
+const NO_METHOD: &str = "method not allowed; use GET, PUT or DELETE for /kv/{key}; POST for \
+                         /kv/{key}/cas, /kv/{key}/append, /kv/{key}/add, /kv/{key}/increment, \
+                         /txn, /admin/... and /snapshot; GET for /status, /snapshot and \
                          /snapshot/{number}";
 
 /// An error response.
@@ -250,7 +252,8 @@ impl Failure {
         }
     }
 
-    /// Marks the failure as definite, because a read has no effect.
+    /// Marks the failure as definite (certain to have had no effect), which is always true of a
+    /// read.
     fn for_read(mut self) -> Self {
         self.body.definite = true;
         self
@@ -272,7 +275,7 @@ impl From<PathRejection> for Failure {
 impl From<BytesRejection> for Failure {
     fn from(rejection: BytesRejection) -> Self {
         match rejection.status() {
-            StatusCode::PAYLOAD_TOO_LARGE => Failure::too_large("the body is too large"),
+            StatusCode::PAYLOAD_TOO_LARGE => Failure::too_large("the request body is too large"),
             _ => Failure::bad(rejection.body_text()),
         }
     }
@@ -375,13 +378,14 @@ impl Api {
         respond(self.submit(request).await?)
     }
 
-    /// Submits a client request to the core and waits for the outcome, up to the request timeout.
+    /// Submits a client request to the protocol and waits for the outcome, up to the request
+    /// timeout.
     pub(super) async fn submit(&self, request: Request) -> Result<Output, Failure> {
         let (reply, outcome) = oneshot::channel();
         let exchange = async {
             self.call(Call::Request(request, reply)).await?;
             outcome.await.map_err(|_| {
-                let message = "the node stopped before it knew the outcome";
+                let message = "the node stopped before the request completed";
                 Failure::indeterminate(StatusCode::SERVICE_UNAVAILABLE, "stopped", message)
             })
         };
@@ -391,8 +395,8 @@ impl Api {
             .map_err(|refusal| Failure::refused(&refusal))
     }
 
-    /// Sends a status or snapshot call to the host and waits for the response, up to the request
-    /// timeout.
+    /// Sends a status or snapshot query to the node's event loop and waits for the response, up to
+    /// the request timeout.
     pub(super) async fn query<T>(
         &self,
         call: Call,
@@ -410,12 +414,12 @@ impl Api {
     }
 
     fn timed_out(&self) -> Failure {
-        let message = format!("no outcome within {} ms", self.request_timeout.as_millis());
+        let message = format!("the request timed out after {} ms", self.request_timeout.as_millis());
         Failure::indeterminate(StatusCode::GATEWAY_TIMEOUT, "timeout", message)
     }
 }
 
-/// Returns the error for a call that the host cannot handle because it is shutting down.
+/// Returns the error for a request that arrives while the node is shutting down.
 fn stopping() -> Failure {
     Failure::new(StatusCode::SERVICE_UNAVAILABLE, "stopping", "the node is stopping")
 }
@@ -442,7 +446,7 @@ fn response_body(output: Output) -> Result<serde_json::Value, Failure> {
 }
 
 pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body).map_err(|error| Failure::bad(format!("the body: {error}")))
+    serde_json::from_slice(body).map_err(|error| Failure::bad(format!("invalid request body: {error}")))
 }
 
 fn checked_key(key: KeyPath) -> Result<kv::Key, Failure> {
@@ -453,7 +457,7 @@ fn checked_key(key: KeyPath) -> Result<kv::Key, Failure> {
 
 pub(super) fn check_key(key: &str) -> Result<(), Failure> {
     if key.is_empty() || key.len() > KEY_MAX {
-        return Err(Failure::bad(format!("a key has 1 to {KEY_MAX} bytes")));
+        return Err(Failure::bad(format!("a key must be 1 to {KEY_MAX} bytes long")));
     }
     Ok(())
 }
@@ -465,10 +469,10 @@ fn checked_value(value: Value) -> Result<Value, Failure> {
 
 pub(super) fn check_value(value: &Value) -> Result<(), Failure> {
     if value.size() > VALUE_MAX {
-        return Err(Failure::too_large(format!("a value has at most {VALUE_MAX} bytes")));
+        return Err(Failure::too_large(format!("a value must not exceed {VALUE_MAX} bytes")));
     }
     if value.depth() > DEPTH_MAX {
-        return Err(Failure::bad(format!("lists are nested at most {DEPTH_MAX} deep")));
+        return Err(Failure::bad(format!("lists must not be nested more than {DEPTH_MAX} deep")));
     }
     Ok(())
 }
@@ -476,8 +480,8 @@ pub(super) fn check_value(value: &Value) -> Result<(), Failure> {
 /// Wraps `request` with the causal context from the headers, if there is one.
 fn with_context(headers: &HeaderMap, request: Request) -> Result<Request, Failure> {
     let Some(header) = headers.get(CONTEXT_HEADER) else { return Ok(request) };
-    let bad = |why: String| Failure::bad(format!("{CONTEXT_HEADER}: {why}"));
-    let text = header.to_str().map_err(|_| bad("it is no visible ASCII".to_owned()))?;
+    let bad = |why: String| Failure::bad(format!("invalid {CONTEXT_HEADER} header: {why}"));
+    let text = header.to_str().map_err(|_| bad("only visible ASCII characters are allowed".to_owned()))?;
     let context = text.parse().map_err(|why: kv::ParseContextError| bad(why.to_string()))?;
     Ok(Request::Causal { context, request: Box::new(request) })
 }
@@ -489,16 +493,16 @@ pub(super) fn session(headers: &HeaderMap) -> Result<Option<Session>, Failure> {
         (None, None) => return Ok(None),
         (Some(client), Some(sequence)) => (client, sequence),
         _ => {
-            let message = format!("{SESSION_HEADER} and {SEQUENCE_HEADER} go together");
+            let message = format!("the {SESSION_HEADER} and {SEQUENCE_HEADER} headers must be sent together");
             return Err(Failure::bad(message));
         }
     };
     let client = client.to_str().ok().filter(|name| (1..=CLIENT_MAX).contains(&name.len()));
     let client = client.ok_or_else(|| {
-        Failure::bad(format!("{SESSION_HEADER} is 1 to {CLIENT_MAX} visible ASCII characters"))
+        Failure::bad(format!("the {SESSION_HEADER} header must be 1 to {CLIENT_MAX} visible ASCII characters"))
     })?;
     let sequence = sequence.to_str().ok().and_then(|text| text.parse().ok());
     let sequence = sequence
-        .ok_or_else(|| Failure::bad(format!("{SEQUENCE_HEADER} is a whole number from 0")))?;
+        .ok_or_else(|| Failure::bad(format!("the {SEQUENCE_HEADER} header must be a non-negative integer")))?;
     Ok(Some(Session { client: client.into(), sequence }))
 }

@@ -1,10 +1,11 @@
-//! The HTTP API for distributed snapshots: `GET /snapshot` returns the number of the latest
-//! snapshot, `POST /snapshot` starts one, and `GET /snapshot/{number}` returns the node's part as
-//! recorded so far. See [`crate::observe::snapshot`].
+//! The HTTP API for distributed (Chandy-Lamport) snapshots; see [`crate::observe::snapshot`].
 //!
-//! `POST /snapshot` returns `{"snapshot": 3}`, and accepts the same body to choose the number. `GET
-//! /snapshot` reports 0 before the first snapshot. `GET /snapshot/{number}` returns 404 unless that
-//! is the node's latest snapshot.
+//! - `GET /snapshot` returns the number of the latest snapshot, as in `{"snapshot": 3}`, or 0
+//!   before the first one.
+//! - `POST /snapshot` starts a snapshot and returns its number. A request body of the same form
+//!   chooses the number.
+//! - `GET /snapshot/{number}` returns the node's local snapshot as recorded so far, or 404 unless
+//!   that is the node's latest snapshot.
 
 use std::time::Duration;
 
@@ -22,8 +23,8 @@ use crate::observe::cut::would_change;
 use crate::observe::snapshot::{Part, SnapshotOptions};
 use crate::replica::{Replica, Status};
 
-/// Returns the snapshot timeouts for a live node. A node waits twice as long as a message may stay
-/// queued on a link.
+/// Returns the distributed snapshot timeouts for a live node. The node waits for in-flight messages
+/// for twice `link_timeout`, the longest time that a message may stay queued.
 pub(super) fn snapshot_options(link_timeout: Duration) -> SnapshotOptions {
     SnapshotOptions { patience: 2 * link_timeout, resend: link_timeout / 6, bug: None }
 }
@@ -36,8 +37,8 @@ pub struct SnapshotBody {
     pub snapshot: u64,
 }
 
-/// The response body of `GET /snapshot/{number}`: a node's part of a snapshot, with its [`Status`]
-/// as the state and its messages as text.
+/// The response body of `GET /snapshot/{number}`: a node's local snapshot, with its [`Status`] as
+/// the state and its in-flight messages as text.
 pub type PartBody = Part<Status, InFlightMessage>;
 
 /// A message that was in flight when a snapshot was taken.
@@ -49,12 +50,12 @@ pub struct InFlightMessage {
     pub key: Option<String>,
     /// Debug representation of the message.
     pub text: String,
-    /// Whether the message would change the receiver's data digest; `None` for messages that the
-    /// sender's host was still holding back.
+    /// Whether the message would change the receiver's stored data; `None` if the message had not
+    /// yet left its sender, which was waiting for an fsync.
     pub changes: Option<bool>,
 }
 
-/// Converts a node's part of a snapshot into the response body.
+/// Converts a node's local snapshot into the response body.
 pub(super) fn body<R: Replica>(part: &Part<R, R::Message>) -> PartBody {
     part.map(
         |part| part.state.status(),
@@ -100,7 +101,8 @@ pub(super) async fn begin(State(api): Shared, body: Body) -> Result<Json<Snapsho
     Ok(Json(SnapshotBody { snapshot }))
 }
 
-/// Returns the node's part of the requested snapshot, which must be the latest one.
+/// Returns the node's local snapshot for the requested snapshot number, which must be the latest
+/// one.
 pub(super) async fn part(
     State(api): Shared,
     number: Result<Path<u64>, PathRejection>,
@@ -110,7 +112,7 @@ pub(super) async fn part(
     let part = api.query(Call::Part(reply), receiver).await?;
     part.filter(|part| part.snapshot == number).map(Json).ok_or_else(|| {
         let message = format!(
-            "this node has no part of snapshot {number}; it keeps only its latest snapshot"
+            "snapshot {number} is not available on this node, which keeps only its latest snapshot"
         );
         Failure::new(StatusCode::NOT_FOUND, "no-snapshot", message)
     })

@@ -1,7 +1,7 @@
 //! Durable storage: one redb database per node, written by a dedicated thread.
 //!
-//! A commit with its fsync takes milliseconds, during which a core may submit many batches. The
-//! thread writes all queued batches in one transaction (group commit) and reports the last ticket.
+//! A commit with its fsync takes milliseconds, during which a node may submit many batches. The
+//! thread writes all queued batches in one transaction (group commit) and reports the last one.
 //! Redb transactions are atomic, and durable once `commit` returns; after a crash, redb recovers
 //! the last committed one.
 //!
@@ -54,7 +54,7 @@ pub enum StorageError {
     /// The data directory cannot be created.
     #[error("cannot create the data directory {}", path.display())]
     Directory {
-        /// The directory.
+        /// Path of the data directory.
         path: PathBuf,
         /// The underlying I/O error.
         source: std::io::Error,
@@ -62,7 +62,7 @@ pub enum StorageError {
     /// The database cannot be opened, read or written.
     #[error("cannot {doing} {}", path.display())]
     Database {
-        /// The attempted operation.
+        /// The operation that failed, such as `open`.
         doing: &'static str,
         /// The database file.
         path: PathBuf,
@@ -71,14 +71,14 @@ pub enum StorageError {
     },
     /// The database belongs to another node, cluster, store or version of this program.
     #[error(
-        "{} holds the data of another {what} ({found}, not {expected}); give each node a data \
-         directory of its own",
+        "{} was written for a different {what} (found {found}, expected {expected}); give each \
+         node its own data directory",
         path.display()
     )]
     Foreign {
         /// The database file.
         path: PathBuf,
-        /// Name of the property that differs.
+        /// Name of the property that differs: `format`, `cluster`, `store` or `node`.
         what: &'static str,
         /// The value in the database.
         found: String,
@@ -111,7 +111,7 @@ pub enum StorageError {
 /// The contents of the database at startup.
 #[derive(Debug)]
 pub(super) struct StoredState {
-    /// The encoded records, in slot order.
+    /// The encoded records with their storage keys, in key order.
     records: Vec<(Slot, Vec<u8>)>,
     /// Number of times that the node has started, including this start.
     pub(super) incarnation: u64,
@@ -119,13 +119,13 @@ pub(super) struct StoredState {
 }
 
 impl StoredState {
-    /// Decodes all records, in slot order.
+    /// Decodes all records, in the order of their storage keys.
     pub(super) fn records<Record: DeserializeOwned>(
         self,
     ) -> Result<Vec<(Slot, Record)>, StorageError> {
         let read = |(slot, bytes): (Slot, Vec<u8>)| match encoding::read(&mut &bytes[..]) {
             Ok(record) => Ok((slot, record)),
-            Err(error) => Err(self.file.corrupt(format!("the record in {slot:?}: {error}"))),
+            Err(error) => Err(self.file.corrupt(format!("cannot decode the record at {slot:?}: {error}"))),
         };
         self.records.into_iter().map(read).collect()
     }
@@ -141,8 +141,8 @@ pub(super) struct Storage {
 
 type Batch = (Ticket, Vec<Write<Box<dyn Encode>>>);
 
-/// Completion reports from the storage thread: the last durable ticket, or an error, which is the
-/// final report.
+/// Channel on which the storage thread reports each commit, with the sequence number of the last
+/// durable batch. An error is the final report.
 pub(super) type Reports = channel::UnboundedReceiver<Result<Ticket, StorageError>>;
 
 /// Converts a record from JSON to the current encoding; see [`encoding::from_json`].
@@ -217,7 +217,8 @@ impl Drop for Storage {
     }
 }
 
-/// The path of the database file, with the operations that mention it in their errors.
+/// The database file's path, with the database operations as methods so that their errors can name
+/// the file.
 #[derive(Clone, Debug)]
 struct DatabaseFile {
     path: PathBuf,
@@ -242,11 +243,11 @@ impl DatabaseFile {
             let mut database = database.map_err(|e| self.cannot_open(e))?;
             match database.check_integrity().map_err(|e| self.cannot_open(e))? {
                 true => Ok(database),
-                false => Err(self.corrupt("its checksums do not match")),
+                false => Err(self.corrupt("the database checksums do not match")),
             }
         }));
         // Redb panics on some kinds of corruption; the panic message has already been printed.
-        opened.unwrap_or_else(|_| Err(self.corrupt("it cannot be read")))
+        opened.unwrap_or_else(|_| Err(self.corrupt("the database library panicked while reading it")))
     }
 
     fn cannot_open(&self, error: DatabaseError) -> StorageError {
@@ -256,7 +257,8 @@ impl DatabaseFile {
         }
     }
 
-    /// Begins a write transaction with two-phase commit; see the module documentation.
+    /// Begins a write transaction with redb's two-phase commit, so that a corrupt transaction is
+    /// detected instead of being rolled back silently.
     fn begin(
         &self,
         database: &Database,
@@ -267,8 +269,8 @@ impl DatabaseFile {
         Ok(transaction)
     }
 
-    /// Checks that the database belongs to `owner`, or records the owner if it is new. Also
-    /// converts an old format, and returns the incremented incarnation.
+    /// Checks that the database belongs to `owner`, or records the owner in a new database. Also
+    /// migrates an old storage format, and increments and returns the node's start count.
     fn claim(
         &self,
         database: &Database,
@@ -301,7 +303,7 @@ impl DatabaseFile {
         let before = self.replace_metadata(&mut metadata, "incarnation", "")?;
         let before: u64 = match before {
             Some(count) => {
-                count.parse().map_err(|_| self.corrupt("its incarnation counter is invalid"))?
+                count.parse().map_err(|_| self.corrupt("the stored restart counter is invalid"))?
             }
             None => 0,
         };
@@ -328,7 +330,7 @@ impl DatabaseFile {
         for row in records.iter().map_err(|e| self.error(doing, e))? {
             let (key, json) = row.map_err(|e| self.error(doing, e))?;
             let record = convert(json.value()).map_err(|error| {
-                self.corrupt(format!("the record in {:?}: {error}", decode_slot(key.value())))
+                self.corrupt(format!("cannot decode the record at {:?}: {error}", decode_slot(key.value())))
             })?;
             converted.push((key.value().to_owned(), record));
         }
@@ -359,14 +361,14 @@ impl DatabaseFile {
         for row in table.iter().map_err(|e| self.error(doing, e))? {
             let (key, value) = row.map_err(|e| self.error(doing, e))?;
             let slot = decode_slot(key.value())
-                .ok_or_else(|| self.corrupt(format!("{:?} is not a slot", key.value())))?;
+                .ok_or_else(|| self.corrupt(format!("{:?} is not a valid storage key", key.value())))?;
             records.push((slot, value.value().to_owned()));
         }
         Ok(records)
     }
 
-    /// Waits for a batch, commits it with all other queued batches, and returns the last durable
-    /// ticket. Returns `None` once the channel is closed.
+    /// Waits for a batch of writes, commits it together with all other queued batches, and returns
+    /// the sequence number of the last one. Returns `None` once the channel is closed.
     fn write_queued(
         &self,
         database: &Database,
@@ -428,7 +430,7 @@ impl DatabaseFile {
     }
 }
 
-/// Encodes a slot as a database key whose byte order matches the slot order.
+/// Encodes a record's storage key as bytes that sort in the same order as [`Slot`] does.
 fn encode_slot(slot: &Slot) -> Vec<u8> {
     match slot {
         Slot::Numbered(area, number) => {
@@ -469,7 +471,8 @@ mod tests {
         Owner { cluster: "test".to_owned(), id: NodeId(1), store: "raft".to_owned() }
     }
 
-    /// An open database with its report channel, incarnation and records.
+    /// An open database: its handle, its channel of commit reports, the node's start count, and the
+    /// stored records.
     type Opened<Record> = (Storage, Reports, u64, Vec<(Slot, Record)>);
 
     /// Opens a database with records of type `Record`.
@@ -507,8 +510,8 @@ mod tests {
             prop_assert_eq!(decode_slot(&encode_slot(&a)), Some(a));
         }
 
-        /// However the thread groups the batches, all of them are present after the last is
-        /// reported and the database is reopened.
+        /// However the storage thread groups batches into commits, reopening the database after the
+        /// last commit finds all of them.
         #[test]
         fn batches_survive_reopening(runs in vec(vec(vec(write(), 1..4), 0..8), 1..3)) {
             let directory = tempfile::tempdir().expect("a directory");
@@ -531,8 +534,8 @@ mod tests {
                 }
                 let mut last = Ticket::NONE;
                 while last < Ticket(count) {
-                    let report = reports.blocking_recv().expect("a report").expect("no failure");
-                    prop_assert!(report > last, "reported tickets increase");
+                    let report = reports.blocking_recv().expect("a commit is reported").expect("the write succeeds");
+                    prop_assert!(report > last, "reported batch numbers increase");
                     last = report;
                 }
             }
@@ -569,7 +572,7 @@ mod tests {
             let reopened = open::<String>(directory.path(), Arc::default());
             let (_, _, _, found) = reopened.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let count = found.len() as u64;
-            assert!(count >= durable.0, "seed {seed}: {count} of {durable:?}");
+            assert!(count >= durable.0, "seed {seed}: {count} records, but {durable:?} was durable");
             for (position, (slot, record)) in found.iter().enumerate() {
                 let number = position as u64 + 1;
                 assert_eq!(*slot, Slot::Numbered(2, number), "seed {seed}");
@@ -589,8 +592,8 @@ mod tests {
             let record = format!("record {number} of a log with something in it");
             storage.write(Ticket(number), vec![Write::Put(Slot::Numbered(2, number), record)]);
         }
-        while reports.blocking_recv().expect("a report").expect("no failure") < Ticket(60) {}
-        let read = || std::fs::read(directory.join(FILE)).expect("there is a file");
+        while reports.blocking_recv().expect("a commit is reported").expect("the write succeeds") < Ticket(60) {}
+        let read = || std::fs::read(directory.join(FILE)).expect("the database file exists");
         let after_a_crash = read();
         drop(storage);
         [read(), after_a_crash]
@@ -608,7 +611,7 @@ mod tests {
             for at in used.iter().step_by(1 + used.len() / 80) {
                 let mut damaged = intact.clone();
                 damaged[*at] ^= 0x11;
-                std::fs::write(&path, damaged).expect("it can be written");
+                std::fs::write(&path, damaged).expect("the database file is writable");
                 match open::<String>(directory.path(), Arc::default()) {
                     Ok((_storage, _reports, _, found)) => {
                         assert_eq!(found.len(), 60, "{kind}, byte {at}");
@@ -624,11 +627,12 @@ mod tests {
                     }
                 }
             }
-            assert!(detected > 5, "{kind}: {detected} of {} were detected", used.len());
+            assert!(detected > 5, "{kind}: only {detected} corruptions detected in {} used bytes", used.len());
         }
     }
 
-    /// Writes a database as the first release did, with one JSON record in each numbered slot.
+    /// Writes a database in storage format 1, which the first release used: each record is encoded
+    /// as JSON.
     fn write_format_1(directory: &Path, records: &[String]) {
         let database = Database::create(directory.join(FILE)).unwrap();
         let transaction = database.begin_write().unwrap();
@@ -646,7 +650,8 @@ mod tests {
         transaction.commit().unwrap();
     }
 
-    /// JSON has only strings as keys, so this type converts correctly only through its own `Deserialize`.
+    /// A record type with integer map keys. JSON stores them as strings, so the format migration
+    /// works only if it decodes records with their own type.
     type Counts = BTreeMap<u16, u64>;
 
     fn open_counts(directory: &Path, disk: Arc<Disk>) -> Result<Vec<Counts>, StorageError> {

@@ -38,7 +38,7 @@ pub(super) async fn transact(
 /// limit as a single value.
 fn checked(transaction: Transaction) -> Result<Transaction, Failure> {
     if !(1..=STEPS_MAX).contains(&transaction.steps.len()) {
-        return Err(Failure::bad(format!("a transaction has 1 to {STEPS_MAX} steps")));
+        return Err(Failure::bad(format!("a transaction must have 1 to {STEPS_MAX} steps")));
     }
     for step in &transaction.steps {
         server::check_key(step.key())?;
@@ -47,7 +47,7 @@ fn checked(transaction: Transaction) -> Result<Transaction, Failure> {
         }
     }
     if transaction.size() > VALUE_MAX {
-        let message = format!("a transaction has at most {VALUE_MAX} bytes of keys and values");
+        let message = format!("a transaction's keys and values must not exceed {VALUE_MAX} bytes");
         return Err(Failure::too_large(message));
     }
     Ok(transaction)

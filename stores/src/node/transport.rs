@@ -1,6 +1,6 @@
 //! One-way messaging to peers, over one persistent connection per directed link.
 //!
-//! A message from a to b travels in a frame on the link a→b ([`stream`](super::stream)). The
+//! A message from a to b travels in a frame on the link a→b (see `peer_stream`). The
 //! protocol's response is a separate message on the link b→a, so cutting one link cuts exactly one
 //! direction.
 //!
@@ -39,31 +39,31 @@ const FRAME_BYTES: usize = 1 << 20;
 /// Delay after a failed send, so that a peer that is down costs little CPU time.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// The wire header of an item: a message's envelope as a tuple without field names, or `None` for a
-/// marker.
+/// The header that precedes each item on the wire. For a protocol message it holds the [`Envelope`]
+/// fields as a tuple, which omits the field names. For a snapshot marker it is `None`.
 type Header = Option<(u64, u64, u64, Option<Vector>)>;
 
 /// An item sent over a link: a protocol message or a snapshot marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum LinkItem<Message> {
-    /// A message of the core, with its envelope.
+    /// A protocol message, with its tracing and snapshot metadata.
     Message(Enveloped<Message>),
-    /// A snapshot marker from the observer.
+    /// A Chandy-Lamport snapshot marker.
     Marker(Marker),
 }
 
-/// A message with its envelope.
+/// A protocol message, with its tracing and snapshot metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Enveloped<Message> {
     pub(super) envelope: Envelope,
     pub(super) message: Message,
 }
 
-/// An outgoing item, with the core's message type erased.
+/// A message or snapshot marker to send, with the protocol's message type erased.
 pub(super) type Outgoing = LinkItem<Box<dyn Encode>>;
 
 impl Outgoing {
-    /// Appends the encoded item to `frame`.
+    /// Appends the encoded message or snapshot marker to `frame`.
     fn write(self, frame: &mut Vec<u8>) -> Result<(), EncodeError> {
         match self {
             LinkItem::Message(Enveloped { envelope, message }) => {
@@ -78,7 +78,7 @@ impl Outgoing {
     }
 }
 
-/// Decodes the items in a frame.
+/// Decodes the messages and snapshot markers in a frame.
 fn decode<Message: DeserializeOwned>(
     mut frame: &[u8],
 ) -> Result<Vec<LinkItem<Message>>, DecodeError> {
@@ -95,14 +95,15 @@ fn decode<Message: DeserializeOwned>(
     Ok(items)
 }
 
-/// Received items: a type-erased `Vec<LinkItem<Message>>`, because the server does not know the
-/// core's message type.
+/// The decoded contents of a frame, as a type-erased `Vec<LinkItem<Message>>`. The HTTP server does
+/// not know the protocol's message type.
 pub(super) type Delivery = Box<dyn Any + Send>;
 
-/// A function that decodes a frame into type-erased items.
+/// A function that decodes a frame into type-erased messages and snapshot markers.
 pub(super) type Deliver = fn(&[u8]) -> Result<Delivery, DecodeError>;
 
-/// Wraps [`decode`] as a [`Deliver`] function for the server.
+/// Decodes a frame and erases the message type, so that the HTTP server can call this as a
+/// [`Deliver`] function.
 pub(super) fn deliver<Message: DeserializeOwned + Send + 'static>(
     content: &[u8],
 ) -> Result<Delivery, DecodeError> {
@@ -126,7 +127,7 @@ impl Traffic {
     }
 }
 
-/// The links from this node to all others; dropping them ends their tasks.
+/// The outgoing links from this node to all its peers. Dropping this value ends their tasks.
 #[derive(Debug)]
 pub(super) struct Links {
     cluster: String,
@@ -181,7 +182,8 @@ impl Links {
         self.queues.contains_key(&to)
     }
 
-    /// Queues an item, or drops it if the queue is full or the peer is unknown.
+    /// Queues a message or snapshot marker for the peer `to`, or drops it if the queue is full or
+    /// the peer is unknown.
     pub(super) fn send(&self, to: NodeId, item: Outgoing) {
         let queued = self.queues.get(&to).map(|queue| queue.try_send((Instant::now(), item)));
         if !matches!(queued, Some(Ok(()))) {
@@ -243,8 +245,8 @@ impl Link {
         }
     }
 
-    /// Packs queued items into one frame, dropping expired ones. Returns the frame and its item
-    /// count.
+    /// Packs queued messages into one frame, dropping those that have waited longer than the link
+    /// timeout. Returns the frame and the number of messages in it.
     fn build_frame(
         &self,
         first: (Instant, Outgoing),
@@ -285,7 +287,7 @@ impl Link {
         match error {
             None if !was_healthy => tracing::info!("{from}: the link to {to} works again"),
             Some(why) if was_healthy => {
-                tracing::info!("{from}: the link to {to} fails: {}", error_chain(&**why));
+                tracing::info!("{from}: cannot send to {to}: {}", error_chain(&**why));
             }
             _ => {}
         }
@@ -295,7 +297,7 @@ impl Link {
 /// An error from sending a frame.
 type SendError = Box<dyn Error + Send + Sync>;
 
-/// Waits for the next queued item. Drops the connection if the peer closes it in the meantime.
+/// Waits for the next queued message. Drops the connection if the peer closes it in the meantime.
 async fn next(
     pending: &mut mpsc::Receiver<(Instant, Outgoing)>,
     stream: &mut Option<Stream>,
@@ -352,7 +354,8 @@ mod tests {
         Links::new("test", NodeId(1), &peers, TIMEOUT).expect("a client")
     }
 
-    /// Serves the HTTP API of node 2 without a host, and returns the channel of its calls.
+    /// Serves the HTTP API of node 2 without an event loop, and returns the channel that receives
+    /// the decoded messages.
     fn serve(listener: TcpListener) -> mpsc::Receiver<Call> {
         let (calls, inbox) = mpsc::channel(10);
         let (cluster, store) = ("test".to_owned(), "none".to_owned());
@@ -373,9 +376,9 @@ mod tests {
 
     /// Returns the next batch of messages that node 2 receives from node 1.
     async fn receive(inbox: &mut mpsc::Receiver<Call>) -> Vec<u32> {
-        match tokio::time::timeout(TEST_TIMEOUT, inbox.recv()).await.expect("in time") {
+        match tokio::time::timeout(TEST_TIMEOUT, inbox.recv()).await.expect("no timeout") {
             Some(Call::Messages(NodeId(1), delivery)) => {
-                messages(*delivery.downcast::<Vec<LinkItem<u32>>>().expect("numbers"))
+                messages(*delivery.downcast::<Vec<LinkItem<u32>>>().expect("the messages are numbers"))
             }
             other => panic!("expected messages from node 1: {other:?}"),
         }
@@ -395,7 +398,7 @@ mod tests {
             received.extend(receive(&mut inbox).await);
         }
         assert_eq!(received, (0..500).collect::<Vec<_>>());
-        assert_eq!(links.traffic().dropped(), 1, "the message to the unknown node");
+        assert_eq!(links.traffic().dropped(), 1, "only the message to the unknown node is dropped");
     }
 
     #[tokio::test]
@@ -416,7 +419,7 @@ mod tests {
         let links = links(listener.local_addr().expect("an address"));
         links.send(NodeId(2), outgoing(0_u32));
         let hung_connection =
-            tokio::time::timeout(TEST_TIMEOUT, listener.accept()).await.expect("in time");
+            tokio::time::timeout(TEST_TIMEOUT, listener.accept()).await.expect("no timeout");
         // The hung request times out during this sleep.
         tokio::time::sleep(2 * TIMEOUT).await;
         let mut inbox = serve(listener);
@@ -433,7 +436,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let links = links(listener.local_addr().expect("an address"));
         let _unread_inbox = serve(listener);
-        // Too few messages to fill the link's queue or the socket buffers.
+        // Send too few messages to fill the link's queue or the socket buffers, so that only a
+        // missing acknowledgement can cause a drop.
         for number in 0..QUEUE_MAX as u32 / 2 {
             links.send(NodeId(2), outgoing(number));
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -441,7 +445,7 @@ mod tests {
                 return;
             }
         }
-        panic!("all messages count as sent");
+        panic!("the hung connection was never detected");
     }
 
     fn link_to_nowhere() -> Link {

@@ -1,17 +1,17 @@
-//! Observation of a run by the nodes' hosts: per-node traces whose events can be ordered causally,
-//! and consistent snapshots of all nodes and the messages in flight.
+//! Tracing and distributed snapshots: per-node event traces that can be ordered causally, and
+//! consistent snapshots of all nodes and the messages in flight.
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`mod@self`] | the per-node observer, and message envelopes |
+//! | [`mod@self`] | the per-node observer, and the metadata that it attaches to messages |
 //! | [`trace`] | a node's events, with vector clocks |
-//! | [`snapshot`] | a node's part of a Chandy-Lamport snapshot |
-//! | [`cut`] | the global snapshot, assembled from all parts |
+//! | [`snapshot`] | a node's local snapshot, in the Chandy-Lamport algorithm |
+//! | [`cut`] | the global snapshot, assembled from the local ones |
 //! | [`mutants`] | planted bugs in the snapshot algorithm |
 //!
-//! The host reports events to its node's [`Observer`], and attaches the returned [`Envelope`] to
-//! each outgoing message. The protocol cores are not involved. Like a core, an observer does no
-//! I/O, so the same code observes live and simulated nodes.
+//! The live node or the simulator reports each event to the node's [`Observer`], and attaches the
+//! returned [`Envelope`] to each outgoing message. The protocols are not involved. An observer does
+//! no I/O, so the same code observes live and simulated nodes.
 
 pub mod cut;
 pub mod mutants;
@@ -29,18 +29,20 @@ use crate::replica::{NodeId, Replica, RequestId, Ticket, Time};
 use snapshot::{Marker, Part, Recorder, SnapshotOptions, View};
 use trace::{Kind, Tracer};
 
-/// Metadata attached to a message. Together with the link, it identifies the message.
+/// Metadata attached to each peer message, for tracing and distributed snapshots. Together with the
+/// sender and receiver, it identifies the message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Envelope {
-    /// The sender's incarnation.
+    /// The sender's incarnation: the number of times that it has started.
     pub incarnation: u64,
-    /// The message's sequence number on this link, counted per incarnation.
+    /// Sequence number among the messages from this sender to this receiver. It restarts when the
+    /// sender does.
     pub number: u64,
-    /// The latest snapshot for which the sender had recorded its part, or 0.
+    /// Number of the latest distributed snapshot for which the sender had recorded its state, or 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub snapshot: u64,
-    /// The sender's vector clock at send time, if the sender is traced.
+    /// The sender's vector clock at send time, if tracing is enabled on the sender.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Vector>,
 }
@@ -49,10 +51,10 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// Empty text, for events without details.
+/// Empty description, for trace events that have no details.
 const NO_DETAILS: std::fmt::Arguments<'_> = format_args!("");
 
-/// Traces one node and records its snapshot parts, across all of its incarnations.
+/// Records one node's event trace and its local snapshots, across restarts of the node.
 #[derive(Clone, Debug)]
 pub struct Observer<R: Replica> {
     incarnation: u64,
@@ -67,13 +69,13 @@ impl<R: Replica> Observer<R> {
         Observer { incarnation: 0, tracer, recorder: Recorder::new(node, options) }
     }
 
-    /// Removes and returns the events since the last call, one per line. They must be written out
-    /// before the node sends messages or replies.
+    /// Removes and returns the trace events recorded since the last call, as JSON lines. They must
+    /// be written to the trace file before the node sends messages or replies.
     pub fn take_trace(&mut self) -> Vec<u8> {
         self.tracer.as_mut().map(Tracer::take).unwrap_or_default()
     }
 
-    /// Removes and returns the markers that are ready to send, with their recipients.
+    /// Removes and returns the snapshot markers that are ready to send, with their recipients.
     pub fn take_markers(&mut self) -> Vec<(NodeId, Marker)> {
         self.recorder.take_markers()
     }
@@ -88,12 +90,12 @@ impl<R: Replica> Observer<R> {
         self.recorder.snapshot()
     }
 
-    /// Returns the node's part of the latest snapshot.
+    /// Returns the node's local snapshot for the latest distributed snapshot.
     pub fn part(&self) -> Option<&Part<R, R::Message>> {
         self.recorder.part()
     }
 
-    /// Registers `peer`, so that snapshots include its channel.
+    /// Registers `peer`, so that snapshots record the messages in flight from it.
     pub fn add_peer(&mut self, peer: NodeId) {
         self.recorder.add_peer(peer);
     }
@@ -105,13 +107,14 @@ impl<R: Replica> Observer<R> {
         self.log(now, Kind::Start, &NO_DETAILS);
     }
 
-    /// Records a crash of the node that the observer survives, and discards the snapshot state.
+    /// Records a crash of the node and discards its local snapshot. Used in simulation, where the
+    /// observer outlives the crash.
     pub fn crashed(&mut self, now: Time) {
         self.recorder.started(self.incarnation);
         self.log(now, Kind::Crash, &NO_DETAILS);
     }
 
-    /// Records an outgoing message and returns its envelope.
+    /// Records an outgoing message, and returns the metadata to attach to it.
     pub fn sent(&mut self, now: Time, to: NodeId, message: &R::Message) -> Envelope {
         let envelope = self.recorder.sent(to);
         self.log(now, Kind::Send { to, number: envelope.number }, message);
@@ -119,8 +122,9 @@ impl<R: Replica> Observer<R> {
         Envelope { clock, ..envelope }
     }
 
-    /// Records an incoming message; call this before the core handles it. `envelope` is `None` if
-    /// the sender is not observed. `view` returns the node's current state.
+    /// Records an incoming message; call this before the protocol handles it. `envelope` is `None`
+    /// if the sender attached no metadata. `view` returns the node's current state, in case the
+    /// message starts a snapshot.
     pub fn received(
         &mut self,
         now: Time,
@@ -139,8 +143,8 @@ impl<R: Replica> Observer<R> {
         tracer.log(now, self.incarnation, Kind::Receive { from, sent_in, number }, message);
     }
 
-    /// Starts a snapshot by recording the node's part, unless it has already recorded this snapshot
-    /// or a later one.
+    /// Starts the distributed snapshot with number `snapshot` by recording the node's state, unless
+    /// the node has already recorded this snapshot or a later one.
     pub fn begin(&mut self, now: Time, snapshot: u64, view: impl FnOnce() -> View<R, R::Message>) {
         self.record_if_new(now, snapshot, view);
     }
@@ -157,7 +161,8 @@ impl<R: Replica> Observer<R> {
         self.recorder.marker_received(now, from, marker);
     }
 
-    /// Handles the expiry of [`Observer::deadline`].
+    /// Resends snapshot markers and handles snapshot timeouts. Call this when
+    /// [`Observer::deadline`] is reached.
     pub fn tick(&mut self, now: Time, view: impl FnOnce() -> View<R, R::Message>) {
         if self.recorder.records_late(now) {
             self.recorder.record_late(view());
@@ -165,7 +170,7 @@ impl<R: Replica> Observer<R> {
         self.recorder.tick(now);
     }
 
-    /// Records an event that the core emitted.
+    /// Records a diagnostic event that the protocol emitted.
     pub fn noted(&mut self, now: Time, note: &impl Display) {
         self.log(now, Kind::Note, &format_args!("{note}"));
     }
@@ -180,12 +185,12 @@ impl<R: Replica> Observer<R> {
         self.log(now, Kind::Reply { to }, reply);
     }
 
-    /// Records that all writes up to `ticket` are durable.
+    /// Records that all disk writes up to sequence number `ticket` are durable.
     pub fn persisted(&mut self, now: Time, ticket: Ticket) {
         self.log(now, Kind::Persisted { ticket }, &NO_DETAILS);
     }
 
-    /// Records the node's part of `snapshot` if that is newer than the last one recorded.
+    /// Records the node's state for `snapshot`, if that is newer than the last snapshot recorded.
     fn record_if_new(
         &mut self,
         now: Time,

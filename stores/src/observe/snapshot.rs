@@ -1,4 +1,4 @@
-//! One node's part of a consistent snapshot of a running cluster (Chandy-Lamport).
+//! One node's local snapshot (its *part*) in a Chandy-Lamport snapshot of a running cluster.
 //!
 //! Chandy and Lamport, "Distributed Snapshots: Determining Global States of Distributed Systems",
 //! 1985: a node records its state and sends a *marker* on every link, and a node that receives its
@@ -18,7 +18,7 @@
 //! - A crash discards the recorded part. Messages and markers carry their sender's incarnation, and
 //!   a snapshot that mixes incarnations of one node is invalid; see [`super::cut`].
 //!
-//! Messages that the sender's host holds back until a write is durable (see
+//! Messages that the sender holds back until a disk write is durable (see
 //! [`crate::replica::Gate`]) are also part of the channel: [`Part::held`].
 //!
 //! A restarted node does not know what its previous incarnation received, so messages on its links
@@ -42,9 +42,10 @@ const GAPS_MAX: usize = 1024;
 /// Options for recording snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotOptions {
-    /// Time after a marker's arrival at which its channel is closed even if messages are missing.
+    /// Time for which a node waits for missing messages after a peer's marker has arrived. It then
+    /// stops recording that channel.
     pub patience: Duration,
-    /// Interval at which unanswered markers are resent.
+    /// Interval at which a snapshot marker is resent to peers whose own marker has not arrived.
     pub resend: Duration,
     /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
@@ -63,38 +64,42 @@ pub struct Marker {
     pub snapshot: u64,
     /// The sender's incarnation: the number of times that it has started.
     pub incarnation: u64,
-    /// Number of messages that this incarnation sent on the link before recording its state.
+    /// Number of messages that the sender sent to this receiver between its last start and
+    /// recording its state.
     pub sent: u64,
-    /// Whether the sender still needs the receiver's marker.
+    /// Whether the receiver should reply with its own marker, because the sender has not received
+    /// it yet.
     pub wants: bool,
 }
 
-/// The state of a node at the moment of its cut.
+/// The state of a node at the moment when it takes its local snapshot.
 #[derive(Clone, Debug)]
 pub struct View<S, M> {
-    /// The core's state.
+    /// The protocol's state.
     pub state: S,
-    /// Messages that the host is holding back until a write is durable, with their receivers.
+    /// Outgoing messages that are waiting for a disk write to become durable, with their receivers.
     pub held: Vec<(NodeId, M)>,
 }
 
-/// One node's part of a snapshot.
+/// One node's local snapshot: its state and its incoming channels, as part of a Chandy-Lamport
+/// snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part<S, M> {
     /// Snapshot number.
     pub snapshot: u64,
-    /// The node that recorded this part.
+    /// The node that recorded this local snapshot.
     pub node: NodeId,
     /// The node's incarnation: the number of times that it has started.
     pub incarnation: u64,
     /// Local clock time at which the state was recorded.
     pub at: Time,
-    /// The node's vector clock at that time, if it is traced.
+    /// The node's vector clock when the state was recorded, if tracing is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Vector>,
     /// The node's recorded state.
     pub state: S,
-    /// Messages that the host was holding back at that time, with their receivers.
+    /// Outgoing messages that were waiting for a disk write when the state was recorded, with their
+    /// receivers.
     pub held: Vec<(NodeId, M)>,
     /// The node's incoming channels, by sender.
     pub channels: BTreeMap<NodeId, Channel<M>>,
@@ -103,35 +108,36 @@ pub struct Part<S, M> {
 /// The recorded state of an incoming link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Channel<M> {
-    /// The sender's latest incarnation from which a message arrived before the receiver's cut, or
-    /// 0.
+    /// Latest incarnation of the sender from which a message arrived before the receiver recorded
+    /// its state, or 0 if none did.
     pub heard: u64,
-    /// The sender's incarnations that have recorded this snapshot, according to their messages.
-    /// There are several if the sender crashed during the snapshot.
+    /// The incarnations of the sender that have recorded a state for this snapshot, as seen in
+    /// their messages and markers. There are several if the sender crashed during the snapshot.
     pub recorded_by: BTreeSet<u64>,
-    /// The sender's marker, once it has arrived.
+    /// The sender's snapshot marker, once it has arrived.
     pub marker: Option<ReceivedMarker>,
     /// Whether recording of this channel has finished.
     pub closed: bool,
-    /// Number of messages sent before the cut that have not arrived, because they were lost or are
-    /// still in flight.
+    /// Number of messages that were sent before the sender recorded its state but have not arrived,
+    /// because they were lost or are still in flight.
     pub missing: u64,
-    /// The messages that were sent before the sender's cut and arrived after the receiver's.
+    /// The in-flight messages: those sent before the sender recorded its state, and received after
+    /// the receiver recorded its own.
     pub messages: Vec<InChannel<M>>,
 }
 
-/// A received marker.
+/// A snapshot marker that has arrived from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedMarker {
     /// The sender's incarnation.
     pub incarnation: u64,
-    /// Number of messages that the sender sent on the link before its cut.
+    /// Number of messages that the sender sent to this node before recording its state.
     pub sent: u64,
     /// Arrival time of the marker, on the receiver's clock.
     pub at: Time,
 }
 
-/// A message that was in flight at the cut.
+/// A message that was in flight when the snapshot was taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InChannel<M> {
     /// The sender's incarnation.
@@ -156,14 +162,15 @@ impl<M> Channel<M> {
 }
 
 impl<S, M> Part<S, M> {
-    /// Returns `true` if the channels from all other nodes in `nodes` are closed.
+    /// Returns `true` if this node has finished recording the channels from all other nodes in
+    /// `nodes`.
     pub fn is_complete(&self, nodes: &[NodeId]) -> bool {
         let mut others = nodes.iter().filter(|node| **node != self.node);
         others.all(|node| self.channels.get(node).is_some_and(|channel| channel.closed))
     }
 
-    /// Converts the state and the messages to other types. `message` receives the sender, or `None`
-    /// for an outgoing message that this node's host was holding back.
+    /// Converts the recorded state and messages to other types. The closure `message` is given each
+    /// message's sender, or `None` for an outgoing message that was waiting for a disk write.
     pub fn map<T, N>(
         &self,
         state: impl FnOnce(&Self) -> T,
@@ -195,10 +202,10 @@ struct Arrivals {
     incarnation: u64,
     /// Highest sequence number received.
     highest: u64,
-    /// Lower sequence numbers that have not arrived.
+    /// Sequence numbers below `highest` that have not arrived.
     gaps: BTreeSet<u64>,
-    /// Whether untracked messages may exist: from before the receiver started, or from an earlier
-    /// incarnation of the sender.
+    /// Whether the sequence numbers may give an incomplete picture, because messages were sent
+    /// before the receiver last started or before the sender last restarted.
     has_untracked: bool,
 }
 
@@ -214,7 +221,8 @@ impl Arrivals {
         if envelope.number <= self.highest {
             return self.gaps.remove(&envelope.number);
         }
-        // Only a long partition leaves a larger gap; its oldest messages count as lost.
+        // Track at most `GAPS_MAX` missing messages. Only a long partition loses more, and the
+        // oldest then count as lost.
         let first = (self.highest + 1).max(envelope.number.saturating_sub(GAPS_MAX as u64));
         self.gaps.extend(first..envelope.number);
         while self.gaps.len() > GAPS_MAX {
@@ -225,7 +233,7 @@ impl Arrivals {
     }
 
     fn new(incarnation: u64) -> Self {
-        // A first incarnation has no predecessor whose messages could still arrive.
+        // If the sender has restarted, messages from before the restart may still arrive.
         let has_untracked = incarnation != 1;
         Arrivals { incarnation, highest: 0, gaps: BTreeSet::new(), has_untracked }
     }
@@ -245,19 +253,19 @@ impl Arrivals {
     }
 }
 
-/// Records one node's part of each snapshot. The recorder is reused across restarts of the node,
-/// and each restart resets it.
+/// Records one node's local snapshots. The recorder is reused across restarts of the node, and each
+/// restart resets it.
 #[derive(Clone, Debug)]
 pub struct Recorder<S, M> {
     node: NodeId,
     options: SnapshotOptions,
     incarnation: u64,
     peers: BTreeSet<NodeId>,
-    /// The latest snapshot for which this incarnation has recorded its part.
+    /// Number of the latest snapshot that the node has recorded since it last started.
     snapshot: u64,
-    /// The number of messages that this incarnation has sent to each peer.
+    /// Number of messages sent to each peer since the node last started.
     sent: BTreeMap<NodeId, u64>,
-    /// The value of `sent` at the latest cut.
+    /// Number of messages that had been sent to each peer when the latest snapshot was recorded.
     sent_by_cut: BTreeMap<NodeId, u64>,
     arrivals: BTreeMap<NodeId, Arrivals>,
     part: Option<Part<S, M>>,
@@ -291,24 +299,25 @@ impl<S, M: Clone> Recorder<S, M> {
         *self = Recorder { incarnation, peers, ..Recorder::new(self.node, self.options) };
     }
 
-    /// Registers `peer`, so that snapshots include its channel.
+    /// Registers `peer`, so that snapshots record the messages in flight from it.
     pub fn add_peer(&mut self, peer: NodeId) {
         if peer != self.node {
             self.peers.insert(peer);
         }
     }
 
-    /// Returns the number of the latest snapshot that this incarnation has recorded, or 0.
+    /// Returns the number of the latest snapshot that the node has recorded since it last started,
+    /// or 0.
     pub fn snapshot(&self) -> u64 {
         self.snapshot
     }
 
-    /// Returns the node's part of the latest snapshot.
+    /// Returns the node's local snapshot for the latest distributed snapshot.
     pub fn part(&self) -> Option<&Part<S, M>> {
         self.part.as_ref()
     }
 
-    /// Removes and returns the markers that are ready to send, with their recipients.
+    /// Removes and returns the snapshot markers that are ready to send, with their recipients.
     pub fn take_markers(&mut self) -> Vec<(NodeId, Marker)> {
         std::mem::take(&mut self.markers)
     }
@@ -318,7 +327,7 @@ impl<S, M: Clone> Recorder<S, M> {
         self.next_tick
     }
 
-    /// Assigns a sequence number to an outgoing message and returns its envelope.
+    /// Assigns a sequence number to an outgoing message, and returns the metadata to attach to it.
     pub fn sent(&mut self, to: NodeId) -> Envelope {
         self.add_peer(to);
         let number = self.sent.entry(to).or_insert(0);
@@ -329,13 +338,14 @@ impl<S, M: Clone> Recorder<S, M> {
         Envelope { incarnation: self.incarnation, number, snapshot, clock: None }
     }
 
-    /// Returns `true` if `snapshot` is newer than the last one recorded, in which case
-    /// [`Recorder::record`] must be called before the message is handled.
+    /// Returns `true` if `snapshot` is newer than the last one recorded. If an incoming message or
+    /// marker carries such a number, call [`Recorder::record`] before handling it.
     pub fn is_newer(&self, snapshot: u64) -> bool {
         snapshot > self.snapshot
     }
 
-    /// Records the node's state as its part of `snapshot`, and queues markers for all peers.
+    /// Records the node's state as its local snapshot for `snapshot`, and queues markers for all
+    /// peers.
     pub fn record(&mut self, now: Time, snapshot: u64, view: View<S, M>, clock: Option<Vector>) {
         self.snapshot = snapshot;
         self.sent_by_cut = self.sent.clone();
@@ -355,7 +365,8 @@ impl<S, M: Clone> Recorder<S, M> {
         }
     }
 
-    /// Queues markers for the peers whose markers have not arrived.
+    /// Queues a snapshot marker for each peer whose own marker has not arrived, asking that peer to
+    /// reply.
     fn request_markers(&mut self) {
         let Some(part) = &self.part else { return };
         let lacks = |(_, channel): &(&NodeId, &Channel<M>)| channel.marker.is_none();
@@ -373,8 +384,8 @@ impl<S, M: Clone> Recorder<S, M> {
         self.markers.push((to, Marker { snapshot, incarnation, sent, wants }));
     }
 
-    /// Records an incoming message; check [`Recorder::is_newer`] first. A message without an
-    /// envelope was sent before its sender was observed.
+    /// Records an incoming message; check [`Recorder::is_newer`] first. `envelope` is `None` for a
+    /// message that was sent before its sender started attaching metadata.
     pub fn received(&mut self, now: Time, from: NodeId, envelope: Option<&Envelope>, message: &M) {
         let (incarnation, number, snapshot) =
             envelope.map_or((0, 0, 0), |found| (found.incarnation, found.number, found.snapshot));
@@ -414,7 +425,8 @@ impl<S, M: Clone> Recorder<S, M> {
             if channel.marker.is_none() {
                 let Marker { incarnation, sent, .. } = marker;
                 channel.marker = Some(ReceivedMarker { incarnation, sent, at: now });
-                // Messages from a later incarnation were sent after the sender's cut.
+                // Drop messages that the sender sent after a restart: they were sent after it
+                // recorded its state, so they were not in flight.
                 channel.messages.retain(|found| found.incarnation <= marker.incarnation);
                 self.try_close(now, from);
             }
@@ -424,7 +436,8 @@ impl<S, M: Clone> Recorder<S, M> {
         }
     }
 
-    /// Closes the channel from `from` if all expected messages have arrived or it has timed out.
+    /// Stops recording the channel from `from` once its marker has arrived, and either all earlier
+    /// messages have arrived too or the wait has timed out.
     fn try_close(&mut self, now: Time, from: NodeId) {
         let patience = self.options.patience;
         let Some(part) = &mut self.part else { return };
@@ -469,13 +482,15 @@ impl<S, M: Clone> Recorder<S, M> {
         self.next_tick = keep_ticking.then(|| now + self.options.resend);
     }
 
-    /// Returns `true` if [`Bug::StateLate`] is enabled and the delayed recording is due.
+    /// Returns `true` if the planted bug [`Bug::StateLate`] is enabled and it is time to record the
+    /// node's state a second time.
     pub fn records_late(&self, now: Time) -> bool {
         let first = self.resends == 0 && self.next_tick.is_some_and(|next_tick| now >= next_tick);
         self.bug(Bug::StateLate) && first
     }
 
-    /// Replaces the recorded state, for [`Bug::StateLate`].
+    /// Implements the planted bug [`Bug::StateLate`]: overwrites the recorded state with the node's
+    /// later state.
     pub fn record_late(&mut self, view: View<S, M>) {
         if let Some(part) = &mut self.part {
             (part.state, part.held) = (view.state, view.held);

@@ -6,7 +6,7 @@
 //! with the node ID it identifies the event, as in `n1:57`.
 //!
 //! **Restarts.** A node's component keeps increasing across incarnations, because events before a
-//! crash happened before those after it. The host of a live node restores the last clock from the
+//! crash happened before those after it. A restarted live node restores its last clock from the
 //! trace, and writes each event before sending its messages and replies. No number is thus reused,
 //! even if the process is killed. Traces are not fsynced, so they do not survive a power loss,
 //! which [`Tracer::resume`] cannot detect.
@@ -25,12 +25,12 @@ pub use crate::deprecated::observe_trace::*;
 /// Maximum length of an event's text in bytes. Longer text is truncated, and `...` is appended.
 pub const TEXT_MAX: usize = 120;
 
-/// One event of a node, stored as one line of its trace.
+/// One event at a node, stored as one line of the node's trace file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// The node.
+    /// The node at which the event occurred.
     pub node: NodeId,
-    /// The node's incarnation.
+    /// The node's incarnation: the number of times that it has started.
     pub incarnation: u64,
     /// Local clock time in nanoseconds; not comparable across nodes.
     pub at_ns: u64,
@@ -56,7 +56,7 @@ pub enum Kind {
     Send {
         /// The receiver.
         to: NodeId,
-        /// The message's sequence number on the link, counted per incarnation.
+        /// Sequence number among the messages to this receiver. It restarts when the sender does.
         number: u64,
     },
     /// The node receives a message, possibly a duplicate.
@@ -68,26 +68,26 @@ pub enum Kind {
         /// The message's sequence number on the link; 0 if unknown.
         number: u64,
     },
-    /// The core reported an event.
+    /// The protocol emitted a diagnostic event, such as winning an election.
     Note,
     /// A client's request arrives.
     Request {
-        /// The host's id of the request.
+        /// The id that the node assigned to the request.
         id: RequestId,
     },
     /// The node replies to a client.
     Reply {
-        /// The id of the request.
+        /// The id of the request that the reply belongs to.
         to: RequestId,
     },
-    /// The node records its part of a snapshot.
+    /// The node records its state for a distributed snapshot.
     Snapshot {
         /// Snapshot number.
         number: u64,
     },
-    /// Writes have become durable.
+    /// Disk writes have become durable.
     Persisted {
-        /// The last durable batch.
+        /// Sequence number of the last durable batch of writes.
         ticket: Ticket,
     },
 }
@@ -124,7 +124,7 @@ impl fmt::Display for Event {
     }
 }
 
-/// Records the trace of one node.
+/// Records one node's events, each with a vector clock, as JSON lines.
 #[derive(Clone, Debug)]
 pub struct Tracer {
     node: NodeId,
@@ -138,7 +138,8 @@ impl Tracer {
         Tracer { node, clock: Vector::new(), lines: Vec::new() }
     }
 
-    /// Creates a tracer that continues from the last event of `trace`.
+    /// Creates a tracer for a restarted node. Its vector clock continues from the last event in
+    /// `trace`.
     pub fn resume(node: NodeId, trace: &[Event]) -> Self {
         let clock = trace.last().map(|last| last.clock.clone()).unwrap_or_default();
         Tracer { node, clock, lines: Vec::new() }
@@ -165,7 +166,7 @@ impl Tracer {
             kind,
             text: truncated_debug(text),
         };
-        serde_json::to_writer(&mut self.lines, &event).expect("an event has a JSON form");
+        serde_json::to_writer(&mut self.lines, &event).expect("an event serializes to JSON");
         self.lines.push(b'\n');
     }
 
@@ -223,8 +224,8 @@ pub struct ParseTraceError {
     pub why: serde_json::Error,
 }
 
-/// Parses a trace. A final line without a newline is ignored, because its event had no effect
-/// outside the node.
+/// Parses the contents of a trace file. A final line without a newline is ignored: the node crashed
+/// while writing it, so the event had no effect outside the node.
 ///
 /// # Errors
 /// Fails if any other line is not a valid event.

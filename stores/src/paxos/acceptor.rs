@@ -23,34 +23,34 @@ use crate::replica::{NodeId, RecoverError, Slot, Write};
 pub enum Record {
     /// Exclusive upper bound on the ballot counters that this node has used.
     Reserved(u64),
-    /// The node's [`Age`] as a proposer.
+    /// The node's garbage collection generation as a proposer; see [`Age`].
     Age(Age),
-    /// Minimum age that each proposer's messages must carry.
+    /// Minimum garbage collection generation ([`Age`]) that each proposer's messages must carry.
     Ages(BTreeMap<NodeId, Age>),
     /// The ballot promised for a key.
     Promised(Ballot),
     /// The state accepted for a key, and its ballot.
     Accepted(Ballot, Arc<Register>),
-    /// An archived session: a client's last command on a garbage-collected key.
+    /// A client's last command on a garbage-collected key, kept to deduplicate retries.
     Grave(ArchivedSession),
-    /// The node's current configuration. The initial configuration is not stored.
+    /// The node's current cluster configuration. The initial configuration is not stored.
     Configuration(Arc<Configuration>),
 }
 
-/// Storage slot of the ballot counter reservation.
+/// Storage key of the upper bound on the ballot counters that this node has used.
 pub const RESERVED: Slot = Slot::Numbered(0, 0);
-/// Storage slot of the node's age.
+/// Storage key of the node's garbage collection generation ([`Age`]).
 pub(super) const AGE: Slot = Slot::Numbered(1, 0);
 const AGES: Slot = Slot::Numbered(2, 0);
-/// Storage slot of the configuration.
+/// Storage key of the cluster configuration.
 pub const CONFIGURATION: Slot = Slot::Numbered(6, 0);
 
-/// Returns the storage slot of the promise for `key`.
+/// Returns the storage key of the ballot promised for `key`.
 pub fn promise_slot(key: &Key) -> Slot {
     Slot::Named(3, key.clone())
 }
 
-/// Returns the storage slot of the accepted state of `key`.
+/// Returns the storage key of the state accepted for `key`.
 pub fn state_slot(key: &Key) -> Slot {
     Slot::Named(4, key.clone())
 }
@@ -79,7 +79,7 @@ pub struct Acceptor {
     cells: FxHashMap<Key, Cell>,
     /// The keys of `cells`, sorted.
     keys: BTreeSet<Key>,
-    /// Minimum age that each proposer's messages must carry.
+    /// Minimum garbage collection generation ([`Age`]) that each proposer's messages must carry.
     ages: BTreeMap<NodeId, Age>,
     bug: Option<Bug>,
 }
@@ -103,7 +103,7 @@ impl Acceptor {
         self.keys.iter().map(|key| (key, &self.cells[key]))
     }
 
-    /// Returns the cell of `key`, creating it if necessary.
+    /// Returns the promise and accepted state of `key`, creating an empty entry if necessary.
     fn cell_mut(&mut self, key: &Key) -> &mut Cell {
         self.cells.entry(key.clone()).or_insert_with(|| {
             self.keys.insert(key.clone());
@@ -162,7 +162,8 @@ impl Acceptor {
         Ok(())
     }
 
-    /// Returns `true` if `age` is at least the minimum age required of `proposer`.
+    /// Returns `false` if a message from `proposer` was sent before a tombstone was
+    /// garbage-collected, which its generation number `age` shows.
     pub(super) fn allows_age(&self, proposer: NodeId, age: Age) -> bool {
         self.ages.get(&proposer).is_none_or(|min_age| age >= *min_age)
             || self.bug == Some(Bug::AgeUnchecked)
@@ -214,7 +215,8 @@ impl Acceptor {
     }
 
     /// Erases a tombstone, unless a later ballot has been promised or accepted for the key. In
-    /// either case, raises the minimum proposer ages to `ages`.
+    /// either case, messages from a proposer with a lower generation number than in `ages` are
+    /// rejected from then on.
     pub(super) fn erase(
         &mut self,
         key: &Key,

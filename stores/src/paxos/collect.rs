@@ -34,14 +34,14 @@ use super::{Note, Paxos};
 use crate::kv::{Key, Lookup, Output, Register, SESSIONS_MAX, Session};
 use crate::replica::{Effects, NodeId, RecoverError, Slot, Time, Write};
 
-/// A client's last command on a garbage-collected key.
+/// A client's last command on a garbage-collected key, kept to deduplicate retries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivedSession {
     /// The command's sequence number.
     pub sequence: u64,
     /// The command's output.
     pub output: Output,
-    /// Insertion serial number, used to evict the oldest session first.
+    /// Position in the order of insertion, used to evict the oldest session first.
     pub dug: u64,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct SessionArchive {
 }
 
 impl SessionArchive {
-    /// Adds an entry to the in-memory indexes, without persisting it.
+    /// Adds a client's session to the archive in memory, without persisting it.
     pub(super) fn load(&mut self, client: Arc<str>, archived: ArchivedSession) {
         self.last_serial = self.last_serial.max(archived.dug);
         self.by_serial.insert(archived.dug, client.clone());
@@ -68,7 +68,8 @@ impl SessionArchive {
         Lookup::after(last, session.sequence)
     }
 
-    /// Archives the sessions of a tombstone. Returns the writes to persist.
+    /// Copies the client sessions from a tombstone into the archive, so that retries are still
+    /// deduplicated after the tombstone is erased. Returns the writes to persist.
     fn archive_sessions(&mut self, register: &Register) -> Vec<Write<Record>> {
         let mut writes = Vec::new();
         for (Session { client, sequence }, output) in register.sessions().iter() {
@@ -123,24 +124,28 @@ pub(super) enum Collection {
     Due(Time),
     /// Proposing the tombstone to all acceptors.
     Replicating,
-    /// Asking all proposers to retire the key; `ages` holds the responses so far.
+    /// Asking all proposers to drop their cached state of the key. `ages` holds the new generation
+    /// number of each proposer that has responded.
     Retiring { tombstone: Ballot, ages: BTreeMap<NodeId, Age> },
     /// Asking all acceptors to erase the tombstone; `erased` holds those that have acknowledged.
     Erasing { tombstone: Ballot, ages: BTreeMap<NodeId, Age>, erased: BTreeSet<NodeId> },
 }
 
 impl Collection {
-    /// Returns `true` if the collection has started.
+    /// Returns `true` if garbage collection of the tombstone has started, rather than being only
+    /// scheduled.
     pub(super) fn is_running(&self) -> bool {
         !matches!(self, Collection::Due(_))
     }
 }
 
-/// Maximum number of times that the collection delay doubles after consecutive failures.
+/// Maximum number of times that the delay before garbage-collecting a tombstone doubles after
+/// consecutive failures.
 const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 
 impl Paxos {
-    /// Loads a stored record of the session archive, the node's age or the acceptor.
+    /// Loads a stored record during recovery: an archived client session, the node's garbage
+    /// collection generation, or acceptor state.
     pub(super) fn load(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
         match (slot, record) {
             (Slot::Named(5, client), Record::Grave(archived)) => {
@@ -155,7 +160,7 @@ impl Paxos {
         }
     }
 
-    /// Schedules the collection of `key` if it holds a tombstone that this node wrote last.
+    /// Schedules garbage collection of `key` if it holds a tombstone that this node proposed.
     pub(super) fn schedule_collection(&mut self, key: &Key) {
         let Some(cell) = self.acceptor.cell(key) else { return };
         if !cell.is_tombstone() || cell.accepted.node != self.id || **key == *REGISTER {
@@ -170,8 +175,8 @@ impl Paxos {
         }
     }
 
-    /// Starts collecting the tombstone of `key` if this node wrote it last, the key is idle, and no
-    /// membership change is in progress.
+    /// Starts garbage-collecting the tombstone of `key`, provided that this node proposed it, the
+    /// key is idle, and no membership change is in progress.
     pub(super) fn start_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
         let stable = self.configuration.next.is_none() && self.is_member();
         let owns_tombstone = self
@@ -188,20 +193,23 @@ impl Paxos {
         }
     }
 
-    /// Asks the proposers to retire `key`, once all acceptors have accepted its tombstone.
+    /// Asks all proposers to drop their cached state of `key`. Called once all acceptors have
+    /// accepted the key's tombstone.
     pub(super) fn start_retiring(&mut self, key: &Key, tombstone: Ballot, out: &mut Effects<Self>) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         key_state.collection = Some(Collection::Retiring { tombstone, ages: BTreeMap::new() });
         self.send_collection_requests(key, out);
     }
 
-    /// Returns the number of nodes that must acknowledge each stage of a collection: all members.
+    /// Returns the number of nodes that must acknowledge each stage of garbage-collecting a
+    /// tombstone: all members.
     pub(super) fn collection_quorum(&self) -> usize {
         let members = &self.configuration.members;
         if self.bug(Bug::CollectedEarly) { members.accept } else { members.nodes.len() }
     }
 
-    /// Sends the current collection stage's request to the nodes that have not responded.
+    /// Sends the request for the current stage of garbage collection to the nodes that have not
+    /// responded.
     pub(super) fn send_collection_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
         let collection_quorum = self.collection_quorum();
         let Some(key_state) = self.key_states.get_mut(key) else { return };
@@ -222,14 +230,16 @@ impl Paxos {
         for node in others.iter().filter(|node| !done.contains(node)) {
             self.send(*node, key, body.clone(), out);
         }
-        // This node erases its own tombstone last; see the module documentation.
+        // This node erases its own copy of the tombstone last, so that it can restart the garbage
+        // collection after a crash.
         if !done.contains(&self.id) && (is_last || matches!(body, Body::Retire { .. })) {
             self.send(self.id, key, body, out);
         }
     }
 
-    /// Handles a `Retire` request as a proposer: drops the key's cache and proposal, increments the
-    /// age, and archives the tombstone's sessions.
+    /// Prepares this proposer for the erasure of a tombstone. Drops the key's cached state and
+    /// pending proposal, increments the node's generation number (`Age`), and saves the tombstone's
+    /// client sessions.
     pub(super) fn on_retire(
         &mut self,
         from: NodeId,
@@ -266,7 +276,8 @@ impl Paxos {
         self.respond(from, key, Body::Retired { tombstone, age: self.age }, out);
     }
 
-    /// Handles a `Retired` response, and starts erasing once all proposers have retired the key.
+    /// Records that a proposer has dropped its cached state of the key. Once all have, asks the
+    /// acceptors to erase the tombstone.
     pub(super) fn on_retired(
         &mut self,
         from: NodeId,
@@ -292,7 +303,8 @@ impl Paxos {
         }
     }
 
-    /// Handles an acceptor's `Erased` response.
+    /// Records that an acceptor has erased the tombstone. Garbage collection is complete once all
+    /// have.
     pub(super) fn on_erased(
         &mut self,
         from: NodeId,
@@ -317,7 +329,8 @@ impl Paxos {
         }
     }
 
-    /// Handles an `InUse` response: aborts the collection because the key was used again.
+    /// Aborts garbage collection of a tombstone, because another node has reported that the key was
+    /// used again.
     pub(super) fn on_in_use(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
         let Some(key_state) = self.key_states.get(key) else { return };
         match &key_state.collection {
@@ -328,7 +341,8 @@ impl Paxos {
         }
     }
 
-    /// Aborts a collection, and schedules another if the key still holds a tombstone.
+    /// Aborts garbage collection of `key`, and schedules another attempt if the key still holds a
+    /// tombstone.
     pub(super) fn abort_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         if key_state.collection.take().is_some_and(|collection| collection.is_running()) {

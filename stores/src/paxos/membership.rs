@@ -28,7 +28,7 @@
 //! A joining node starts empty, even if it was a member before: its stale state could resurrect
 //! keys that have since been deleted and collected. A configuration therefore records the epoch in
 //! which each member joined. Before a new member proposes anything, it receives the session archive
-//! (see `collect`). No key is collected during a membership change.
+//! (see `garbage_collection`). No key is garbage-collected during a membership change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,13 +43,14 @@ use super::{Note, Options, Paxos, QuorumError, Quorums, mutants};
 use crate::kv::Value;
 use crate::replica::{Effects, NodeId, NodeSet, Refusal, Write};
 
-/// Key of the configuration register. Client requests for this key are rejected.
+/// Key of the register that stores the cluster configuration. Clients are not allowed to use this
+/// key.
 pub const REGISTER: &str = "\0members";
 
 /// A set of nodes and its quorum sizes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The nodes, each with the epoch in which it started to join.
+    /// The nodes, each with the epoch of the configuration that first added it.
     pub nodes: BTreeMap<NodeId, Epoch>,
     /// Size of a prepare (phase 1) quorum.
     pub prepare: usize,
@@ -165,13 +166,14 @@ impl Paxos {
         self.configuration.is_member(self.id)
     }
 
-    /// Returns the error with which a non-member rejects requests; it points to a member.
+    /// Returns the error with which a node outside the cluster rejects requests. The error names a
+    /// member to try instead.
     pub(super) fn not_member(&self) -> Refusal {
         Refusal::NotMember { member: self.configuration.members.nodes.keys().next().copied() }
     }
 
-    /// Returns `true` if `message` belongs to this node's epoch. For a request from another epoch,
-    /// also starts bringing the outdated node up to date.
+    /// Returns `true` if `message` belongs to this node's configuration epoch. For a request from
+    /// another epoch, also sends or requests the newer configuration.
     pub(super) fn check_epoch(
         &mut self,
         from: NodeId,
@@ -203,7 +205,7 @@ impl Paxos {
         }
     }
 
-    /// Handles `Behind` from a node with an outdated configuration: sends it this node's
+    /// Handles a peer's report that its configuration is outdated: sends it this node's
     /// configuration, then resends the current proposal.
     pub(super) fn on_behind(&mut self, from: NodeId, message: &Message, out: &mut Effects<Self>) {
         let Body::Behind { epoch } = message.body else { return };
@@ -214,8 +216,8 @@ impl Paxos {
         }
     }
 
-    /// Adopts `configuration` if it is newer than the current one. `own` is `true` if this node's
-    /// membership change registered it.
+    /// Adopts `configuration` if it is newer than the current one. `own` is `true` if it results
+    /// from a membership change that this node coordinates.
     pub(super) fn adopt(
         &mut self,
         configuration: Arc<Configuration>,
@@ -250,7 +252,8 @@ impl Paxos {
             key_state.cache = None;
             key_state.yields_until = None;
             key_state.queue.extend(key_state.forwarded.drain(..).map(|it| it.pending));
-            // A membership change resubmits its own requests.
+            // Keep only client requests: a membership change resubmits its own, and other nodes
+            // retry those that they forwarded.
             key_state.queue.retain(|pending| pending.origin.is_client());
             if let Some(round) = key_state.round.take()
                 && let Phase::Accept(proposal) = round.phase

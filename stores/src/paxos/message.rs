@@ -13,7 +13,7 @@ use crate::replica::{NodeId, Reply};
 
 pub use crate::deprecated::paxos_message::*;
 
-/// The sequence number of a configuration; see `membership`.
+/// The sequence number of a cluster configuration; see `membership`.
 pub type Epoch = u64;
 
 /// A proposal number (§2.2). Ballots are ordered by epoch, so that proposals in a later
@@ -57,8 +57,9 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// A proposer's generation number, incremented whenever it takes part in collecting a tombstone.
-/// Acceptors use it to ignore messages sent before a collection; see `collect`.
+/// A proposer's garbage collection generation: a counter that it increments whenever a tombstone is
+/// garbage-collected. Acceptors use it to reject messages sent before the garbage collection, which
+/// could resurrect the key.
 pub type Age = u64;
 
 /// The operation requested on a key.
@@ -86,7 +87,7 @@ pub enum Body {
     Prepare {
         /// The proposal's ballot.
         ballot: Ballot,
-        /// The proposer's age; see [`Age`].
+        /// The proposer's garbage collection generation; see [`Age`].
         age: Age,
     },
     /// Phase 1 response: the acceptor promises to reject lower ballots.
@@ -102,12 +103,12 @@ pub enum Body {
     Accept {
         /// The proposal's ballot.
         ballot: Ballot,
-        /// The proposer's age; see [`Age`].
+        /// The proposer's garbage collection generation; see [`Age`].
         age: Age,
         /// The proposed state.
         state: Arc<Register>,
-        /// The proposer's next ballot, whose prepare is piggybacked on this request (§2.2.1, the
-        /// one-round-trip optimisation).
+        /// The proposer's next ballot, for which this request also acts as a `Prepare` (CASPaxos
+        /// §2.2.1, the one-round-trip optimisation).
         next: Option<Ballot>,
     },
     /// Phase 2 response: the acceptor has accepted the state.
@@ -122,16 +123,17 @@ pub enum Body {
         /// The acceptor's promised ballot.
         promised: Ballot,
     },
-    /// Rejection of a prepare or accept whose [`Age`] predates a tombstone collection.
+    /// Rejection of a prepare or accept that was sent before a tombstone was garbage-collected; see
+    /// [`Age`].
     TooYoung {
         /// The rejected ballot.
         ballot: Ballot,
     },
     /// Forwards a client request for the recipient to propose.
     Entrust {
-        /// Request ID: one of the sender's ballots, used for nothing else.
+        /// Request ID. The sender uses a fresh ballot for this, because ballots are never reused.
         ticket: Ballot,
-        /// The sender's [`Age`].
+        /// The sender's garbage collection generation; see [`Age`].
         age: Age,
         /// The forwarded operation.
         want: Box<KeyOperation>,
@@ -143,24 +145,25 @@ pub enum Body {
         /// The request's result.
         reply: Box<Reply>,
     },
-    /// Asks a proposer to drop its cache and proposals for a key whose tombstone is being
-    /// collected.
+    /// Asks a proposer to drop its cached state and pending proposals for a key whose tombstone is
+    /// being garbage-collected.
     Retire {
         /// The ballot at which all acceptors hold the tombstone.
         tombstone: Ballot,
     },
-    /// Acknowledges a `Retire` request.
+    /// Confirms that the proposer has dropped its cached state and pending proposals for the key.
     Retired {
         /// The ballot of the tombstone.
         tombstone: Ballot,
-        /// The proposer's new age.
+        /// The proposer's new garbage collection generation; see [`Age`].
         age: Age,
     },
     /// Asks an acceptor to erase a tombstone.
     Erase {
         /// The ballot of the tombstone.
         tombstone: Ballot,
-        /// Minimum age that each proposer's messages must carry from now on.
+        /// Minimum garbage collection generation ([`Age`]) that each proposer's messages must carry
+        /// from now on.
         ages: BTreeMap<NodeId, Age>,
     },
     /// Acknowledges that the tombstone is erased, by this request or an earlier one.
@@ -168,17 +171,17 @@ pub enum Body {
         /// The ballot of the tombstone.
         tombstone: Ballot,
     },
-    /// Rejects a `Retire` or `Erase` request because the key has been used since.
+    /// Rejects a request to garbage-collect a tombstone, because the key has been used again.
     InUse {
         /// The ballot of the tombstone.
         tombstone: Ballot,
     },
-    /// Announces a chosen configuration for the recipient to adopt.
+    /// Announces a chosen cluster configuration for the recipient to adopt.
     Adopt {
-        /// The configuration.
+        /// The new cluster configuration.
         configuration: Arc<Configuration>,
     },
-    /// Requests a newer configuration than the sender's.
+    /// Reports that the sender's cluster configuration is outdated, and asks for the newer one.
     Behind {
         /// The sender's current epoch.
         epoch: Epoch,
@@ -205,10 +208,11 @@ pub enum Body {
     Inherit {
         /// Epoch of the joint configuration.
         epoch: Epoch,
-        /// The archived sessions, by client.
+        /// Each client's last command on a garbage-collected key, by client name.
         graves: Vec<(Arc<str>, ArchivedSession)>,
     },
-    /// Acknowledges that the joining node has persisted the archived sessions.
+    /// Acknowledges that the joining node has persisted the client sessions sent in
+    /// [`Body::Inherit`].
     Inherited {
         /// Epoch of the joint configuration.
         epoch: Epoch,
@@ -269,14 +273,14 @@ impl Body {
         let out_of_bounds =
             |ballot: &Ballot| ballot.epoch.max(ballot.counter) > Ballot::COUNTER_MAX;
         if self.ballots().iter().any(out_of_bounds) {
-            return Some("its ballot is out of bounds");
+            return Some("a ballot in the message is out of range");
         }
         match self {
             Body::Accept { ballot, next: Some(next), .. } if next <= ballot => {
-                Some("its next ballot is not higher than the proposed ballot")
+                Some("the next ballot in an Accept is not higher than the proposed ballot")
             }
             Body::Promise { ballot, accepted, .. } if accepted > ballot => {
-                Some("it promises a lower ballot than it has accepted")
+                Some("the sender promises a lower ballot than it has already accepted")
             }
             _ => None,
         }

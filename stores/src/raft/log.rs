@@ -79,7 +79,8 @@ pub struct EntryId {
     pub term: Term,
 }
 
-/// Prints the type as `Place`, because node traces store the `Debug` text of messages.
+/// Prints the type under the name `Place`, to keep the `Debug` text of messages in stored node
+/// traces stable.
 impl std::fmt::Debug for EntryId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Place").field("index", &self.index).field("term", &self.term).finish()
@@ -214,13 +215,13 @@ pub enum Record {
     Entry(Entry),
 }
 
-/// The slot of term and vote.
+/// The storage key of the current term and vote.
 pub const HARD: Slot = Slot::Numbered(0, 0);
-/// The slot of the snapshot.
+/// The storage key of the snapshot.
 pub const SNAPSHOT: Slot = Slot::Numbered(1, 0);
 const LOG_AREA: u8 = 2;
 
-/// Returns the slot of the entry at `index`.
+/// Returns the storage key of the log entry at `index`.
 pub fn entry_slot(index: Index) -> Slot {
     Slot::Numbered(LOG_AREA, index)
 }
@@ -264,7 +265,8 @@ pub(super) struct Recovered {
     pub(super) log: Log,
 }
 
-/// Rebuilds and validates the persistent state from records in slot order.
+/// Rebuilds and validates the persistent state from the stored records, which must be sorted by
+/// storage key.
 pub(super) fn read_disk(disk: Vec<(Slot, Record)>) -> Result<Recovered, RecoverError> {
     let mut recovered = Recovered::default();
     for (slot, record) in disk {
@@ -296,7 +298,7 @@ fn check_entry(at: Index, entry: &Entry, log: &Log, hard: HardState) -> Result<(
     let next = log.last_index() + 1;
     if at != next || entry.index != next {
         let found = entry.index;
-        return Err(RecoverError(format!("entry {next} is missing; slot {at} has entry {found}")));
+        return Err(RecoverError(format!("log entry {next} is missing; found entry {found} at index {at}")));
     }
     if entry.term < log.last_term() || entry.term > hard.term {
         let (term, before, current) = (entry.term, log.last_term(), hard.term);
@@ -370,9 +372,9 @@ mod tests {
         gap.remove(2);
         assert!(read_disk(gap).is_err(), "entry 2 is missing");
         assert!(read_disk(disk(&[1, 3, 1], hard)).is_err(), "terms decrease");
-        assert!(read_disk(disk(&[4], hard)).is_err(), "an entry from the future");
+        assert!(read_disk(disk(&[4], hard)).is_err(), "an entry's term exceeds the current term");
         let misplaced = vec![(Slot::Named(0, "x".into()), Record::Hard(hard))];
-        assert!(read_disk(misplaced).is_err(), "a record in the wrong slot");
+        assert!(read_disk(misplaced).is_err(), "a record has the wrong storage key");
     }
 
     #[test]
@@ -390,7 +392,7 @@ mod tests {
         compacted.pop();
         let recovered = read_disk(compacted.clone()).expect("a valid disk");
         assert_eq!((recovered.log.last_index(), recovered.log.last_term()), (2, 1));
-        assert!(read_disk(compacted.split_off(1)).is_err(), "a snapshot from the future");
+        assert!(read_disk(compacted.split_off(1)).is_err(), "the snapshot's term exceeds the current term");
         let mut overlapping = disk(&[1, 1, 3], hard);
         overlapping.insert(1, (SNAPSHOT, Record::Snapshot(snapshot)));
         assert!(read_disk(overlapping).is_err(), "entries overlap the snapshot");

@@ -86,8 +86,8 @@ impl Membership {
     }
 }
 
-/// A node's configuration history: the base configuration before the log, and the configuration
-/// entries in the log.
+/// A node's history of cluster configurations: the one from its snapshot or initial members,
+/// followed by the configuration entries in its log.
 #[derive(Clone, Debug)]
 pub(super) struct Configurations {
     base: Arc<Membership>,
@@ -105,7 +105,8 @@ impl Configurations {
         self.in_log.last().map_or(&self.base, |(_, members)| members)
     }
 
-    /// Returns the log index of the current configuration, or 0 if it is the base configuration.
+    /// Returns the log index of the current configuration, or 0 if it comes from the snapshot or
+    /// the initial members.
     pub(super) fn latest_index(&self) -> Index {
         self.in_log.last().map_or(0, |(index, _)| *index)
     }
@@ -116,7 +117,8 @@ impl Configurations {
         known.map_or(&self.base, |(_, members)| members)
     }
 
-    /// Returns the base configuration, from the snapshot or the initial members.
+    /// Returns the configuration in effect before the first log entry, which comes from the
+    /// snapshot or the initial members.
     pub(super) fn before_log(&self) -> &Arc<Membership> {
         &self.base
     }
@@ -150,9 +152,10 @@ enum Stage {
         node: NodeId,
         /// Number of remaining catch-up rounds.
         rounds_left: u32,
-        /// Start time of the current round.
+        /// Start time of the current catch-up round.
         round_start: Time,
-        /// Index that the server must reach: the leader's last index at the start of the round.
+        /// Index that the new server must reach in this catch-up round: the leader's last index
+        /// when the round started.
         target_index: Index,
     },
     /// Waiting for the configuration entry at this index to commit.
@@ -175,8 +178,9 @@ impl Raft {
         self.configurations.latest()
     }
 
-    /// Returns `true` if this node may start an election: it is a voter, or its removal is not
-    /// known to be committed and it may be needed to commit it (§4.2.2).
+    /// Returns `true` if this node may start an election. Voters may. So may a removed voter until
+    /// it knows that its removal is committed, because it may be needed to commit that entry
+    /// (§4.2.2).
     pub(super) fn may_campaign(&self) -> bool {
         self.members().is_voter(self.id) || self.configurations.at(self.commit).is_voter(self.id)
     }
@@ -193,11 +197,12 @@ impl Raft {
         }
     }
 
-    /// Returns the highest value that a majority of voters has reached, or `None` if it is below
-    /// `minimum`.
+    /// Returns the highest value, such as a match index, that a majority of voters has reached, or
+    /// `None` if that is below `minimum`.
     ///
-    /// `own` is the leader's value, and `value_of` extracts a follower's. Most responses change
-    /// nothing, and `minimum` lets a single pass detect that.
+    /// `own` is the leader's value, and `value_of` extracts a follower's. `minimum` is an
+    /// optimisation: most responses do not advance the result, and a single pass over the voters
+    /// then suffices.
     pub(super) fn quorum_value(
         &self,
         minimum: u64,
@@ -291,7 +296,8 @@ impl Raft {
         }
         let index = self.propose_members(members, out);
         self.begin_change(request, Stage::Commit(index));
-        // The smaller configuration may already have a majority for pending entries.
+        // With one voter fewer, pending entries may already be stored on a majority, so try to
+        // commit them.
         self.advance_commit(out);
     }
 
@@ -307,8 +313,9 @@ impl Raft {
         index
     }
 
-    /// Advances a new server's catch-up (§4.2.1). Promotes it to voter after a short round, and
-    /// aborts after too many rounds or a round that takes too long.
+    /// Tracks a new server that is catching up with the log in rounds (§4.2.1). Promotes it to
+    /// voter once a round takes at most the minimum election timeout. Gives up after too many
+    /// rounds, or if a round takes too long.
     pub(super) fn catch_up(&mut self, out: &mut Effects<Self>) {
         let (now, last_index) = (self.now, self.log.last_index());
         let config_committed = self.configurations.latest_index() <= self.commit;

@@ -53,7 +53,7 @@ pub enum Body {
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
-        /// The leader's latest heartbeat round.
+        /// Sequence number of the leader's latest heartbeat round, which the response echoes.
         round: u64,
     },
     /// The response to [`Body::Append`].
@@ -67,7 +67,7 @@ pub enum Body {
     InstallSnapshot {
         /// The snapshot chunk.
         chunk: Chunk,
-        /// The leader's latest heartbeat round.
+        /// Sequence number of the leader's latest heartbeat round, which the response echoes.
         round: u64,
     },
     /// The response to [`Body::InstallSnapshot`] while the snapshot is incomplete. The final chunk
@@ -156,15 +156,15 @@ pub(super) fn check_append(
     for entry in entries {
         index += 1;
         if entry.index != index {
-            return Err("its entries are not in sequence");
+            return Err("the log entries in the message do not have consecutive indices");
         }
         if entry.term < last_term {
-            return Err("the terms of its entries decrease");
+            return Err("the terms of the log entries in the message decrease");
         }
         last_term = entry.term;
     }
     if last_term > term {
-        Err("it has entries from a later term than the sender's")
+        Err("the message has log entries from a later term than the sender's")
     } else {
         Ok(())
     }

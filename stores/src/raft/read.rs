@@ -9,7 +9,7 @@
 //!
 //! Only one read round is in flight at a time; reads that arrive meanwhile share the next one.
 //!
-//! With [`ReadMode::Lease`], a leader with a valid lease skips the round (§6.4.1, see `contact`).
+//! With [`ReadMode::Lease`], a leader with a valid lease skips the round (§6.4.1).
 //!
 //! All nodes of a cluster must use the same read mode.
 
@@ -75,23 +75,24 @@ impl FromStr for ReadMode {
     }
 }
 
-/// The target of a pending read.
+/// The data that a pending read asks for.
 #[derive(Clone, Debug)]
 pub(super) enum ReadTarget {
-    /// A key.
+    /// The value of a single key.
     Key(kv::Key),
-    /// The next keys of a transaction that is still in its read phase.
+    /// The next keys of an optimistic transaction that is still performing its reads.
     Transaction(Box<ReadPhase>),
 }
 
 /// The reads pending on a leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reads {
-    /// Reads waiting for the next round.
+    /// Reads that wait for the next heartbeat round to confirm the leadership.
     waiting: Vec<(RequestId, ReadTarget)>,
-    /// Reads waiting for the current round to be acknowledged; empty if no round is in flight.
+    /// Reads that wait for a majority to acknowledge the current heartbeat round; empty if no round
+    /// is in flight.
     in_flight: Vec<(RequestId, ReadTarget)>,
-    /// Number of the round in flight.
+    /// Number of the heartbeat round on which the `in_flight` reads wait.
     round: u64,
 }
 
@@ -143,7 +144,8 @@ impl Raft {
         self.log.term_at(self.commit) == Some(self.hard.term) || self.bug(Bug::ReadBeforeNoop)
     }
 
-    /// Starts a round if reads are waiting and no round is in flight.
+    /// Starts a heartbeat round to confirm the leadership for the waiting reads, unless such a
+    /// round is already in flight.
     pub(super) fn start_read_round(&mut self, out: &mut Effects<Self>) {
         let committed_in_term = self.has_committed_in_term();
         let two_rounds = self.bug(Bug::ReadsAskTwice);
@@ -162,8 +164,8 @@ impl Raft {
         self.serve_reads(out);
     }
 
-    /// Serves the reads of the current round once a majority, counting this node, has acknowledged
-    /// it.
+    /// Serves the pending reads once a majority, counting this node, has acknowledged their
+    /// heartbeat round.
     pub(super) fn serve_reads(&mut self, out: &mut Effects<Self>) {
         let read_round = match &self.state {
             State::Leader(leader) if !leader.reads.in_flight.is_empty() => leader.reads.round,

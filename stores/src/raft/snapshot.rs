@@ -29,9 +29,9 @@ use crate::replica::{Effects, NodeId};
 pub struct Snapshot {
     /// The last entry that the snapshot covers.
     pub last: EntryId,
-    /// The configuration after that entry (§4.1).
+    /// The cluster configuration as of the snapshot's last entry (§4.1).
     pub members: Arc<Membership>,
-    /// The state machine after that entry, client sessions included (§6.3).
+    /// The state machine as of the snapshot's last entry, including the client sessions (§6.3).
     pub state: kv::Store,
 }
 
@@ -56,7 +56,8 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// Returns `true` if a follower that matches up to `index` has no need for this snapshot.
+    /// Returns `true` if a follower whose log matches the leader's up to `index` does not need this
+    /// snapshot.
     pub(super) fn ends_at(&self, index: Index) -> bool {
         index >= self.last.index
     }
@@ -195,8 +196,8 @@ impl Raft {
         let Chunk { last, offset, text, done } = chunk;
         let outcome = Outcome::Match { index: last.index };
         if last.index <= self.commit && !self.bug(Bug::StaleSnapshot) {
-            // The snapshot is obsolete: this node has the entries, and they are durable by the time
-            // the response is sent.
+            // This node has already committed the entries that the snapshot covers, so just
+            // acknowledge them. The response waits until they are durable.
             self.incoming = None;
             return self.send(from, Body::Appended { round, outcome }, out);
         }
@@ -217,7 +218,7 @@ impl Raft {
                 self.install(Arc::new(snapshot), out);
                 self.send(from, Body::Appended { round, outcome }, out);
             }
-            _ => out.note(Note::Nonsense { from, why: "its snapshot is malformed" }),
+            _ => out.note(Note::Nonsense { from, why: "the snapshot that it sent is malformed" }),
         }
     }
 
@@ -229,8 +230,8 @@ impl Raft {
         let ticket = out.persist(log::write_snapshot(&snapshot, keep_rest));
         out.note(Note::SnapshotInstalled { last });
         if !keep_rest {
-            // Pending batches may contain the discarded entries, so they must not advance the
-            // durable index.
+            // The log is discarded. Disk writes that are still pending may contain its entries, so
+            // their completion must not advance the durable index.
             self.durable = 0;
             self.unsynced.clear();
             self.unsynced.push_back((ticket, last.index));

@@ -1,5 +1,6 @@
-//! Array-based sets and maps of nodes. Clusters are small, node ids are low, and every message
-//! needs lookups, so a B-tree would cost more time than the protocol itself.
+//! Array-based sets and maps of nodes. Clusters are small, node ids are low, and handling any
+//! message needs several lookups. With B-trees, these would take longer than the protocol logic
+//! itself.
 
 use std::fmt;
 use std::ops::Deref;
@@ -96,7 +97,7 @@ impl<V> NodeMap<V> {
         self.0.get_mut(usize::from(node.0))?.as_mut()
     }
 
-    /// Returns the slot for the value of `node`, growing the map if necessary.
+    /// Returns a mutable reference to the optional value for `node`, growing the map if necessary.
     #[inline]
     pub fn entry(&mut self, node: NodeId) -> &mut Option<V> {
         let index = usize::from(node.0);
