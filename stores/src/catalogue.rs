@@ -415,7 +415,7 @@ impl UnknownName {
     /// Creates the error for an unknown `name` of the given `kind`, with suggestions from `known`.
     pub fn new(kind: &'static str, name: &str, known: impl Iterator<Item = &'static str>) -> Self {
         /// Maximum number of known names listed in an error.
-        const LISTED_MAX: usize = 10;
+        const LISTED_NAMES_MAX: usize = 10;
         /// Jaro-Winkler threshold for a suggestion: one or two typos score higher, unrelated names
         /// lower.
         const MIN_SIMILARITY: f64 = 0.8;
@@ -428,7 +428,7 @@ impl UnknownName {
         };
         match known.len() {
             0 => hint += "; known: none",
-            1..=LISTED_MAX => hint += &format!("; known: {}", known.join(", ")),
+            1..=LISTED_NAMES_MAX => hint += &format!("; known: {}", known.join(", ")),
             _ => {}
         }
         UnknownName { problem: "unknown", kind, name: name.to_owned(), hint }
@@ -462,7 +462,7 @@ pub(crate) mod checks {
 
     /// Asserts that each bug has a unique name that matches its enum variant, and has all its
     /// descriptions. `minimum` is the required number of bugs and of harmless changes.
-    pub(crate) fn catalogue_is_sound<B>(
+    pub(crate) fn assert_catalogue_is_valid<B>(
         entries: impl Iterator<Item = (B, Mutant)>,
         minimum: (usize, usize),
     ) where
@@ -485,7 +485,10 @@ pub(crate) mod checks {
             }
         }
         let count = (names.len() - controls, controls);
-        assert!(count.0 >= minimum.0 && count.1 >= minimum.1, "too few (bugs, controls): {count:?}");
+        assert!(
+            count.0 >= minimum.0 && count.1 >= minimum.1,
+            "too few (bugs, controls): {count:?}"
+        );
         assert!("no-such-bug".parse::<B>().is_err());
     }
 }

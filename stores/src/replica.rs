@@ -50,9 +50,9 @@
 //! **Crash and recovery.** A crash discards the core, its timers and all messages held by the gate.
 //! [`Replica::recover`] builds a new incarnation from the records on disk.
 
+mod durability_gate;
 mod effects;
-mod gate;
-mod nodes;
+mod node_collections;
 
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
@@ -63,9 +63,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::kv;
+pub use durability_gate::Gate;
 pub use effects::Effects;
-pub use gate::Gate;
-pub use nodes::{NodeMap, NodeSet};
+pub use node_collections::{NodeMap, NodeSet};
 
 /// A reading of the node's own monotonic clock, relative to an arbitrary starting point.
 pub type Time = Duration;

@@ -48,7 +48,7 @@ pub enum Record {
 const SNAPSHOT: Slot = Slot::Numbered(0, 0);
 
 /// Returns the storage key of the log record with index `number`.
-fn slot(number: u64) -> Slot {
+fn log_slot(number: u64) -> Slot {
     Slot::Numbered(1, number)
 }
 
@@ -108,7 +108,7 @@ impl Replica for Single {
         if setup.members != [setup.id] {
             return Err(RecoverError("the single-node store cannot have other members".into()));
         }
-        let (store, last, snapshot_index) = read_disk(disk)?;
+        let (store, last, snapshot_index) = recover_from_records(disk)?;
         Ok(Single { id: setup.id, options, store, last, snapshot_index, writes: 0, reads: 0 })
     }
 
@@ -120,16 +120,16 @@ impl Replica for Single {
             }
             Input::Request { id, request: Request::Write(command) } => {
                 let output = self.store.apply(&command);
-                self.write(Record::Command(command), out);
+                self.append_to_log(Record::Command(command), out);
                 out.reply(id, Ok(output));
             }
             Input::Request { id, request: Request::Transaction(transaction) } => {
                 let output = self.store.transact(&transaction);
-                self.write(Record::Transaction(transaction), out);
+                self.append_to_log(Record::Transaction(transaction), out);
                 out.reply(id, Ok(output));
             }
             Input::Request { id, request: Request::Admin(admin) } => {
-                out.reply_at_once(id, Err(refusal(&admin)));
+                out.reply_at_once(id, Err(admin_unsupported_error(&admin)));
             }
             Input::Request { id, request: Request::Causal { .. } } => {
                 out.reply_at_once(id, Err(Refusal::no_contexts()));
@@ -157,25 +157,25 @@ impl Replica for Single {
 impl Single {
     /// Appends the command that was just executed to the log, and compacts the log when a snapshot
     /// is due.
-    fn write(&mut self, executed: Record, out: &mut Effects<Self>) {
+    fn append_to_log(&mut self, executed: Record, out: &mut Effects<Self>) {
         self.last += 1;
         self.writes += 1;
-        out.persist(vec![Write::Put(slot(self.last), executed)]);
+        out.persist(vec![Write::Put(log_slot(self.last), executed)]);
         if self.last - self.snapshot_index >= self.options.snapshot_every {
-            self.compact(out);
+            self.compact_log(out);
         }
     }
 
-    fn compact(&mut self, out: &mut Effects<Self>) {
+    fn compact_log(&mut self, out: &mut Effects<Self>) {
         let snapshot = Record::Snapshot { last: self.last, state: self.store.clone() };
-        let erase = Write::Erase(slot(self.snapshot_index + 1), slot(self.last));
+        let erase = Write::Erase(log_slot(self.snapshot_index + 1), log_slot(self.last));
         out.persist(vec![Write::Put(SNAPSHOT, snapshot), erase]);
         self.snapshot_index = self.last;
         out.note(Note::Compacted { last: self.last });
     }
 }
 
-fn refusal(admin: &Admin) -> Refusal {
+fn admin_unsupported_error(admin: &Admin) -> Refusal {
     let why = match admin {
         Admin::Transfer { .. } => "this store has no leader",
         Admin::AddServer { .. } | Admin::RemoveServer { .. } => {
@@ -187,18 +187,18 @@ fn refusal(admin: &Admin) -> Refusal {
 
 /// Restores the state from the snapshot and log on disk. Returns the state, the index of the last
 /// command, and the last index that the snapshot covers.
-fn read_disk(disk: Vec<(Slot, Record)>) -> Result<(Store, u64, u64), RecoverError> {
+fn recover_from_records(disk: Vec<(Slot, Record)>) -> Result<(Store, u64, u64), RecoverError> {
     let (mut store, mut last, mut snapshot_index) = (Store::default(), 0, 0);
     for (stored_slot, record) in disk {
         match record {
             Record::Snapshot { last: number, state } if stored_slot == SNAPSHOT => {
                 (store, last, snapshot_index) = (state, number, number);
             }
-            Record::Command(command) if stored_slot == slot(last + 1) => {
+            Record::Command(command) if stored_slot == log_slot(last + 1) => {
                 store.apply(&command);
                 last += 1;
             }
-            Record::Transaction(transaction) if stored_slot == slot(last + 1) => {
+            Record::Transaction(transaction) if stored_slot == log_slot(last + 1) => {
                 store.transact(&transaction);
                 last += 1;
             }
@@ -226,7 +226,7 @@ mod tests {
         Setup { id: NodeId(1), members: vec![NodeId(1)], seed: 1 }
     }
 
-    fn start(disk: &BTreeMap<Slot, Record>, snapshot_every: u64) -> (Single, Effects<Single>) {
+    fn start_node(disk: &BTreeMap<Slot, Record>, snapshot_every: u64) -> (Single, Effects<Single>) {
         let mut out = Effects::default();
         let records = disk.iter().map(|(slot, record)| (slot.clone(), record.clone())).collect();
         let options = Options { snapshot_every };
@@ -234,7 +234,7 @@ mod tests {
         (core.expect("a valid disk"), out)
     }
 
-    fn write(disk: &mut BTreeMap<Slot, Record>, batch: Vec<Write<Record>>) {
+    fn apply_write_batch(disk: &mut BTreeMap<Slot, Record>, batch: Vec<Write<Record>>) {
         for change in batch {
             match change {
                 Write::Put(slot, record) => drop(disk.insert(slot, record)),
@@ -243,7 +243,7 @@ mod tests {
         }
     }
 
-    fn command() -> impl Strategy<Value = Command> {
+    fn arb_command() -> impl Strategy<Value = Command> {
         let key = (0..3u8).prop_map(|key| key.to_string().into());
         let op = (key, 0..4u8, 0..3i64).prop_map(|(key, kind, number)| {
             let value = Value::Int(number);
@@ -265,12 +265,12 @@ mod tests {
         /// many unsynced writes survive it.
         #[test]
         fn acknowledged_commands_survive_a_crash(
-            commands in proptest::collection::vec(command(), 1..60),
+            commands in proptest::collection::vec(arb_command(), 1..60),
             snapshot_every in 1..9u64,
             crash_after in 0..60usize,
             kept in 0..60usize,
         ) {
-            let (mut core, mut out) = start(&BTreeMap::new(), snapshot_every);
+            let (mut core, mut out) = start_node(&BTreeMap::new(), snapshot_every);
             let mut oracle = vec![Store::default()];
             let (mut batches, mut replies) = (Vec::new(), Vec::new());
             for (number, command) in commands.iter().take(crash_after).enumerate() {
@@ -294,9 +294,9 @@ mod tests {
             let kept = kept.min(batches.len());
             let mut disk = BTreeMap::new();
             for (_, batch) in batches.iter().take(kept) {
-                write(&mut disk, batch.clone());
+                apply_write_batch(&mut disk, batch.clone());
             }
-            let (recovered, _) = start(&disk, snapshot_every);
+            let (recovered, _) = start_node(&disk, snapshot_every);
             let executed = batches[..kept].last().map_or(0, |(number, _)| *number);
             prop_assert_eq!(&recovered.store, &oracle[executed]);
             // Every command whose reply could have been sent before the crash must have been
@@ -312,7 +312,7 @@ mod tests {
     /// A value that a client has read must survive a crash, so the reply waits for earlier writes.
     #[test]
     fn a_read_waits_for_the_writes_before_it() {
-        let (mut core, mut out) = start(&BTreeMap::new(), 10);
+        let (mut core, mut out) = start_node(&BTreeMap::new(), 10);
         let op = Op::Put { key: "x".into(), value: Value::Int(5) };
         let requests = [Request::Write(Command { session: None, op }), Request::Read("x".into())];
         for (number, request) in (1..).zip(requests) {
@@ -328,8 +328,8 @@ mod tests {
     #[test]
     fn recovery_rejects_log_gaps_and_multiple_members() {
         let command = Command { session: None, op: Op::Delete { key: "x".into() } };
-        let disk = [2].map(|number| (slot(number), Record::Command(command.clone())));
-        assert!(read_disk(disk.into()).is_err());
+        let disk = [2].map(|number| (log_slot(number), Record::Command(command.clone())));
+        assert!(recover_from_records(disk.into()).is_err());
         let setup = Setup { members: vec![NodeId(1), NodeId(2)], ..setup() };
         let mut out = Effects::default();
         let core = Single::recover(setup, Options::default(), Vec::new(), Time::ZERO, &mut out);

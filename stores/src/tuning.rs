@@ -85,7 +85,8 @@ impl Store {
         Ok(match self {
             Store::Raft(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
-                let options = raft(bug, settings.reads, changes_members, drift_ppm, rng);
+                let options =
+                    random_raft_options(bug, settings.reads, changes_members, drift_ppm, rng);
                 let options = Options {
                     isolation: settings.isolation,
                     snapshot_chunk_bytes: options.snapshot_chunk_bytes * bulk,
@@ -97,7 +98,7 @@ impl Store {
             }
             Store::Paxos(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
-                let mut options = paxos(bug, nodes, loses_disks, rng);
+                let mut options = random_paxos_options(bug, nodes, loses_disks, rng);
                 if (settings.prepare, settings.accept) != (None, None) {
                     options.prepare_quorum = settings.prepare.map(usize::from);
                     options.accept_quorum = settings.accept.map(usize::from);
@@ -112,10 +113,10 @@ impl Store {
                 visitor.visit::<Paxos, _>(options, PaxosInvariants::default())
             }
             // A single node has no peers, so there are no protocol invariants to check.
-            Store::Single => visitor.visit::<Single, _>(single(rng), NoInvariants),
+            Store::Single => visitor.visit::<Single, _>(random_single_options(rng), NoInvariants),
             Store::Eventual(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
-                let mut options = eventual(settings, bug, timeout, rng);
+                let mut options = random_eventual_options(settings, bug, timeout, rng);
                 if small_limits.is_some() {
                     options.requests_max = rng.random_range(1..=4);
                     options.hints_max = rng.random_range(1..=4);
@@ -129,7 +130,7 @@ impl Store {
 
 /// Generates Raft settings. The nodes assume a clock drift of at most `drift_ppm` parts per
 /// million. `churn` is set if the run includes membership changes.
-fn raft(
+fn random_raft_options(
     bug: Option<Bug>,
     reads: ReadMode,
     churn: bool,
@@ -170,13 +171,13 @@ fn raft(
 }
 
 /// Generates settings for the single-node store.
-fn single(rng: &mut ChaCha8Rng) -> single::Options {
+fn random_single_options(rng: &mut ChaCha8Rng) -> single::Options {
     single::Options { snapshot_every: [1, 3, 50, 10_000][rng.random_range(0..4)] }
 }
 
 /// Generates CASPaxos settings. `majorities` forces majority quorums, for runs in which nodes lose
 /// their disks permanently.
-fn paxos(
+fn random_paxos_options(
     bug: Option<paxos::mutants::Bug>,
     nodes: usize,
     majorities: bool,
@@ -210,7 +211,7 @@ fn paxos(
 
 /// Generates settings for the eventual store, given the client `timeout`. A short tombstone grace
 /// period and slow anti-entropy expose behaviour that a live store shows only after hours.
-fn eventual(
+fn random_eventual_options(
     settings: eventual::Settings,
     bug: Option<eventual::mutants::Bug>,
     timeout: Duration,

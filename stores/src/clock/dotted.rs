@@ -56,7 +56,7 @@ impl Dotted {
     pub fn add(&mut self, dot: Dot) {
         if !self.contains(dot) {
             self.dots.insert(dot);
-            self.compact();
+            self.absorb_contiguous_dots();
         }
     }
 
@@ -64,30 +64,30 @@ impl Dotted {
     /// this, because it has seen all its own updates.
     pub fn learn(&mut self, dot: Dot) {
         self.vector.learn(dot.node, dot.count);
-        self.compact();
+        self.absorb_contiguous_dots();
     }
 
     /// Drops version vector entries until only the `max_nodes` nodes with the most updates remain.
     /// Used only by a planted bug.
-    pub(crate) fn prune(&mut self, max_nodes: usize) {
+    pub(crate) fn keep_top_nodes(&mut self, max_nodes: usize) {
         while self.vector.iter().count() > max_nodes
             && let Some((node, _)) = self.vector.iter().min_by_key(|(_, count)| *count)
         {
-            self.vector.forget(node);
+            self.vector.remove_node(node);
         }
-        self.compact();
+        self.absorb_contiguous_dots();
     }
 
     /// Adds all updates in `other`.
     pub fn merge(&mut self, other: &Dotted) {
         self.vector.merge(&other.vector);
         self.dots.extend(&other.dots);
-        self.compact();
+        self.absorb_contiguous_dots();
     }
 
     /// Moves each dot that directly follows its node's vector entry into the vector, so that equal
     /// sets have the same representation. Dots are visited in order, so one pass is enough.
-    fn compact(&mut self) {
+    fn absorb_contiguous_dots(&mut self) {
         let vector = &mut self.vector;
         self.dots.retain(|dot| {
             if dot.count == vector.get(dot.node) + 1 {
@@ -147,7 +147,7 @@ mod tests {
 
     /// Generates a random set of updates in two representations: a plain `BTreeSet` as the
     /// reference, and a [`Dotted`].
-    fn changes() -> impl Strategy<Value = (BTreeSet<Dot>, Dotted)> {
+    fn arb_update_set() -> impl Strategy<Value = (BTreeSet<Dot>, Dotted)> {
         vec((1u16..4, 1u64..6, any::<bool>()), 0..8).prop_map(|changes| {
             let (mut reference, mut dotted) = (BTreeSet::new(), Dotted::default());
             for (node, count, is_single) in changes {
@@ -167,7 +167,7 @@ mod tests {
     proptest! {
         /// `merge` is set union, and `covers` is set inclusion.
         #[test]
-        fn behaves_like_a_set_of_dots((a, dotted_a) in changes(), (b, dotted_b) in changes()) {
+        fn behaves_like_a_set_of_dots((a, dotted_a) in arb_update_set(), (b, dotted_b) in arb_update_set()) {
             let every = || (1..4).flat_map(|n| (1..6).map(move |count| Dot { node: NodeId(n), count }));
             let mut merged = dotted_a.clone();
             merged.merge(&dotted_b);

@@ -85,7 +85,7 @@ impl Clock {
 
     /// Returns the timestamp for a local or send event at physical time `now`.
     pub fn tick(&mut self, now: Duration) -> Stamp {
-        let now = Stamp { physical: nanoseconds(now), logical: 0 };
+        let now = Stamp { physical: saturating_nanos(now), logical: 0 };
         self.last = now.max(self.last.next());
         self.last
     }
@@ -98,6 +98,6 @@ impl Clock {
 }
 
 /// Converts `time` to nanoseconds, saturating at `u64::MAX` (about 584 years).
-fn nanoseconds(time: Duration) -> u64 {
+fn saturating_nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -15,7 +15,7 @@ const NODES: usize = 4;
 
 /// The kind of a generated event.
 #[derive(Clone, Copy, Debug)]
-enum Action {
+enum EventKind {
     /// A send or local event, whose timestamp other nodes may later receive.
     Send,
     /// Receipt of an earlier message, chosen by the random index. A message may be received more
@@ -32,16 +32,18 @@ struct Event {
     clock_delta: i64,
 }
 
-fn history() -> impl Strategy<Value = Vec<Event>> {
-    let action =
-        prop_oneof![Just(Action::Send), any::<prop::sample::Index>().prop_map(Action::Receive),];
+fn arb_history() -> impl Strategy<Value = Vec<Event>> {
+    let action = prop_oneof![
+        Just(EventKind::Send),
+        any::<prop::sample::Index>().prop_map(EventKind::Receive),
+    ];
     // Physical clocks run at different rates, stall, and jump backwards.
     let clock_delta = prop_oneof![3 => 0i64..1_000, 1 => Just(0i64), 1 => -2_000i64..0];
     vec((0..NODES, action, clock_delta), 0..60).prop_map(|actions| {
         let mut events: Vec<Event> = Vec::new();
         for (node, action, clock_delta) in actions {
             let receives = match action {
-                Action::Receive(index) if !events.is_empty() => Some(index.index(events.len())),
+                EventKind::Receive(index) if !events.is_empty() => Some(index.index(events.len())),
                 _ => None,
             };
             events.push(Event { node, receives, clock_delta });
@@ -64,20 +66,20 @@ fn happened_before(events: &[Event]) -> Vec<BTreeSet<usize>> {
 
 /// Returns the indices of every pair of events, with `Some(Less)` if the first happened before the
 /// second, and `None` if they are concurrent.
-fn pairs(events: &[Event]) -> Vec<(usize, usize, Option<Ordering>)> {
+fn event_pairs_with_order(events: &[Event]) -> Vec<(usize, usize, Option<Ordering>)> {
     let before = happened_before(events);
     let all = (0..events.len()).flat_map(|b| (0..b).map(move |a| (a, b)));
     all.map(|(a, b)| (a, b, before[b].contains(&a).then_some(Ordering::Less))).collect()
 }
 
-fn node(number: usize) -> NodeId {
+fn node_id(number: usize) -> NodeId {
     NodeId(number as u16 + 1)
 }
 
 proptest! {
     #[test]
-    fn lamport_clocks_never_contradict_happens_before(events in history()) {
-        let mut clocks: Vec<_> = (0..NODES).map(|n| lamport::Clock::new(node(n))).collect();
+    fn lamport_clocks_never_contradict_happens_before(events in arb_history()) {
+        let mut clocks: Vec<_> = (0..NODES).map(|n| lamport::Clock::new(node_id(n))).collect();
         let mut stamps: Vec<lamport::Stamp> = Vec::new();
         for event in &events {
             let clock = &mut clocks[event.node];
@@ -87,7 +89,7 @@ proptest! {
             };
             stamps.push(stamp);
         }
-        for (a, b, order) in pairs(&events) {
+        for (a, b, order) in event_pairs_with_order(&events) {
             prop_assert_ne!(stamps[a], stamps[b], "the order is total");
             if order.is_some() {
                 prop_assert!(stamps[a] < stamps[b], "event {} happened before event {}", a, b);
@@ -97,7 +99,7 @@ proptest! {
     }
 
     #[test]
-    fn vector_clocks_match_happens_before_exactly(events in history()) {
+    fn vector_clocks_match_happens_before_exactly(events in arb_history()) {
         let mut clocks = vec![Vector::new(); NODES];
         let mut stamps: Vec<Vector> = Vec::new();
         for event in &events {
@@ -105,10 +107,10 @@ proptest! {
             if let Some(sent) = event.receives {
                 clock.merge(&stamps[sent]);
             }
-            clock.tick(node(event.node));
+            clock.tick(node_id(event.node));
             stamps.push(clock.clone());
         }
-        for (a, b, order) in pairs(&events) {
+        for (a, b, order) in event_pairs_with_order(&events) {
             prop_assert_eq!(stamps[a].partial_cmp(&stamps[b]), order, "events {} and {}", a, b);
             prop_assert_eq!(stamps[a].is_concurrent_with(&stamps[b]), order.is_none());
             prop_assert_eq!(stamps[b].covers(&stamps[a]), order.is_some());
@@ -121,7 +123,7 @@ proptest! {
     /// Hybrid timestamps are consistent with happens-before, and always lie between the node's
     /// physical clock and the highest reading of any clock so far.
     #[test]
-    fn hybrid_clocks_respect_causality_and_track_physical_time(events in history()) {
+    fn hybrid_clocks_respect_causality_and_track_physical_time(events in arb_history()) {
         let mut physical = [10_000i64, 10_500, 50_000, 9_000];
         let mut clocks = [hybrid::Clock::default(); NODES];
         let mut stamps: Vec<hybrid::Stamp> = Vec::new();
@@ -144,7 +146,7 @@ proptest! {
             prop_assert_eq!(stamp.to_string().parse(), Ok(stamp));
             stamps.push(stamp);
         }
-        for (a, b, order) in pairs(&events) {
+        for (a, b, order) in event_pairs_with_order(&events) {
             if order.is_some() {
                 prop_assert!(stamps[a] < stamps[b], "event {} happened before event {}", a, b);
             }
@@ -156,7 +158,7 @@ proptest! {
     fn vectors_merge_to_their_least_upper_bound(counts in vec(vec(0u64..4, NODES), 3)) {
         let vectors: Vec<Vector> = counts.iter().map(|counts| {
             let mut vector = Vector::new();
-            counts.iter().enumerate().for_each(|(number, count)| vector.learn(node(number), *count));
+            counts.iter().enumerate().for_each(|(number, count)| vector.learn(node_id(number), *count));
             vector
         }).collect();
         let merged = |order: &[usize]| {
@@ -169,7 +171,7 @@ proptest! {
         prop_assert!(vectors.iter().all(|vector| all.covers(vector)));
         for number in 0..NODES {
             let largest = counts.iter().map(|counts| counts[number]).max().unwrap_or(0);
-            prop_assert_eq!(all.get(node(number)), largest);
+            prop_assert_eq!(all.get(node_id(number)), largest);
         }
     }
 }

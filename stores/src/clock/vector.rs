@@ -54,7 +54,7 @@ impl Vector {
     }
 
     /// Removes the counter of `node`. Used only by a planted bug.
-    pub(crate) fn forget(&mut self, node: NodeId) {
+    pub(crate) fn remove_node(&mut self, node: NodeId) {
         self.0.retain(|(other, _)| *other != node);
     }
 

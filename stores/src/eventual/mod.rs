@@ -34,17 +34,17 @@
 //! there is no session table: a retried write may count twice, and clients retry only after a
 //! definite failure.
 
-mod coordinate;
-mod exchange;
-mod handoff;
+mod anti_entropy;
+mod commands;
+mod coordinator;
+mod events;
+mod hinted_handoff;
+mod merkle_tree;
 pub mod message;
 pub mod mutants;
-mod note;
 pub mod object;
-mod operate;
 pub mod settings;
 mod tombstones;
-mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -61,15 +61,15 @@ use crate::kv::{Key, Value};
 use crate::replica::{
     Effects, Input, NodeId, RecoverError, Replica, Setup, Slot, Status, Ticket, Time, Write,
 };
-use coordinate::Pending;
-use handoff::Hints;
+use coordinator::PendingRequest;
+pub use events::Note;
+use hinted_handoff::HandoffHints;
+use merkle_tree::MerkleTree;
 use message::{Body, Message};
 use mutants::Bug;
-pub use note::Note;
 use object::{Object, Rule};
 pub use settings::{Conflicts, Settings};
-use tombstones::Tombstone;
-use tree::MerkleTree;
+use tombstones::TombstoneGcState;
 
 /// Configuration options of an eventual store node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,12 +146,12 @@ pub enum Record {
     Object(Arc<Object>),
 }
 
-const NODE: Slot = Slot::Numbered(0, 0);
-const OBJECTS: u8 = 1;
+const NODE_METADATA_SLOT: Slot = Slot::Numbered(0, 0);
+const OBJECTS_NAMESPACE: u8 = 1;
 
 /// Returns the storage key under which the state of `key` is persisted.
 pub fn slot(key: &Key) -> Slot {
-    Slot::Named(OBJECTS, key.clone())
+    Slot::Named(OBJECTS_NAMESPACE, key.clone())
 }
 
 /// A key's state, with its hash for the Merkle tree.
@@ -180,10 +180,10 @@ pub struct Eventual {
     objects: BTreeMap<Key, StoredObject>,
     tree: MerkleTree,
     /// Client requests that are waiting for other replicas, by a locally assigned ID.
-    pending: BTreeMap<u64, Pending>,
+    pending: BTreeMap<u64, PendingRequest>,
     next_pending: u64,
-    hints: Hints,
-    tombstones: BTreeMap<Key, Tombstone>,
+    hints: HandoffHints,
+    tombstones: BTreeMap<Key, TombstoneGcState>,
     writes: u64,
     reads: u64,
     /// Used only by the planted bug [`Bug::OlderRepaired`]: for each key, the older of two values
@@ -221,15 +221,15 @@ impl Replica for Eventual {
             count: 0,
             objects: BTreeMap::new(),
             pending: BTreeMap::new(),
-            hints: Hints::default(),
+            hints: HandoffHints::default(),
             tombstones: BTreeMap::new(),
             writes: 0,
             reads: 0,
             older_values: BTreeMap::new(),
         };
-        node.load(disk)?;
+        node.load_records(disk)?;
         out.set_timer(Timer::Look, now + node.options.look_every);
-        node.set_exchange_timer(out);
+        node.set_anti_entropy_timer(out);
         Ok(node)
     }
 
@@ -238,10 +238,10 @@ impl Replica for Eventual {
         match input {
             Input::Message { from, message } => self.on_message(from, message, out),
             Input::Request { id, request } => self.on_request(id, request, out),
-            Input::Timer(Timer::Exchange) => self.start_exchange(out),
+            Input::Timer(Timer::Exchange) => self.start_anti_entropy(out),
             Input::Timer(Timer::Look) => {
-                self.check_pending(out);
-                self.hand_off(out);
+                self.expire_or_resend_requests(out);
+                self.resend_hinted_keys(out);
                 self.collect_tombstones(out);
                 out.set_timer(Timer::Look, now + self.options.look_every);
             }
@@ -277,27 +277,27 @@ impl Eventual {
 
 impl Eventual {
     /// Loads the stored records during recovery.
-    fn load(&mut self, disk: Vec<(Slot, Record)>) -> Result<(), RecoverError> {
+    fn load_records(&mut self, disk: Vec<(Slot, Record)>) -> Result<(), RecoverError> {
         let mut latest = Stamp::default();
         for (slot, record) in disk {
             match (slot, record) {
-                (NODE, Record::Node { count, at }) => {
+                (NODE_METADATA_SLOT, Record::Node { count, at }) => {
                     self.count = count;
                     latest = latest.max(at);
                 }
-                (Slot::Named(OBJECTS, key), Record::Object(object)) => {
+                (Slot::Named(OBJECTS_NAMESPACE, key), Record::Object(object)) => {
                     latest = latest.max(object.context().latest);
-                    self.index_object(&key, object, Ticket::NONE);
+                    self.insert_in_memory(&key, object, Ticket::NONE);
                 }
                 (slot, _) => {
                     return Err(RecoverError(format!("unexpected record in slot {slot:?}")));
                 }
             }
         }
-        if self.bug(Bug::CountForgotten) {
+        if self.has_bug(Bug::CountForgotten) {
             self.count = 0;
         }
-        if self.bug(Bug::ClockForgotten) {
+        if self.has_bug(Bug::ClockForgotten) {
             latest = Stamp::default();
         }
         self.clock = Clock::after(latest);
@@ -307,31 +307,33 @@ impl Eventual {
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Effects<Self>) {
         let Message { at, body } = message;
-        self.clock_lag += at.time().saturating_sub(self.time());
-        if at.time() + self.options.grace <= self.time() {
+        self.clock_lag += at.time().saturating_sub(self.adjusted_time());
+        if at.time() + self.options.grace <= self.adjusted_time() {
             return out.note(Note::TooOld { from });
         }
-        self.clock.receive(self.time(), at);
+        self.clock.receive(self.adjusted_time(), at);
         self.hints.record_contact(from, self.now);
         match body {
             Body::Store { key, object } => {
-                self.merge_remote(&key, &object, out);
-                self.acknowledge(from, key, out);
+                self.merge_peer_state(&key, &object, out);
+                self.send_write_ack(from, key, out);
             }
             Body::Stored { key, seen } => {
                 if self.get(&key).is_none_or(|own| seen.covers(&own.seen)) {
-                    self.hints.acknowledged(from, &key);
+                    self.hints.record_ack(from, &key);
                 }
-                self.on_stored(from, &key, &seen, out);
+                self.on_write_ack(from, &key, &seen, out);
             }
             Body::Fetch { key, read } => {
                 let object = self.object(&key);
                 self.send(from, Body::Fetched { key, read, object }, out);
             }
-            Body::Fetched { key, read, object } => self.on_fetched(from, &key, read, &object, out),
-            Body::Leaves(leaves) => self.on_leaves(from, &leaves, out),
-            Body::Keys { leaves, keys } => self.on_keys(from, &leaves, keys, out),
-            Body::Exchange { key, object } => self.on_exchange(from, key, &object, out),
+            Body::Fetched { key, read, object } => {
+                self.on_read_response(from, &key, read, &object, out)
+            }
+            Body::Leaves(leaves) => self.on_merkle_leaves(from, &leaves, out),
+            Body::Keys { leaves, keys } => self.on_key_digests(from, &leaves, keys, out),
+            Body::Exchange { key, object } => self.on_anti_entropy_state(from, key, &object, out),
             Body::Dead { key, digest } => {
                 if self.digest(&key) == digest {
                     self.send(from, Body::IsDead { key, digest }, out);
@@ -339,24 +341,24 @@ impl Eventual {
             }
             Body::IsDead { key, digest } => self.on_tombstone_ack(from, &key, digest),
             Body::Collect { key, digest } => {
-                if self.digest(&key) == digest || self.bug(Bug::CollectedAnyway) {
-                    self.remove_collected(&key, out);
+                if self.digest(&key) == digest || self.has_bug(Bug::CollectedAnyway) {
+                    self.garbage_collect_key(&key, out);
                 }
             }
         }
     }
 
     /// Acknowledges this node's state of `key` to a peer, once it is durable.
-    fn acknowledge(&mut self, to: NodeId, key: Key, out: &mut Effects<Self>) {
+    fn send_write_ack(&mut self, to: NodeId, key: Key, out: &mut Effects<Self>) {
         let seen = self.get(&key).map(|object| object.seen.clone()).unwrap_or_default();
         self.send(to, Body::Stored { key, seen }, out);
     }
 
     /// Merges a peer's state of `key`. Returns `true` if the local state changed.
-    fn merge_remote(&mut self, key: &Key, theirs: &Object, out: &mut Effects<Self>) -> bool {
+    fn merge_peer_state(&mut self, key: &Key, theirs: &Object, out: &mut Effects<Self>) -> bool {
         let existing = self.get(key);
         let mut object = existing.cloned().unwrap_or_default();
-        object.merge(theirs, self.rule());
+        object.merge(theirs, self.merge_rule());
         let changed = existing != Some(&object) && object != Object::default();
         if changed {
             self.store_object(key, Arc::new(object), Vec::new(), out);
@@ -365,22 +367,22 @@ impl Eventual {
     }
 
     /// Applies a local update to `key` with a new dot and timestamp, and persists the result.
-    fn update(
+    fn apply_local_update(
         &mut self,
         key: &Key,
         apply: impl FnOnce(&mut Object, Dot, Stamp, Rule),
         out: &mut Effects<Self>,
-    ) -> Update {
+    ) -> LocalUpdate {
         self.count += 1;
         let dot = Dot { node: self.id, count: self.count };
-        let at = self.stamp();
+        let at = self.next_timestamp();
         let mut object = self.get(key).cloned().unwrap_or_default();
-        apply(&mut object, dot, at, self.rule());
+        apply(&mut object, dot, at, self.merge_rule());
         object.seen.learn(dot);
         let object = Arc::new(object);
         let node = Record::Node { count: self.count, at };
-        self.store_object(key, object.clone(), vec![Write::Put(NODE, node)], out);
-        Update { object, dot, at }
+        self.store_object(key, object.clone(), vec![Write::Put(NODE_METADATA_SLOT, node)], out);
+        LocalUpdate { object, dot, at }
     }
 
     /// Replaces the state of `key` in memory and on disk, in one batch with `writes`.
@@ -396,46 +398,46 @@ impl Eventual {
             out.note(Note::Siblings { key: key.clone(), count });
         }
         let slot = slot(key);
-        if self.bug(Bug::NoTombstones) && object.is_tombstone() {
-            self.drop_object(key);
+        if self.has_bug(Bug::NoTombstones) && object.is_tombstone() {
+            self.remove_from_memory(key);
             writes.push(Write::Erase(slot.clone(), slot));
             out.persist(writes);
             return;
         }
         writes.push(Write::Put(slot, Record::Object(object.clone())));
         let ticket = out.persist(writes);
-        self.index_object(key, object, ticket);
+        self.insert_in_memory(key, object, ticket);
     }
 
     /// Removes a garbage-collected key from memory and disk.
-    fn remove_collected(&mut self, key: &Key, out: &mut Effects<Self>) {
+    fn garbage_collect_key(&mut self, key: &Key, out: &mut Effects<Self>) {
         let seen = self.get(key).map(|object| object.seen.clone()).unwrap_or_default();
         let had_value = self.get(key).is_some_and(|object| !object.is_tombstone());
-        self.drop_object(key);
+        self.remove_from_memory(key);
         let slot = slot(key);
         // Persist the clock too, so that delayed messages that could resurrect the key are still
         // rejected as too old after a restart.
-        let at = self.clock.tick(self.time());
+        let at = self.clock.tick(self.adjusted_time());
         let node = Record::Node { count: self.count, at };
-        out.persist(vec![Write::Put(NODE, node), Write::Erase(slot.clone(), slot)]);
+        out.persist(vec![Write::Put(NODE_METADATA_SLOT, node), Write::Erase(slot.clone(), slot)]);
         out.note(Note::Collected { key: key.clone(), seen, had_value });
     }
 
-    fn index_object(&mut self, key: &Key, object: Arc<Object>, ticket: Ticket) {
+    fn insert_in_memory(&mut self, key: &Key, object: Arc<Object>, ticket: Ticket) {
         let digest = object.digest(key);
         self.track_tombstone(key, &object, digest);
-        self.tree.toggle(key, digest);
+        self.tree.xor_digest(key, digest);
         if let Some(before) =
             self.objects.insert(key.clone(), StoredObject { object, digest, ticket })
         {
-            self.tree.toggle(key, before.digest);
+            self.tree.xor_digest(key, before.digest);
         }
     }
 
-    fn drop_object(&mut self, key: &Key) {
+    fn remove_from_memory(&mut self, key: &Key) {
         self.tombstones.remove(key);
         if let Some(before) = self.objects.remove(key) {
-            self.tree.toggle(key, before.digest);
+            self.tree.xor_digest(key, before.digest);
         }
     }
 
@@ -453,26 +455,26 @@ impl Eventual {
     }
 
     /// Returns the sequence number of the disk write that persists the state of `key`.
-    fn write_ticket(&self, key: &Key) -> Ticket {
+    fn last_write_of_key(&self, key: &Key) -> Ticket {
         self.objects.get(key).map_or(Ticket::NONE, |stored| stored.ticket)
     }
 
-    fn rule(&self) -> Rule {
+    fn merge_rule(&self) -> Rule {
         Rule { conflicts: self.options.settings.conflicts, bug: self.options.bug }
     }
 
     /// Returns the local time, adjusted forward to the fastest clock seen in any message.
-    fn time(&self) -> Time {
+    fn adjusted_time(&self) -> Time {
         self.now + self.clock_lag
     }
 
     /// Returns the timestamp for a new update.
-    fn stamp(&mut self) -> Stamp {
-        let at = self.clock.tick(self.time());
+    fn next_timestamp(&mut self) -> Stamp {
+        let at = self.clock.tick(self.adjusted_time());
         match self.options.bug {
             Some(Bug::WallClock) => Clock::default().tick(self.now),
             Some(Bug::TiesByArrival) => {
-                Clock::default().tick(Duration::from_secs(self.time().as_secs()))
+                Clock::default().tick(Duration::from_secs(self.adjusted_time().as_secs()))
             }
             _ => at,
         }
@@ -480,8 +482,8 @@ impl Eventual {
 
     /// Sends a message once all earlier writes are durable.
     fn send(&mut self, to: NodeId, body: Body, out: &mut Effects<Self>) {
-        let message = Message { at: self.clock.tick(self.time()), body };
-        if self.bug(Bug::SaidTwice) {
+        let message = Message { at: self.clock.tick(self.adjusted_time()), body };
+        if self.has_bug(Bug::SaidTwice) {
             out.send(to, message.clone());
         }
         out.send(to, message);
@@ -494,8 +496,8 @@ impl Eventual {
         }
     }
 
-    fn set_exchange_timer(&mut self, out: &mut Effects<Self>) {
-        let slow = if self.bug(Bug::SeldomExchange) { 10 } else { 1 };
+    fn set_anti_entropy_timer(&mut self, out: &mut Effects<Self>) {
+        let slow = if self.has_bug(Bug::SeldomExchange) { 10 } else { 1 };
         // Add jitter, so that nodes that started together do not stay synchronised.
         let every = self.options.exchange_every * slow;
         let wait = self.rng.random_range(every / 2..=every * 3 / 2);
@@ -505,7 +507,7 @@ impl Eventual {
 
 /// The result of a local update.
 #[derive(Debug)]
-struct Update {
+struct LocalUpdate {
     /// The key's state after the update.
     object: Arc<Object>,
     /// The unique ID (dot) of the update.
@@ -515,4 +517,4 @@ struct Update {
 }
 
 /// A set of nodes that have responded.
-type Nodes = BTreeSet<NodeId>;
+type RespondedNodes = BTreeSet<NodeId>;

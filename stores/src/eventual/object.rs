@@ -40,7 +40,7 @@ pub struct Version {
 
 impl Version {
     /// Returns the sort key for last-writer-wins: the timestamp, with ties broken by node.
-    pub(super) fn order(&self) -> (Stamp, NodeId) {
+    pub(super) fn last_writer_key(&self) -> (Stamp, NodeId) {
         (self.at, self.dot.node)
     }
 }
@@ -94,19 +94,19 @@ impl Object {
     /// Merges another state of the same key: the result is the least upper bound of both.
     pub fn merge(&mut self, other: &Object, rule: Rule) {
         match rule.conflicts {
-            Conflicts::LastWriter => self.merge_latest(other, rule.bug),
+            Conflicts::LastWriter => self.merge_last_writer_wins(other, rule.bug),
             Conflicts::Siblings => self.merge_siblings(other, rule.bug),
         }
         self.merge_sets(other, rule.bug);
-        self.merge_tallies(other, rule.bug);
+        self.merge_counters(other, rule.bug);
         self.seen.merge(&other.seen);
     }
 
-    fn merge_latest(&mut self, other: &Object, bug: Option<Bug>) {
+    fn merge_last_writer_wins(&mut self, other: &Object, bug: Option<Bug>) {
         let Some(theirs) = other.versions.first() else { return };
         let wins = self.versions.first().is_none_or(|own| match bug {
             Some(Bug::TiesByArrival) => theirs.at > own.at,
-            _ => theirs.order() > own.order(),
+            _ => theirs.last_writer_key() > own.last_writer_key(),
         });
         if wins {
             self.versions = vec![theirs.clone()];
@@ -129,7 +129,8 @@ impl Object {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
         if bug == Some(Bug::SiblingDropped)
-            && let Some(latest) = versions.iter().max_by_key(|version| version.order()).cloned()
+            && let Some(latest) =
+                versions.iter().max_by_key(|version| version.last_writer_key()).cloned()
         {
             versions = vec![latest];
         }
@@ -146,7 +147,7 @@ impl Object {
         self.elements.extend(other.elements.iter().cloned());
     }
 
-    fn merge_tallies(&mut self, other: &Object, bug: Option<Bug>) {
+    fn merge_counters(&mut self, other: &Object, bug: Option<Bug>) {
         if bug == Some(Bug::LargerSumWins) {
             if other.sum() > self.sum() {
                 self.tallies.clone_from(&other.tallies);
@@ -181,7 +182,8 @@ impl Object {
             // Under last-writer-wins, the new version normally wins, because the node's clock is
             // ahead of every timestamp that the node or its client has seen.
             (Conflicts::LastWriter, replaced) => {
-                self.versions.retain(|existing| existing.order() > version.order());
+                self.versions
+                    .retain(|existing| existing.last_writer_key() > version.last_writer_key());
                 if let Replaced::Seen(seen) = replaced {
                     self.seen.merge(seen);
                 }
@@ -193,14 +195,14 @@ impl Object {
         }
         self.seen.learn(dot);
         if rule.bug == Some(Bug::VectorPruned) {
-            self.seen.prune(3);
+            self.seen.keep_top_nodes(3);
         }
     }
 
     /// Returns the version with the latest timestamp. A compare-and-set compares its expected value
     /// with this version.
     pub fn latest(&self) -> Option<&Version> {
-        self.versions.iter().max_by_key(|version| version.order())
+        self.versions.iter().max_by_key(|version| version.last_writer_key())
     }
 
     /// Returns the output of a read: the set, the counter, or the register's value or siblings.
@@ -253,7 +255,7 @@ impl Object {
 
     /// Returns a hash of `key` and its state, by which replicas compare states.
     pub fn digest(&self, key: &str) -> u64 {
-        let mut hasher = Fnv::default();
+        let mut hasher = FnvHasher::default();
         key.hash(&mut hasher);
         self.hash(&mut hasher);
         hasher.finish()
@@ -263,15 +265,15 @@ impl Object {
 /// FNV-1a with the SplitMix64 finaliser for better mixing. It is unseeded, so all processes of the
 /// same build compute the same hashes.
 #[derive(Debug)]
-pub(super) struct Fnv(u64);
+pub(super) struct FnvHasher(u64);
 
-impl Default for Fnv {
+impl Default for FnvHasher {
     fn default() -> Self {
-        Fnv(0xcbf2_9ce4_8422_2325)
+        FnvHasher(0xcbf2_9ce4_8422_2325)
     }
 }
 
-impl Hasher for Fnv {
+impl Hasher for FnvHasher {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
             self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
@@ -299,7 +301,7 @@ mod tests {
 
     /// A generated operation on the test's replicas, which are identified by index.
     #[derive(Clone, Copy, Debug)]
-    enum Step {
+    enum ReplicaOp {
         /// A client writes at the first replica after reading from the second.
         Write(usize, usize, i64),
         Add(usize, i64),
@@ -308,17 +310,18 @@ mod tests {
         Merge(usize, usize),
     }
 
-    fn step() -> impl Strategy<Value = Step> {
+    fn arb_replica_op() -> impl Strategy<Value = ReplicaOp> {
         let (at, from) = (0..REPLICAS, 0..REPLICAS);
         prop_oneof![
-            (at.clone(), from.clone(), 0i64..3).prop_map(|(at, from, v)| Step::Write(at, from, v)),
-            (at.clone(), 0i64..5).prop_map(|(at, element)| Step::Add(at, element)),
-            (at.clone(), -3i64..3).prop_map(|(at, by)| Step::Count(at, by)),
-            (at, from).prop_map(|(at, from)| Step::Merge(at, from)),
+            (at.clone(), from.clone(), 0i64..3)
+                .prop_map(|(at, from, v)| ReplicaOp::Write(at, from, v)),
+            (at.clone(), 0i64..5).prop_map(|(at, element)| ReplicaOp::Add(at, element)),
+            (at.clone(), -3i64..3).prop_map(|(at, by)| ReplicaOp::Count(at, by)),
+            (at, from).prop_map(|(at, from)| ReplicaOp::Merge(at, from)),
         ]
     }
 
-    fn replicas(steps: &[Step], rule: Rule) -> Vec<Object> {
+    fn replicas_after(steps: &[ReplicaOp], rule: Rule) -> Vec<Object> {
         let mut replicas = vec![Object::default(); REPLICAS];
         let mut clocks = [Clock::default(); REPLICAS];
         let mut counts = [0; REPLICAS];
@@ -328,7 +331,7 @@ mod tests {
         };
         for step in steps {
             match *step {
-                Step::Write(at, from, value) => {
+                ReplicaOp::Write(at, from, value) => {
                     let read = replicas[from].context();
                     clocks[at].receive(Duration::ZERO, read.latest);
                     let stamp = clocks[at].tick(Duration::ZERO);
@@ -338,19 +341,19 @@ mod tests {
                     let version = Version { dot, at: stamp, value };
                     replicas[at].write(version, Replaced::Seen(&read.seen), rule);
                 }
-                Step::Add(at, element) => {
+                ReplicaOp::Add(at, element) => {
                     let dot = dot(at, &mut counts);
                     replicas[at].elements.insert(Value::Int(element));
                     replicas[at].seen.learn(dot);
                 }
-                Step::Count(at, by) => {
+                ReplicaOp::Count(at, by) => {
                     let dot = dot(at, &mut counts);
                     let tally = replicas[at].tallies.entry(dot.node).or_default();
                     tally.added += by.max(0) as u64;
                     tally.taken += (-by).max(0) as u64;
                     replicas[at].seen.learn(dot);
                 }
-                Step::Merge(at, from) => {
+                ReplicaOp::Merge(at, from) => {
                     let theirs = replicas[from].clone();
                     clocks[at].receive(Duration::ZERO, theirs.context().latest);
                     replicas[at].merge(&theirs, rule);
@@ -363,10 +366,10 @@ mod tests {
     proptest! {
         /// Merging is commutative, associative and idempotent.
         #[test]
-        fn merging_is_a_least_upper_bound(steps in vec(step(), 0..40), siblings in any::<bool>()) {
+        fn merging_is_a_least_upper_bound(steps in vec(arb_replica_op(), 0..40), siblings in any::<bool>()) {
             let conflicts = if siblings { Conflicts::Siblings } else { Conflicts::LastWriter };
             let rule = Rule { conflicts, bug: None };
-            let states = replicas(&steps, rule);
+            let states = replicas_after(&steps, rule);
             let merged = |order: &[usize]| {
                 let mut all = Object::default();
                 order.iter().for_each(|number| all.merge(&states[*number], rule));

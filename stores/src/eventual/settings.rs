@@ -70,7 +70,7 @@ pub struct QuorumTooLarge {
     nodes: usize,
 }
 
-const KNOWN: [&str; 8] = [
+const KNOWN_SETTINGS: [&str; 8] = [
     "lww",
     "siblings",
     "r=1",
@@ -107,15 +107,15 @@ impl FromStr for Settings {
     type Err = UnknownName;
 
     fn from_str(text: &str) -> Result<Self, UnknownName> {
-        const KIND: &str = "eventual setting";
+        const NAME_IN_ERRORS: &str = "eventual setting";
         let mut settings = Settings::DEFAULT;
         let mut seen = BTreeMap::new();
         for word in text.split(',') {
-            let unknown = || UnknownName::new(KIND, word, KNOWN.into_iter());
+            let unknown = || UnknownName::new(NAME_IN_ERRORS, word, KNOWN_SETTINGS.into_iter());
             let (name, value) = word.split_once('=').unwrap_or((word, ""));
             let setting = if name == "lww" { "siblings" } else { name };
             if let Some(earlier) = seen.insert(setting, word) {
-                return Err(UnknownName::duplicate(KIND, word, earlier));
+                return Err(UnknownName::duplicate(NAME_IN_ERRORS, word, earlier));
             }
             let count = || value.parse().ok().filter(|count| *count > 0).ok_or_else(unknown);
             let switch = || match value {

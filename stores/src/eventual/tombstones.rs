@@ -15,25 +15,25 @@ use std::time::Duration;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
-use super::{Eventual, Nodes};
+use super::{Eventual, RespondedNodes};
 use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Time};
 
 /// Maximum number of tombstones that one garbage collection pass asks the peers about. The same
 /// limit applies to the tombstones that it removes.
-const BATCH_MAX: usize = 64;
+const TOMBSTONES_PER_PASS_MAX: usize = 64;
 
 /// Interval at which the peers are asked again whether they have a tombstone, as a multiple of
 /// [`super::Options::resend_after`].
-const REQUERY_FACTOR: u32 = 5;
+const TOMBSTONE_REQUERY_INTERVALS: u32 = 5;
 
 /// Garbage collection state of a deleted key.
 #[derive(Clone, Debug)]
-pub(super) struct Tombstone {
+pub(super) struct TombstoneGcState {
     /// Digest of the key's state.
     digest: u64,
     /// The peers that have confirmed that they hold the same tombstone.
-    acked_by: Nodes,
+    acked_by: RespondedNodes,
     /// Start of the grace period after which the tombstone is removed: the time of the latest
     /// acknowledgement from a peer, or of the deletion if there is none yet.
     grace_start: Time,
@@ -45,10 +45,10 @@ impl Eventual {
     /// Starts or stops tracking `key` for garbage collection, depending on whether its new state is
     /// a tombstone.
     pub(super) fn track_tombstone(&mut self, key: &Key, object: &Object, digest: u64) {
-        if object.is_tombstone() && (self.is_gc_coordinator() || self.bug(Bug::HastyGrave)) {
-            let tombstone = Tombstone {
+        if object.is_tombstone() && (self.is_gc_coordinator() || self.has_bug(Bug::HastyGrave)) {
+            let tombstone = TombstoneGcState {
                 digest,
-                acked_by: Nodes::new(),
+                acked_by: RespondedNodes::new(),
                 grace_start: self.now,
                 queried_at: None,
             };
@@ -67,17 +67,18 @@ impl Eventual {
     /// Runs one garbage collection pass. Asks the peers to acknowledge tombstones, and removes the
     /// tombstones that all peers acknowledged at least a grace period ago.
     pub(super) fn collect_tombstones(&mut self, out: &mut Effects<Self>) {
-        let (peer_count, hasty) = (self.others.len(), self.bug(Bug::HastyGrave));
+        let (peer_count, hasty) = (self.others.len(), self.has_bug(Bug::HastyGrave));
         let grace = if hasty { Duration::from_millis(200) } else { self.options.grace };
-        let (now, requery_after) = (self.now, self.options.resend_after * REQUERY_FACTOR);
+        let (now, requery_after) =
+            (self.now, self.options.resend_after * TOMBSTONE_REQUERY_INTERVALS);
         let (mut to_query, mut due) = (Vec::new(), Vec::new());
         for (key, tombstone) in &mut self.tombstones {
             if hasty || tombstone.acked_by.len() == peer_count {
-                if tombstone.grace_start + grace <= now && due.len() < BATCH_MAX {
+                if tombstone.grace_start + grace <= now && due.len() < TOMBSTONES_PER_PASS_MAX {
                     due.push((key.clone(), tombstone.digest));
                 }
             } else if tombstone.queried_at.is_none_or(|at| at + requery_after <= now)
-                && to_query.len() < BATCH_MAX
+                && to_query.len() < TOMBSTONES_PER_PASS_MAX
             {
                 tombstone.queried_at = Some(now);
                 to_query.push((key.clone(), tombstone.digest));
@@ -87,7 +88,7 @@ impl Eventual {
             self.broadcast(&Body::Dead { key, digest }, out);
         }
         for (key, digest) in due {
-            self.remove_collected(&key, out);
+            self.garbage_collect_key(&key, out);
             if !hasty {
                 self.broadcast(&Body::Collect { key, digest }, out);
             }

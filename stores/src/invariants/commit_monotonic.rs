@@ -17,13 +17,13 @@ pub(super) struct CommitMonotonic(NodeMap<Index>);
 impl CommitMonotonic {
     /// Returns `true` if `commit` equals the last commit index recorded for `node`.
     #[inline]
-    pub(super) fn is_at(&self, node: NodeId, commit: Index) -> bool {
+    pub(super) fn is_unchanged(&self, node: NodeId, commit: Index) -> bool {
         self.0.get(node) == Some(&commit)
     }
 
     /// Records a node's commit index and returns the newly committed indices. Fails if the index
     /// has decreased.
-    pub(super) fn advanced(
+    pub(super) fn record_commit_index(
         &mut self,
         node: NodeId,
         commit: Index,
@@ -39,7 +39,7 @@ impl CommitMonotonic {
 
     /// Forgets a crashed node's commit index. The commit index is not persisted, so it may be lower
     /// after a restart.
-    pub(super) fn forget(&mut self, node: NodeId) {
+    pub(super) fn on_crash(&mut self, node: NodeId) {
         *self.0.entry(node) = None;
     }
 }
@@ -52,11 +52,13 @@ mod tests {
     fn detects_a_decreasing_commit_index_except_after_a_crash() {
         let mut commits = CommitMonotonic::default();
         let node = NodeId(1);
-        assert_eq!(commits.advanced(node, 3), Ok(1..=3));
-        assert!(commits.advanced(node, 3).expect("an unchanged index is valid").is_empty());
-        assert_eq!(commits.advanced(node, 5), Ok(4..=5));
-        assert!(commits.advanced(node, 4).is_err());
-        commits.forget(node);
-        assert_eq!(commits.advanced(node, 2), Ok(1..=2));
+        assert_eq!(commits.record_commit_index(node, 3), Ok(1..=3));
+        assert!(
+            commits.record_commit_index(node, 3).expect("an unchanged index is valid").is_empty()
+        );
+        assert_eq!(commits.record_commit_index(node, 5), Ok(4..=5));
+        assert!(commits.record_commit_index(node, 4).is_err());
+        commits.on_crash(node);
+        assert_eq!(commits.record_commit_index(node, 2), Ok(1..=2));
     }
 }

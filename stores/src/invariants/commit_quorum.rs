@@ -47,7 +47,7 @@ impl CommitQuorum {
         let current = core.configuration();
         let result = last.map_or(Ok(()), |last| {
             let before = self.voters.get(leader).unwrap_or(current);
-            self.check(leader, core, last, [&current.voters, &before.voters])
+            self.check_majority_acked(leader, core, last, [&current.voters, &before.voters])
         });
         if self.voters.get(leader).is_none_or(|known| !Arc::ptr_eq(known, current)) {
             *self.voters.entry(leader) = Some(current.clone());
@@ -55,7 +55,7 @@ impl CommitQuorum {
         result
     }
 
-    fn check(
+    fn check_majority_acked(
         &self,
         leader: NodeId,
         core: &Raft,
@@ -83,7 +83,7 @@ impl CommitQuorum {
 
 #[cfg(test)]
 mod tests {
-    use super::super::support::node_in_cluster;
+    use super::super::test_support::node_in_cluster;
     use super::*;
 
     const LEADER: NodeId = NodeId(1);
@@ -101,8 +101,9 @@ mod tests {
         quorum.record_sent(&ack(3, 1, 3));
         quorum.record_sent(&ack(4, 2, 2));
         quorum.record_sent(&ack(9, 2, 3));
-        let violation =
-            quorum.check_leader_step(LEADER, &core, Some(3)).expect_err("two of five voters are not a majority");
+        let violation = quorum
+            .check_leader_step(LEADER, &core, Some(3))
+            .expect_err("two of five voters are not a majority");
         assert!(violation.what.ends_with("which 2 of 5 voters have acknowledged"), "{violation}");
         assert_eq!(quorum.check_leader_step(LEADER, &core, Some(2)), Ok(()));
         quorum.record_sent(&ack(5, 2, 3));

@@ -15,11 +15,11 @@ use crate::replica::{NodeId, NodeMap};
 
 use crate::witness::{InvariantViolation, Occasion, Promise, Records};
 
-const NAME: &str = "durable promises";
+const INVARIANT_NAME: &str = "durable promises";
 
 /// The term, vote and log entry that one node has reported to its peers, and so must not lose.
 #[derive(Clone, Copy, Debug, Default)]
-struct Promised {
+struct ReportedState {
     /// The minimum term that the node may have from now on.
     term: Term,
     /// The term and candidate of the node's latest vote.
@@ -30,7 +30,7 @@ struct Promised {
 
 /// For each node, the term, vote and log entry that it has reported to its peers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DurablePromises(NodeMap<Promised>);
+pub(super) struct DurablePromises(NodeMap<ReportedState>);
 
 /// Returns `true` if `message` is a vote request, a granted vote or a log acknowledgement. The
 /// sender must persist its state before sending these.
@@ -67,7 +67,7 @@ impl DurablePromises {
     }
 
     /// Records that a node truncated its log at index `from` on its leader's instruction.
-    pub(super) fn truncated(&mut self, node: NodeId, from: Index, log: &Log) {
+    pub(super) fn on_log_truncated(&mut self, node: NodeId, from: Index, log: &Log) {
         let known = self.0.entry(node).get_or_insert_default();
         if known.last.index >= from {
             let index = from - 1;
@@ -79,7 +79,7 @@ impl DurablePromises {
     /// Records that a node installed its leader's snapshot. If that discarded the node's last
     /// acknowledged entry, the entry is not required after a restart, because the snapshot may not
     /// be durable yet.
-    pub(super) fn installed(&mut self, node: NodeId, log: &Log) {
+    pub(super) fn on_snapshot_installed(&mut self, node: NodeId, log: &Log) {
         let known = self.0.entry(node).get_or_insert_default();
         if !contains_entry(log, known.last) {
             known.last = EntryId::default();
@@ -89,7 +89,7 @@ impl DurablePromises {
     /// Checks that a restarted node still has the term, vote and entries that it reported to its
     /// peers. Returns two flags: whether there was anything to check, and whether that included a
     /// vote in the node's current term.
-    pub(super) fn recovered(
+    pub(super) fn check_after_restart(
         &self,
         node: NodeId,
         core: &Raft,
@@ -99,19 +99,19 @@ impl DurablePromises {
         if term < known.term {
             let before = known.term;
             let what = format!("{node} restarts in term {term}, but had reached term {before}");
-            return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
         }
         let voted = known.vote.filter(|(voted, _)| *voted == term);
         if let Some((_, candidate)) = voted.filter(|(_, candidate)| vote != Some(*candidate)) {
             let what = format!("{node} restarts without its vote for {candidate} in term {term}");
-            return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
         }
         if !contains_entry(core.log(), known.last) {
             let EntryId { index, term } = known.last;
             let what = format!(
                 "{node} restarts without entry {index} of term {term}, which it had acknowledged"
             );
-            return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
         }
         Ok((true, voted.is_some()))
     }
@@ -122,7 +122,7 @@ fn contains_entry(log: &Log, id: EntryId) -> bool {
     id.index <= log.base().index || log.term_at(id.index) == Some(id.term)
 }
 
-impl Promised {
+impl ReportedState {
     fn check_vote(
         &mut self,
         node: NodeId,
@@ -130,18 +130,18 @@ impl Promised {
         candidate: NodeId,
         disk: &Records<Raft>,
     ) -> Result<(), InvariantViolation> {
-        let stored = hard_state(disk);
+        let stored = stored_hard_state(disk);
         if stored.term < term || (stored.term == term && stored.vote != Some(candidate)) {
             let what = format!(
                 "{node} sends its vote for {candidate} in term {term} before the vote is durable"
             );
-            return Err(InvariantViolation::new(NAME, what).at(Occasion::Vote));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Vote));
         }
         if let Some((_, other)) =
             self.vote.filter(|(voted, other)| (*voted == term) && *other != candidate)
         {
             let what = format!("{node} votes for both {other} and {candidate} in term {term}");
-            return Err(InvariantViolation::new(NAME, what));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         if self.vote.is_none_or(|(voted, _)| voted < term) {
             self.vote = Some((term, candidate));
@@ -170,15 +170,15 @@ impl Promised {
         }
         let stored = stored_term(index, disk);
         let is_stored = match core.log().term_at(index) {
-            Some(expected) => stored == Some(expected) || is_covered(index, disk),
+            Some(expected) => stored == Some(expected) || is_in_stored_snapshot(index, disk),
             // The entry is compacted in memory. The snapshot may not be durable yet, so accept
             // either the entry or the snapshot on disk.
-            None => stored.is_some() || is_covered(index, disk),
+            None => stored.is_some() || is_in_stored_snapshot(index, disk),
         };
-        if hard_state(disk).term < term || !is_stored {
+        if stored_hard_state(disk).term < term || !is_stored {
             let what =
                 format!("{node} acknowledges entry {index} in term {term} before it is durable");
-            return Err(InvariantViolation::new(NAME, what));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         self.term = self.term.max(term);
         if index > self.last.index {
@@ -190,7 +190,7 @@ impl Promised {
     }
 }
 
-fn hard_state(disk: &Records<Raft>) -> HardState {
+fn stored_hard_state(disk: &Records<Raft>) -> HardState {
     match disk.get(&HARD) {
         Some(Record::Hard(hard)) => *hard,
         _ => HardState::default(),
@@ -206,14 +206,14 @@ fn stored_term(index: Index, disk: &Records<Raft>) -> Option<Term> {
 }
 
 /// Returns `true` if the stored snapshot covers `index`.
-fn is_covered(index: Index, disk: &Records<Raft>) -> bool {
+fn is_in_stored_snapshot(index: Index, disk: &Records<Raft>) -> bool {
     let snapshot = disk.get(&SNAPSHOT);
     matches!(snapshot, Some(Record::Snapshot(snapshot)) if snapshot.last.index >= index)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::support::{entry, node};
+    use super::super::test_support::{entry, node};
     use super::*;
 
     const VOTER: NodeId = NodeId(1);
@@ -230,7 +230,7 @@ mod tests {
         promise(2, term, Body::Appended { round: 1, outcome: Outcome::Match { index } })
     }
 
-    fn disk(term: Term, vote: Option<u16>, terms: &[Term]) -> Records<Raft> {
+    fn disk_with(term: Term, vote: Option<u16>, terms: &[Term]) -> Records<Raft> {
         let hard = Record::Hard(HardState { term, vote: vote.map(NodeId) });
         let entries = (1..).zip(terms);
         let entries = entries.map(|(at, term)| (entry_slot(at), Record::Entry(entry(at, *term))));
@@ -241,52 +241,59 @@ mod tests {
     fn vote_must_be_durable_when_sent_and_unique_per_term() {
         let core = node(&[]);
         let mut promises = DurablePromises::default();
-        let early = promises.check_sent(&vote(2, 3), &core, &disk(2, None, &[]));
+        let early = promises.check_sent(&vote(2, 3), &core, &disk_with(2, None, &[]));
         assert!(early.is_err(), "the vote is not on disk yet");
-        assert_eq!(promises.check_sent(&vote(2, 3), &core, &disk(3, Some(2), &[])), Ok(()));
+        assert_eq!(promises.check_sent(&vote(2, 3), &core, &disk_with(3, Some(2), &[])), Ok(()));
         assert_eq!(
-            promises.check_sent(&vote(2, 3), &core, &disk(4, None, &[])),
+            promises.check_sent(&vote(2, 3), &core, &disk_with(4, None, &[])),
             Ok(()),
             "a delayed duplicate of the vote is allowed"
         );
         assert!(
-            promises.check_sent(&vote(3, 3), &core, &disk(3, Some(3), &[])).is_err(),
+            promises.check_sent(&vote(3, 3), &core, &disk_with(3, Some(3), &[])).is_err(),
             "a second vote in the same term is a violation"
         );
         assert_eq!(
-            promises.check_sent(&vote(3, 4), &core, &disk(4, Some(3), &[])),
+            promises.check_sent(&vote(3, 4), &core, &disk_with(4, Some(3), &[])),
             Ok(()),
-            "a different vote in a later term is allowed");
+            "a different vote in a later term is allowed"
+        );
     }
 
     #[test]
     fn acknowledged_entries_must_be_durable_unless_truncated() {
         let mut promises = DurablePromises::default();
         let core = node(&[1, 1, 2]);
-        assert!(promises.check_sent(&ack(2, 3), &core, &disk(2, None, &[1, 1])).is_err());
-        assert!(promises.check_sent(&ack(2, 3), &core, &disk(2, None, &[1, 1, 1])).is_err());
-        assert_eq!(promises.check_sent(&ack(2, 3), &core, &disk(2, None, &[1, 1, 2])), Ok(()));
-        assert_eq!(promises.recovered(VOTER, &core), Ok((true, false)));
+        assert!(promises.check_sent(&ack(2, 3), &core, &disk_with(2, None, &[1, 1])).is_err());
+        assert!(promises.check_sent(&ack(2, 3), &core, &disk_with(2, None, &[1, 1, 1])).is_err());
+        assert_eq!(promises.check_sent(&ack(2, 3), &core, &disk_with(2, None, &[1, 1, 2])), Ok(()));
+        assert_eq!(promises.check_after_restart(VOTER, &core), Ok((true, false)));
         assert!(
-            promises.recovered(VOTER, &node(&[1, 1])).is_err(),
+            promises.check_after_restart(VOTER, &node(&[1, 1])).is_err(),
             "the restarted node has lost its term and entry 3"
         );
-        assert!(promises.recovered(VOTER, &node(&[1, 2, 3])).is_err(), "entry 3 has changed");
-        promises.truncated(VOTER, 3, node(&[1, 1]).log());
-        assert_eq!(promises.recovered(VOTER, &node(&[1, 1, 3])), Ok((true, false)));
+        assert!(
+            promises.check_after_restart(VOTER, &node(&[1, 2, 3])).is_err(),
+            "entry 3 has changed"
+        );
+        promises.on_log_truncated(VOTER, 3, node(&[1, 1]).log());
+        assert_eq!(promises.check_after_restart(VOTER, &node(&[1, 1, 3])), Ok((true, false)));
     }
 
     #[test]
     fn installed_snapshot_need_not_be_durable_until_acknowledged() {
         let mut promises = DurablePromises::default();
         let acknowledged =
-            promises.check_sent(&ack(1, 3), &node(&[1, 1, 1]), &disk(1, None, &[1, 1, 1]));
+            promises.check_sent(&ack(1, 3), &node(&[1, 1, 1]), &disk_with(1, None, &[1, 1, 1]));
         assert_eq!(acknowledged, Ok(()));
-        promises.installed(VOTER, node(&[1, 1, 1, 2]).log());
-        assert!(promises.recovered(VOTER, &node(&[1, 1])).is_err(), "the snapshot kept the acknowledged entry, so it must survive");
-        promises.installed(VOTER, node(&[2, 2]).log());
+        promises.on_snapshot_installed(VOTER, node(&[1, 1, 1, 2]).log());
+        assert!(
+            promises.check_after_restart(VOTER, &node(&[1, 1])).is_err(),
+            "the snapshot kept the acknowledged entry, so it must survive"
+        );
+        promises.on_snapshot_installed(VOTER, node(&[2, 2]).log());
         assert_eq!(
-            promises.recovered(VOTER, &node(&[1, 1])),
+            promises.check_after_restart(VOTER, &node(&[1, 1])),
             Ok((true, false)),
             "the snapshot discarded the acknowledged entry, so it need not survive"
         );
@@ -295,12 +302,26 @@ mod tests {
     #[test]
     fn term_and_vote_must_survive_recovery() {
         let mut promises = DurablePromises::default();
-        assert_eq!(promises.recovered(VOTER, &node(&[])), Ok((false, false)), "the node has not voted yet");
+        assert_eq!(
+            promises.check_after_restart(VOTER, &node(&[])),
+            Ok((false, false)),
+            "the node has not voted yet"
+        );
         promises
-            .check_sent(&vote(2, 3), &node(&[]), &disk(3, Some(2), &[]))
+            .check_sent(&vote(2, 3), &node(&[]), &disk_with(3, Some(2), &[]))
             .expect("the vote is stored");
-        assert!(promises.recovered(VOTER, &node(&[2])).is_err(), "the node restarts in an earlier term");
-        assert!(promises.recovered(VOTER, &node(&[3])).is_err(), "the node has lost its vote");
-        assert_eq!(promises.recovered(VOTER, &node(&[4])), Ok((true, false)), "the vote is obsolete in a later term");
+        assert!(
+            promises.check_after_restart(VOTER, &node(&[2])).is_err(),
+            "the node restarts in an earlier term"
+        );
+        assert!(
+            promises.check_after_restart(VOTER, &node(&[3])).is_err(),
+            "the node has lost its vote"
+        );
+        assert_eq!(
+            promises.check_after_restart(VOTER, &node(&[4])),
+            Ok((true, false)),
+            "the vote is obsolete in a later term"
+        );
     }
 }

@@ -15,7 +15,11 @@ pub(super) struct ElectionSafety(BTreeMap<Term, NodeId>);
 
 impl ElectionSafety {
     /// Records that `node` became leader of `term`. Fails if the term had a different leader.
-    pub(super) fn elected(&mut self, node: NodeId, term: Term) -> Result<(), InvariantViolation> {
+    pub(super) fn on_leader_elected(
+        &mut self,
+        node: NodeId,
+        term: Term,
+    ) -> Result<(), InvariantViolation> {
         match self.0.insert(term, node) {
             Some(other) if other != node => Err(InvariantViolation::new(
                 "election safety",
@@ -33,9 +37,9 @@ mod tests {
     #[test]
     fn detects_two_leaders_in_a_term() {
         let mut elections = ElectionSafety::default();
-        assert_eq!(elections.elected(NodeId(1), 1), Ok(()));
-        assert_eq!(elections.elected(NodeId(2), 2), Ok(()));
-        assert_eq!(elections.elected(NodeId(2), 2), Ok(()));
-        assert!(elections.elected(NodeId(3), 1).is_err());
+        assert_eq!(elections.on_leader_elected(NodeId(1), 1), Ok(()));
+        assert_eq!(elections.on_leader_elected(NodeId(2), 2), Ok(()));
+        assert_eq!(elections.on_leader_elected(NodeId(2), 2), Ok(()));
+        assert!(elections.on_leader_elected(NodeId(3), 1).is_err());
     }
 }

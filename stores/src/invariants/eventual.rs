@@ -28,12 +28,12 @@ pub struct EventualInvariants {
     changes: BTreeMap<Dot, (Key, Stamp, Value)>,
     /// Version vector of the tombstones that each node has garbage-collected, by key.
     collected: BTreeMap<(NodeId, Key), Dotted>,
-    coverage: Coverage,
+    coverage: CoverageCounters,
 }
 
 /// Counts of rare situations that occurred, which show how much of the protocol a run exercised.
 #[derive(Clone, Debug, Default)]
-struct Coverage {
+struct CoverageCounters {
     siblings: u64,
     too_old: u64,
     timed_out: u64,
@@ -51,7 +51,7 @@ impl EventualInvariants {
             settings,
             changes: BTreeMap::new(),
             collected: BTreeMap::new(),
-            coverage: Coverage::default(),
+            coverage: CoverageCounters::default(),
         }
     }
 
@@ -213,7 +213,7 @@ mod tests {
         [(slot(&KEY.into()), Record::Object(object.into()))].into_iter().collect()
     }
 
-    fn core(id: u16, disk: Records<Eventual>) -> Eventual {
+    fn recover_node(id: u16, disk: Records<Eventual>) -> Eventual {
         let setup = Setup { id: NodeId(id), members: (1..4).map(NodeId).collect(), seed: 1 };
         let (disk, mut out) = (disk.into_iter().collect(), Effects::default());
         Eventual::recover(setup, Options::default(), disk, Duration::ZERO, &mut out)
@@ -221,14 +221,17 @@ mod tests {
     }
 
     fn allows_state(checker: &mut EventualInvariants, id: u16, value: i64, seen: bool) -> bool {
-        let core = core(id, disk(value, seen));
+        let core = recover_node(id, disk(value, seen));
         checker.glanced(&[(NodeId(id), &core)], false).is_ok()
     }
 
     #[test]
     fn detects_a_reused_dot_or_one_missing_from_the_version_vector() {
         let mut checker = EventualInvariants::new(Settings::DEFAULT);
-        assert!(allows_state(&mut checker, 3, 7, true), "the node that created an update may still lose it");
+        assert!(
+            allows_state(&mut checker, 3, 7, true),
+            "the node that created an update may still lose it"
+        );
         assert!(allows_state(&mut checker, 1, 5, true));
         assert!(allows_state(&mut checker, 2, 5, true));
         assert!(allows_state(&mut checker, 1, 5, true));
@@ -237,7 +240,7 @@ mod tests {
     }
 
     /// Returns a version vector with the first `changes` updates of node 3.
-    fn seen(changes: u64) -> Dotted {
+    fn first_updates(changes: u64) -> Dotted {
         let mut seen = Dotted::default();
         (1..=changes).for_each(|count| seen.add(Dot { node: NodeId(3), count }));
         seen
@@ -250,10 +253,10 @@ mod tests {
         changes: u64,
         disk: &Records<Eventual>,
     ) -> bool {
-        let body = Body::Stored { key: KEY.into(), seen: seen(changes) };
+        let body = Body::Stored { key: KEY.into(), seen: first_updates(changes) };
         let message = Message { at: Stamp::default(), body };
         let promise = Promise { from: NodeId(1), to: NodeId(2), message };
-        checker.promised(&promise, &core(1, self::disk(5, true)), disk).is_ok()
+        checker.promised(&promise, &recover_node(1, self::disk(5, true)), disk).is_ok()
     }
 
     #[test]
@@ -273,8 +276,9 @@ mod tests {
     #[test]
     fn acknowledged_state_need_not_be_on_disk_after_garbage_collection() {
         let mut checker = EventualInvariants::new(Settings::DEFAULT);
-        let collected = Note::Collected { key: KEY.into(), seen: seen(2), had_value: false };
-        let core = core(1, disk(5, true));
+        let collected =
+            Note::Collected { key: KEY.into(), seen: first_updates(2), had_value: false };
+        let core = recover_node(1, disk(5, true));
         assert_eq!(checker.noted(NodeId(1), &collected, &core), Ok(()));
         for disk in [Records::<Eventual>::default(), disk(5, false)] {
             assert!(allows_ack(&mut checker, 2, &disk));
@@ -284,6 +288,9 @@ mod tests {
             );
         }
         assert_eq!(checker.noted(NodeId(2), &collected, &core), Ok(()));
-        assert!(!allows_ack(&mut checker, 3, &disk(5, true)), "garbage collection on another node does not count");
+        assert!(
+            !allows_ack(&mut checker, 3, &disk(5, true)),
+            "garbage collection on another node does not count"
+        );
     }
 }

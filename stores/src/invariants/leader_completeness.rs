@@ -25,14 +25,14 @@ pub(super) struct LeaderCompleteness(Vec<Committed>);
 impl LeaderCompleteness {
     /// Records that a node in term `by` has committed `entry`. Only the first call for each index
     /// counts, because the leader commits an entry before its followers do.
-    pub(super) fn committed(&mut self, entry: &Entry, by: Term) {
+    pub(super) fn on_entry_committed(&mut self, entry: &Entry, by: Term) {
         if entry.index == self.0.len() as u64 + 1 {
             self.0.push(Committed { entry: entry.term, by });
         }
     }
 
     /// Checks that a new leader's log contains all entries committed in earlier terms.
-    pub(super) fn elected(
+    pub(super) fn on_leader_elected(
         &self,
         node: NodeId,
         term: Term,
@@ -58,30 +58,30 @@ impl LeaderCompleteness {
 
 #[cfg(test)]
 mod tests {
-    use super::super::support::{entry, node};
+    use super::super::test_support::{entry, node};
     use super::*;
 
     #[test]
     fn detects_a_leader_that_lacks_a_committed_entry() {
         let mut complete = LeaderCompleteness::default();
-        assert_eq!(complete.elected(NodeId(1), 1, &Log::default()), Ok(()));
-        complete.committed(&entry(1, 1), 1);
-        complete.committed(&entry(1, 1), 2);
-        assert!(complete.elected(NodeId(2), 2, &Log::default()).is_err());
-        assert_eq!(complete.elected(NodeId(2), 2, node(&[1]).log()), Ok(()));
-        assert!(complete.elected(NodeId(2), 3, node(&[2]).log()).is_err());
+        assert_eq!(complete.on_leader_elected(NodeId(1), 1, &Log::default()), Ok(()));
+        complete.on_entry_committed(&entry(1, 1), 1);
+        complete.on_entry_committed(&entry(1, 1), 2);
+        assert!(complete.on_leader_elected(NodeId(2), 2, &Log::default()).is_err());
+        assert_eq!(complete.on_leader_elected(NodeId(2), 2, node(&[1]).log()), Ok(()));
+        assert!(complete.on_leader_elected(NodeId(2), 3, node(&[2]).log()).is_err());
     }
 
     #[test]
     fn stale_leader_need_not_have_entries_committed_in_later_terms() {
         let mut complete = LeaderCompleteness::default();
-        complete.committed(&entry(1, 1), 4);
-        assert_eq!(complete.elected(NodeId(2), 3, &Log::default()), Ok(()));
+        complete.on_entry_committed(&entry(1, 1), 4);
+        assert_eq!(complete.on_leader_elected(NodeId(2), 3, &Log::default()), Ok(()));
         assert_eq!(
-            complete.elected(NodeId(2), 4, &Log::default()),
+            complete.on_leader_elected(NodeId(2), 4, &Log::default()),
             Ok(()),
             "only entries committed in earlier terms are required"
         );
-        assert!(complete.elected(NodeId(2), 5, &Log::default()).is_err());
+        assert!(complete.on_leader_elected(NodeId(2), 5, &Log::default()).is_err());
     }
 }

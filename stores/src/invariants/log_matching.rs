@@ -10,7 +10,7 @@ use crate::witness::InvariantViolation;
 
 /// Checks Raft's Log Matching property for two logs. The first `known` entries are known to be
 /// equal, and are skipped.
-pub(super) fn check(
+pub(super) fn check_log_pair(
     (a, left): (NodeId, &Log),
     (b, right): (NodeId, &Log),
     known: Index,
@@ -34,19 +34,27 @@ pub(super) fn check(
 
 #[cfg(test)]
 mod tests {
-    use super::super::support::node;
+    use super::super::test_support::node;
     use super::*;
 
-    fn compare(left: &[u64], right: &[u64], known: Index) -> Result<(), InvariantViolation> {
+    fn check_logs_with_terms(
+        left: &[u64],
+        right: &[u64],
+        known: Index,
+    ) -> Result<(), InvariantViolation> {
         let (left, right) = (node(left), node(right));
-        check((NodeId(1), left.log()), (NodeId(2), right.log()), known)
+        check_log_pair((NodeId(1), left.log()), (NodeId(2), right.log()), known)
     }
 
     #[test]
     fn logs_may_diverge_but_not_match_again_later() {
-        assert_eq!(compare(&[1, 1, 2], &[1, 1, 3, 3], 0), Ok(()));
-        assert_eq!(compare(&[], &[1], 0), Ok(()));
-        assert!(compare(&[1, 1, 3], &[1, 2, 3], 0).is_err());
-        assert_eq!(compare(&[1, 1, 3], &[1, 2, 3], 2), Ok(()), "the known prefix is skipped");
+        assert_eq!(check_logs_with_terms(&[1, 1, 2], &[1, 1, 3, 3], 0), Ok(()));
+        assert_eq!(check_logs_with_terms(&[], &[1], 0), Ok(()));
+        assert!(check_logs_with_terms(&[1, 1, 3], &[1, 2, 3], 0).is_err());
+        assert_eq!(
+            check_logs_with_terms(&[1, 1, 3], &[1, 2, 3], 2),
+            Ok(()),
+            "the known prefix is skipped"
+        );
     }
 }

@@ -12,7 +12,7 @@ use crate::replica::NodeId;
 
 use crate::witness::InvariantViolation;
 
-const NAME: &str = "membership safety";
+const INVARIANT_NAME: &str = "membership safety";
 
 /// State for checking that committed configurations differ by at most one voter.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ pub(super) struct MembershipSafety {
 
 impl MembershipSafety {
     /// Records the initial configuration. Later calls have no effect.
-    pub(super) fn initialise(&mut self, members: &Membership) {
+    pub(super) fn set_initial_config(&mut self, members: &Membership) {
         if self.latest.is_none() {
             self.latest = Some(members.clone());
         }
@@ -41,7 +41,7 @@ impl MembershipSafety {
 
     /// Checks that a committed configuration entry adds or removes at most one voter. Each index is
     /// checked only once.
-    pub(super) fn committed(
+    pub(super) fn on_entry_committed(
         &mut self,
         node: NodeId,
         entry: &Entry,
@@ -63,12 +63,16 @@ impl MembershipSafety {
             "{node} commits entry {}, which changes {} voters at once: from {:?} to {:?}",
             entry.index, changed, before.voters, members.voters
         );
-        Err(InvariantViolation::new(NAME, what))
+        Err(InvariantViolation::new(INVARIANT_NAME, what))
     }
 
     /// Checks that a leader that has just switched configuration has at most one uncommitted
     /// configuration entry in its log.
-    pub(super) fn adopted(&self, leader: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
+    pub(super) fn on_config_adopted(
+        &self,
+        leader: NodeId,
+        core: &Raft,
+    ) -> Result<(), InvariantViolation> {
         let uncommitted = core.log().entries().iter().filter(|entry| {
             entry.index > core.commit_index() && matches!(entry.payload, Payload::Members(_))
         });
@@ -78,7 +82,7 @@ impl MembershipSafety {
         }
         let what =
             format!("{leader} has several uncommitted membership changes, in entries {changes:?}");
-        Err(InvariantViolation::new(NAME, what))
+        Err(InvariantViolation::new(INVARIANT_NAME, what))
     }
 }
 
@@ -100,19 +104,19 @@ mod tests {
     #[test]
     fn at_most_one_voter_may_change_at_a_time() {
         let mut safety = MembershipSafety::default();
-        safety.initialise(&members(&[1, 2, 3], &[]));
+        safety.set_initial_config(&members(&[1, 2, 3], &[]));
         for entry in [
             change(2, &[1, 2, 3], &[4]),
             change(3, &[1, 2, 3, 4], &[]),
             change(3, &[9], &[]),
             change(5, &[2, 3, 4], &[]),
         ] {
-            assert_eq!(safety.committed(NodeId(1), &entry), Ok(()), "{entry:?}");
+            assert_eq!(safety.on_entry_committed(NodeId(1), &entry), Ok(()), "{entry:?}");
         }
         assert_eq!(safety.promoted, 1);
         assert!(!safety.is_voter(NodeId(1)) && safety.is_voter(NodeId(4)));
         assert!(
-            safety.committed(NodeId(2), &change(6, &[2, 3, 5], &[])).is_err(),
+            safety.on_entry_committed(NodeId(2), &change(6, &[2, 3, 5], &[])).is_err(),
             "replacing n4 with n5 changes two voters"
         );
     }

@@ -54,7 +54,7 @@ pub struct RaftInvariants {
     read_safety: ReadSafety,
     /// The nodes' read mode. Local reads have no freshness guarantee and are not checked.
     reads: ReadMode,
-    coverage: Coverage,
+    coverage: CoverageCounters,
 }
 
 impl RaftInvariants {
@@ -64,24 +64,32 @@ impl RaftInvariants {
     }
 
     /// Checks a node whose commit index has changed.
-    fn committed(&mut self, node: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
-        self.membership_safety.initialise(core.members());
-        let advanced = self.commit_monotonic.advanced(node, core.commit_index())?;
-        self.read_safety.committed(core.commit_index());
+    fn on_commit_index_changed(
+        &mut self,
+        node: NodeId,
+        core: &Raft,
+    ) -> Result<(), InvariantViolation> {
+        self.membership_safety.set_initial_config(core.members());
+        let advanced = self.commit_monotonic.record_commit_index(node, core.commit_index())?;
+        self.read_safety.record_commit_index(core.commit_index());
         if core.role() == Role::Leader {
             let last = (!advanced.is_empty()).then_some(*advanced.end());
             self.commit_quorum.check_leader_step(node, core, last)?;
         }
         let base = core.log().base();
         if let Some(snapshot) = core.snapshot().filter(|_| advanced.contains(&base.index)) {
-            self.snapshot_safety.restored(node, snapshot, self.state_machine_safety.entries())?;
+            self.snapshot_safety.check_restored_snapshot(
+                node,
+                snapshot,
+                self.state_machine_safety.entries(),
+            )?;
         }
         for index in advanced.filter(|index| *index > base.index) {
             let entry = core.log().get(index);
-            self.state_machine_safety.committed(node, index, entry)?;
+            self.state_machine_safety.on_entry_committed(node, index, entry)?;
             if let Some(entry) = entry {
-                self.leader_completeness.committed(entry, core.hard_state().term);
-                self.membership_safety.committed(node, entry)?;
+                self.leader_completeness.on_entry_committed(entry, core.hard_state().term);
+                self.membership_safety.on_entry_committed(node, entry)?;
             }
         }
         Ok(())
@@ -90,7 +98,7 @@ impl RaftInvariants {
 
 /// Counts of rare situations that occurred, which show how much of the protocol a run exercised.
 #[derive(Clone, Debug, Default)]
-struct Coverage {
+struct CoverageCounters {
     pre_elections: u64,
     elections_started: u64,
     elections_won: u64,
@@ -119,8 +127,8 @@ impl InvariantChecker<Raft> for RaftInvariants {
             Note::ElectionStarted { .. } => counters.elections_started += 1,
             Note::BecameLeader { term, .. } => {
                 counters.elections_won += 1;
-                self.election_safety.elected(node, *term)?;
-                self.leader_completeness.elected(node, *term, core.log())?;
+                self.election_safety.on_leader_elected(node, *term)?;
+                self.leader_completeness.on_leader_elected(node, *term, core.log())?;
             }
             Note::SteppedDown { writes, reads, .. } => {
                 counters.leaders_deposed += 1;
@@ -129,13 +137,13 @@ impl InvariantChecker<Raft> for RaftInvariants {
             }
             Note::Truncated { from, .. } => {
                 counters.entries_truncated += 1;
-                self.durable_promises.truncated(node, *from, core.log());
+                self.durable_promises.on_log_truncated(node, *from, core.log());
             }
             Note::Compacted { .. } => counters.logs_compacted += 1,
             Note::SnapshotSent { .. } => counters.snapshots_sent += 1,
             Note::SnapshotInstalled { .. } => {
                 counters.snapshots_installed += 1;
-                self.durable_promises.installed(node, core.log());
+                self.durable_promises.on_snapshot_installed(node, core.log());
             }
             Note::Nonsense { from, why } => {
                 return Err(InvariantViolation::new(
@@ -145,7 +153,7 @@ impl InvariantChecker<Raft> for RaftInvariants {
             }
             Note::MembersChanged { .. } if core.role() == Role::Leader => {
                 counters.members_changed += 1;
-                self.membership_safety.adopted(node, core)?;
+                self.membership_safety.on_config_adopted(node, core)?;
             }
             Note::VoteGranted { .. }
             | Note::Follows { .. }
@@ -157,8 +165,8 @@ impl InvariantChecker<Raft> for RaftInvariants {
 
     #[inline]
     fn stepped(&mut self, node: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
-        if !self.commit_monotonic.is_at(node, core.commit_index()) {
-            return self.committed(node, core);
+        if !self.commit_monotonic.is_unchanged(node, core.commit_index()) {
+            return self.on_commit_index_changed(node, core);
         }
         if core.role() == Role::Leader {
             self.commit_quorum.check_leader_step(node, core, None)
@@ -192,7 +200,7 @@ impl InvariantChecker<Raft> for RaftInvariants {
     }
 
     fn asked(&mut self, _: NodeId, read: RequestId, _: &Key) {
-        self.read_safety.read_arrived(read);
+        self.read_safety.on_read_arrived(read);
     }
 
     fn answered(
@@ -207,14 +215,14 @@ impl InvariantChecker<Raft> for RaftInvariants {
     }
 
     fn recovered(&mut self, node: NodeId, core: &Raft) -> Result<(), InvariantViolation> {
-        let (any, vote) = self.durable_promises.recovered(node, core)?;
+        let (any, vote) = self.durable_promises.check_after_restart(node, core)?;
         self.coverage.promises_kept += u64::from(any);
         self.coverage.votes_kept += u64::from(vote);
         Ok(())
     }
 
     fn crashed(&mut self, node: NodeId) {
-        self.commit_monotonic.forget(node);
+        self.commit_monotonic.on_crash(node);
     }
 
     fn glanced(
@@ -227,7 +235,7 @@ impl InvariantChecker<Raft> for RaftInvariants {
                 // Entries that both nodes have committed were already compared at commit time.
                 let common = left.commit_index().min(right.commit_index());
                 let known = if whole { 0 } else { common };
-                log_matching::check((*a, left.log()), (*b, right.log()), known)?;
+                log_matching::check_log_pair((*a, left.log()), (*b, right.log()), known)?;
             }
         }
         Ok(())
@@ -262,7 +270,7 @@ impl InvariantChecker<Raft> for RaftInvariants {
 }
 
 #[cfg(test)]
-mod support {
+mod test_support {
     use std::time::Duration;
 
     use crate::raft::log::{Entry, HardState, Index, Payload, Record, Term, entry_slot};

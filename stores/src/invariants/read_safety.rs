@@ -23,13 +23,13 @@ pub(super) struct ReadSafety {
 
 impl ReadSafety {
     /// Records a node's commit index.
-    pub(super) fn committed(&mut self, index: Index) {
+    pub(super) fn record_commit_index(&mut self, index: Index) {
         self.committed = self.committed.max(index);
     }
 
     /// Records the cluster's highest commit index when `read` arrives. The read must reflect all
     /// entries up to that index.
-    pub(super) fn read_arrived(&mut self, read: RequestId) {
+    pub(super) fn on_read_arrived(&mut self, read: RequestId) {
         self.reads.insert(read, self.committed);
     }
 
@@ -60,11 +60,11 @@ mod tests {
     fn read_must_reflect_only_entries_committed_before_it_arrived() {
         let (node, first, second) = (NodeId(1), RequestId(1), RequestId(2));
         let mut reads = ReadSafety::default();
-        reads.committed(5);
-        reads.read_arrived(first);
-        reads.committed(7);
-        reads.committed(6);
-        reads.read_arrived(second);
+        reads.record_commit_index(5);
+        reads.on_read_arrived(first);
+        reads.record_commit_index(7);
+        reads.record_commit_index(6);
+        reads.on_read_arrived(second);
         assert_eq!(reads.check_read(node, first, 5), Ok(()));
         assert!(reads.check_read(node, second, 6).is_err(), "another node knew of entry 7");
         assert_eq!(

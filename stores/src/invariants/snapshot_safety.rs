@@ -16,7 +16,7 @@ use crate::replica::NodeId;
 
 use crate::witness::InvariantViolation;
 
-const NAME: &str = "snapshot safety";
+const INVARIANT_NAME: &str = "snapshot safety";
 
 /// A reference state machine against which snapshots are compared. It holds the result of the first
 /// `applied` committed entries.
@@ -31,7 +31,7 @@ pub(super) struct SnapshotSafety {
 
 impl SnapshotSafety {
     /// Checks a snapshot that `node` has loaded against the `committed` entries.
-    pub(super) fn restored(
+    pub(super) fn check_restored_snapshot(
         &mut self,
         node: NodeId,
         snapshot: &Snapshot,
@@ -41,8 +41,9 @@ impl SnapshotSafety {
         let covered = committed.get(..last.index as usize);
         let known = covered.and_then(<[Entry]>::last).is_some_and(|entry| entry.term == last.term);
         let Some(covered) = covered.filter(|_| known) else {
-            let what = format!("{node} has a snapshot up to {last:?}, but that entry is not committed");
-            return Err(InvariantViolation::new(NAME, what));
+            let what =
+                format!("{node} has a snapshot up to {last:?}, but that entry is not committed");
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         };
         if covered.len() < self.applied {
             // The snapshot is older than the last one checked, so replay from the start.
@@ -64,7 +65,7 @@ impl SnapshotSafety {
         }
         let part = if same_members { "state" } else { "configuration" };
         let what = format!("{node} has a snapshot up to {last:?} with the wrong {part}");
-        Err(InvariantViolation::new(NAME, what))
+        Err(InvariantViolation::new(INVARIANT_NAME, what))
     }
 }
 
@@ -97,13 +98,13 @@ mod tests {
         let entries: Vec<Entry> = (1..=4).map(append).collect();
         for count in [3, 2, 4] {
             let valid = snapshot(count as u64, 1, &entries[..count]);
-            assert_eq!(safety.restored(NodeId(1), &valid, &entries), Ok(()));
+            assert_eq!(safety.check_restored_snapshot(NodeId(1), &valid, &entries), Ok(()));
         }
         let short = snapshot(3, 1, &entries[..2]);
-        assert!(safety.restored(NodeId(1), &short, &entries).is_err());
+        assert!(safety.check_restored_snapshot(NodeId(1), &short, &entries).is_err());
         let early = snapshot(4, 1, &entries);
-        assert!(safety.restored(NodeId(1), &early, &entries[..3]).is_err());
+        assert!(safety.check_restored_snapshot(NodeId(1), &early, &entries[..3]).is_err());
         let other = snapshot(4, 2, &entries);
-        assert!(safety.restored(NodeId(1), &other, &entries).is_err());
+        assert!(safety.check_restored_snapshot(NodeId(1), &other, &entries).is_err());
     }
 }

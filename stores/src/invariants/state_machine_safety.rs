@@ -8,7 +8,7 @@ use crate::replica::NodeId;
 
 use crate::witness::InvariantViolation;
 
-const NAME: &str = "state machine safety";
+const INVARIANT_NAME: &str = "state machine safety";
 
 /// The committed entries, starting at index 1. Each is copied from the first node that committed
 /// that index.
@@ -23,7 +23,7 @@ impl StateMachineSafety {
 
     /// Checks that `node` has an entry at the `index` that it commits, and that no other node
     /// committed a different entry there.
-    pub(super) fn committed(
+    pub(super) fn on_entry_committed(
         &mut self,
         node: NodeId,
         index: Index,
@@ -31,7 +31,7 @@ impl StateMachineSafety {
     ) -> Result<(), InvariantViolation> {
         let Some(entry) = entry else {
             return Err(InvariantViolation::new(
-                NAME,
+                INVARIANT_NAME,
                 format!("{node} commits entry {index}, which is not in its log"),
             ));
         };
@@ -39,7 +39,7 @@ impl StateMachineSafety {
             Some(known) if known != entry => {
                 let what =
                     format!("{node} commits {entry:?}, but {known:?} was committed at that index");
-                Err(InvariantViolation::new(NAME, what))
+                Err(InvariantViolation::new(INVARIANT_NAME, what))
             }
             Some(_) => Ok(()),
             None => {
@@ -52,15 +52,15 @@ impl StateMachineSafety {
 
 #[cfg(test)]
 mod tests {
-    use super::super::support::entry;
+    use super::super::test_support::entry;
     use super::*;
 
     #[test]
     fn detects_different_entries_at_one_index() {
         let mut applied = StateMachineSafety::default();
-        assert_eq!(applied.committed(NodeId(1), 1, Some(&entry(1, 1))), Ok(()));
-        assert_eq!(applied.committed(NodeId(2), 1, Some(&entry(1, 1))), Ok(()));
-        assert!(applied.committed(NodeId(3), 1, Some(&entry(1, 2))).is_err());
-        assert!(applied.committed(NodeId(3), 2, None).is_err());
+        assert_eq!(applied.on_entry_committed(NodeId(1), 1, Some(&entry(1, 1))), Ok(()));
+        assert_eq!(applied.on_entry_committed(NodeId(2), 1, Some(&entry(1, 1))), Ok(()));
+        assert!(applied.on_entry_committed(NodeId(3), 1, Some(&entry(1, 2))).is_err());
+        assert!(applied.on_entry_committed(NodeId(3), 2, None).is_err());
     }
 }

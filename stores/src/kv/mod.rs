@@ -5,11 +5,11 @@
 //! returns the reason as its output.
 
 mod context;
+mod key_versions;
 mod register;
 mod session;
 mod transaction;
 mod value;
-mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,11 +17,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use context::{Context, ParseContextError};
+use key_versions::KeyVersions;
 pub use register::{KEY_SESSIONS_MAX, Register};
 pub use session::{Lookup, SESSIONS_MAX, Session, Sessions};
 pub use transaction::{STEPS_MAX, Step, Transaction, View};
 pub use value::Value;
-use versions::Versions;
 
 pub use crate::deprecated::kv::*;
 
@@ -197,7 +197,7 @@ pub struct Store {
     /// Version of each key, for detecting transaction conflicts; `None` if conflicts are not
     /// checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    versions: Option<Versions>,
+    versions: Option<KeyVersions>,
     /// Capacity of the session table, if it differs from [`SESSIONS_MAX`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sessions_max: Option<usize>,
@@ -207,7 +207,7 @@ impl Store {
     /// Creates an empty store that tracks key versions to validate optimistic transactions; see
     /// [`View`].
     pub fn validating() -> Self {
-        Store { versions: Some(Versions::default()), ..Store::default() }
+        Store { versions: Some(KeyVersions::default()), ..Store::default() }
     }
 
     /// Returns a new store without keys that has the same configuration as this one.
@@ -220,7 +220,7 @@ impl Store {
     /// new clients cause evictions as in a long-running store. `None` selects the default limit and
     /// adds no sessions.
     pub fn with_full_session_table(mut self, sessions_max: Option<usize>) -> Self {
-        self.sessions.fill(sessions_max.unwrap_or(0));
+        self.sessions.fill_with_dummy_sessions(sessions_max.unwrap_or(0));
         Store { sessions_max, ..self }
     }
 
@@ -241,7 +241,7 @@ impl Store {
     /// Returns the store's version: the number of key modifications so far, or 0 if versions are
     /// not tracked.
     pub fn changes(&self) -> u64 {
-        self.versions.as_ref().map_or(0, Versions::latest)
+        self.versions.as_ref().map_or(0, KeyVersions::latest)
     }
 
     /// Returns the value of `key`, or null if it is absent.
@@ -256,7 +256,7 @@ impl Store {
 
     /// Executes a command at most once per session and sequence number.
     pub fn apply(&mut self, command: &Command) -> Output {
-        self.execute_once(command.session.as_ref(), |store| store.execute(&command.op))
+        self.execute_once(command.session.as_ref(), |store| store.execute_op(&command.op))
     }
 
     /// Calls `execute` and saves its output in the client's session. If the command is a retry,
@@ -286,19 +286,19 @@ impl Store {
 
     /// Discards all key versions.
     pub(crate) fn forget_versions(&mut self) {
-        self.versions = self.versions.is_some().then(Versions::default);
+        self.versions = self.versions.is_some().then(KeyVersions::default);
     }
 
-    fn execute(&mut self, op: &Op) -> Output {
+    fn execute_op(&mut self, op: &Op) -> Output {
         let key = op.key();
-        let (changed, output) = evaluate(self.map.get(key).unwrap_or(&Value::Null), op);
+        let (changed, output) = evaluate_op(self.map.get(key).unwrap_or(&Value::Null), op);
         if let Some(value) = changed {
-            self.set(key, value);
+            self.set_value(key, value);
         }
         output
     }
 
-    fn set(&mut self, key: &Key, value: Value) {
+    fn set_value(&mut self, key: &Key, value: Value) {
         if let Some(versions) = &mut self.versions {
             versions.record_change(key);
         }
@@ -312,7 +312,7 @@ impl Store {
 }
 
 /// Evaluates `op` against `current`. Returns the value to store, if any, and the output.
-fn evaluate(current: &Value, op: &Op) -> (Option<Value>, Output) {
+fn evaluate_op(current: &Value, op: &Op) -> (Option<Value>, Output) {
     match op {
         Op::Put { value, .. } => (Some(value.clone()), Output::Done),
         Op::Delete { .. } => (Some(Value::Null), Output::Done),
@@ -320,15 +320,15 @@ fn evaluate(current: &Value, op: &Op) -> (Option<Value>, Output) {
             let applied = current == expected;
             (applied.then(|| new.clone()), Output::Cas { applied, current: current.clone() })
         }
-        Op::Append { value, .. } => update_result(appended(current.clone(), value)),
-        Op::Add { element, .. } => update_result(added(current.clone(), element)),
-        Op::Increment { by, .. } => update_result(incremented(current.clone(), *by)),
+        Op::Append { value, .. } => to_write_and_output(appended(current.clone(), value)),
+        Op::Add { element, .. } => to_write_and_output(add_to_set(current.clone(), element)),
+        Op::Increment { by, .. } => to_write_and_output(increment_counter(current.clone(), *by)),
     }
 }
 
 /// Turns the result of an append, add or increment into the value to store and the client's output.
 /// Rejects a value that is too large.
-fn update_result(computed: Result<Value, Rejection>) -> (Option<Value>, Output) {
+fn to_write_and_output(computed: Result<Value, Rejection>) -> (Option<Value>, Output) {
     match computed.and_then(check_size) {
         Ok(value) => (Some(value), Output::Done),
         Err(rejection) => (None, Output::Rejected(rejection)),
@@ -357,7 +357,7 @@ pub(crate) fn appended(current: Value, value: &Value) -> Result<Value, Rejection
     }
 }
 
-fn added(current: Value, element: &Value) -> Result<Value, Rejection> {
+fn add_to_set(current: Value, element: &Value) -> Result<Value, Rejection> {
     let mut items = match current {
         Value::Null => Arc::default(),
         Value::List(items) => items,
@@ -371,7 +371,7 @@ fn added(current: Value, element: &Value) -> Result<Value, Rejection> {
     Ok(Value::List(items))
 }
 
-fn incremented(current: Value, by: i64) -> Result<Value, Rejection> {
+fn increment_counter(current: Value, by: i64) -> Result<Value, Rejection> {
     match current {
         Value::Null => Ok(Value::Int(by)),
         Value::Int(sum) => sum.checked_add(by).map(Value::Int).ok_or(Rejection::Overflow),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Op, Output, Sessions, Value, evaluate};
+use super::{Command, Op, Output, Sessions, Value, evaluate_op};
 
 /// Maximum number of sessions per key. It is lower than the limit for a whole store
 /// ([`super::SESSIONS_MAX`]) because the sessions are sent with every change to the key.
@@ -38,12 +38,12 @@ impl Register {
         command: &Command,
         capacity: Option<usize>,
     ) -> Output {
-        let Some(session) = &command.session else { return self.execute(&command.op) };
-        self.sessions.fill(capacity.unwrap_or(0));
+        let Some(session) = &command.session else { return self.execute_op(&command.op) };
+        self.sessions.fill_with_dummy_sessions(capacity.unwrap_or(0));
         if let Some(cached) = self.sessions.look_up(session).cached_output() {
             return cached;
         }
-        let output = self.execute(&command.op);
+        let output = self.execute_op(&command.op);
         self.sessions.remember_at_most(
             session,
             output.clone(),
@@ -52,8 +52,8 @@ impl Register {
         output
     }
 
-    fn execute(&mut self, op: &Op) -> Output {
-        let (changed, output) = evaluate(&self.value, op);
+    fn execute_op(&mut self, op: &Op) -> Output {
+        let (changed, output) = evaluate_op(&self.value, op);
         if let Some(value) = changed {
             self.value = value;
         }

@@ -74,23 +74,23 @@ impl Lookup {
 pub struct Sessions {
     /// Sessions sorted by client name. A `Vec` is cheap to clone, and Paxos clones the table for
     /// every proposal.
-    #[serde(serialize_with = "write_clients")]
-    clients: Vec<Client>,
+    #[serde(serialize_with = "serialize_clients")]
+    clients: Vec<ClientEntry>,
     #[serde(skip)]
     uses: u64,
 }
 
-type Client = (Arc<str>, LastCommand);
+type ClientEntry = (Arc<str>, LastCommand);
 
 /// The serialized form of the session table.
 #[derive(Deserialize)]
-struct Clients {
-    #[serde(deserialize_with = "read_clients")]
-    clients: Vec<Client>,
+struct SerializedSessions {
+    #[serde(deserialize_with = "deserialize_clients")]
+    clients: Vec<ClientEntry>,
 }
 
-impl From<Clients> for Sessions {
-    fn from(Clients { mut clients }: Clients) -> Self {
+impl From<SerializedSessions> for Sessions {
+    fn from(SerializedSessions { mut clients }: SerializedSessions) -> Self {
         clients.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         // The LRU counter is not serialized. It equals the highest `used` value, because the most
         // recently used session is never evicted.
@@ -101,7 +101,10 @@ impl From<Clients> for Sessions {
 
 /// Serializes the session table. Binary formats get tuples without field names, because the table
 /// makes up most of a Paxos message.
-fn write_clients<S: Serializer>(clients: &[Client], serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_clients<S: Serializer>(
+    clients: &[ClientEntry],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
         return serializer.collect_map(clients.iter().map(|(name, last)| (name, last)));
     }
@@ -110,7 +113,9 @@ fn write_clients<S: Serializer>(clients: &[Client], serializer: S) -> Result<S::
     )
 }
 
-fn read_clients<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Client>, D::Error> {
+fn deserialize_clients<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<ClientEntry>, D::Error> {
     if deserializer.is_human_readable() {
         return BTreeMap::deserialize(deserializer).map(Vec::from_iter);
     }
@@ -162,7 +167,7 @@ impl Sessions {
     }
 
     /// Adds dummy sessions until the table has `count` entries.
-    pub(super) fn fill(&mut self, count: usize) {
+    pub(super) fn fill_with_dummy_sessions(&mut self, count: usize) {
         for number in self.len()..count {
             let session = Session { client: format!("gone {number}").into(), sequence: 1 };
             self.remember(&session, Output::Done);
@@ -171,7 +176,7 @@ impl Sessions {
 
     /// Iterates over each client's last command and its output, least recently used first.
     pub fn iter(&self) -> impl Iterator<Item = (Session, &Output)> {
-        let mut by_use: Vec<&Client> = self.clients.iter().collect();
+        let mut by_use: Vec<&ClientEntry> = self.clients.iter().collect();
         by_use.sort_unstable_by_key(|(_, last)| last.used);
         by_use.into_iter().map(|(client, LastCommand { sequence, output, .. })| {
             (Session { client: client.clone(), sequence: *sequence }, output)

@@ -13,7 +13,7 @@ use std::slice::Iter;
 use serde::{Deserialize, Serialize};
 
 use super::{APPENDED_MAX, Key, Output, Rejection, Session, Store, Value};
-use super::{appended, check_size, incremented};
+use super::{appended, check_size, increment_counter};
 
 /// Maximum number of steps in a transaction.
 pub const STEPS_MAX: usize = 64;
@@ -21,7 +21,7 @@ pub const STEPS_MAX: usize = 64;
 /// Maximum number of bytes that a transaction may read: one maximum-size value plus small ones. The
 /// limit exists because replicas cache every client's last output, and some stores replicate the
 /// values read.
-const READ_MAX: usize = APPENDED_MAX + STEPS_MAX * size_of::<i64>();
+const READ_BYTES_MAX: usize = APPENDED_MAX + STEPS_MAX * size_of::<i64>();
 
 /// One operation of a transaction. It sees the writes of the preceding steps.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -136,7 +136,7 @@ impl View {
     pub fn truncate_to_read_limit(&mut self) {
         let mut size = 0;
         let is_needed = |value: &&Value| {
-            let fits = size <= READ_MAX;
+            let fits = size <= READ_BYTES_MAX;
             size += value.size();
             fits
         };
@@ -172,7 +172,7 @@ impl Transaction {
 }
 
 /// A transaction in progress, with its buffered writes and the values read so far.
-struct Execution<'store, 'steps> {
+struct TransactionExecution<'store, 'steps> {
     store: &'store Store,
     changed: BTreeMap<&'steps Key, Value>,
     /// The values that were read in advance and that no step has consumed yet.
@@ -186,23 +186,26 @@ impl Store {
     /// Executes a transaction at most once per session and sequence number. The output lists the
     /// values read, in order.
     pub fn transact(&mut self, transaction: &Transaction) -> Output {
-        self.execute_once(transaction.session.as_ref(), |store| store.execute_all(transaction))
+        self.execute_once(transaction.session.as_ref(), |store| {
+            store.execute_transaction(transaction)
+        })
     }
 
-    fn execute_all(&mut self, transaction: &Transaction) -> Output {
+    fn execute_transaction(&mut self, transaction: &Transaction) -> Output {
         let Transaction { steps, view, .. } = transaction;
         if let Some(key) = view.as_ref().and_then(|view| self.conflicting_key(view)) {
             return Output::Rejected(Rejection::Conflict { key: key.clone() });
         }
         let prefetched = view.as_ref().map_or([].iter(), |view| view.values.iter());
         let (changed, reads) = (BTreeMap::new(), Vec::new());
-        let mut execution = Execution { store: self, changed, prefetched, reads, size: 0 };
-        if let Err(rejection) = steps.iter().try_for_each(|step| execution.execute(step)) {
+        let mut execution =
+            TransactionExecution { store: self, changed, prefetched, reads, size: 0 };
+        if let Err(rejection) = steps.iter().try_for_each(|step| execution.execute_step(step)) {
             return Output::Rejected(rejection);
         }
-        let Execution { changed, reads, .. } = execution;
+        let TransactionExecution { changed, reads, .. } = execution;
         for (key, value) in changed {
-            self.set(key, value);
+            self.set_value(key, value);
         }
         Output::Reads(reads)
     }
@@ -215,33 +218,33 @@ impl Store {
     }
 }
 
-impl<'steps> Execution<'_, 'steps> {
-    fn execute(&mut self, step: &'steps Step) -> Result<(), Rejection> {
+impl<'steps> TransactionExecution<'_, 'steps> {
+    fn execute_step(&mut self, step: &'steps Step) -> Result<(), Rejection> {
         let key = step.key();
         let own_write = self.changed.get(key).cloned();
         if step.is_read()
             && own_write.is_none()
             && let Some(value) = self.prefetched.next()
         {
-            return self.read(value.clone());
+            return self.record_read(value.clone());
         }
         let current = own_write.unwrap_or_else(|| self.store.get(key));
         let new = match step {
-            Step::Read { .. } => return self.read(current),
+            Step::Read { .. } => return self.record_read(current),
             Step::Expect { value, .. } if *value == current => return Ok(()),
             Step::Expect { .. } => return Err(Rejection::Unexpected { key: key.clone(), current }),
             Step::Write { value, .. } => value.clone(),
             Step::Append { value, .. } => check_size(appended(current, value)?)?,
-            Step::Increment { by, .. } => incremented(current, *by)?,
+            Step::Increment { by, .. } => increment_counter(current, *by)?,
         };
         self.changed.insert(key, new);
         Ok(())
     }
 
-    fn read(&mut self, value: Value) -> Result<(), Rejection> {
+    fn record_read(&mut self, value: Value) -> Result<(), Rejection> {
         self.size += value.size();
         self.reads.push(value);
-        if self.size > READ_MAX {
+        if self.size > READ_BYTES_MAX {
             return Err(Rejection::ReadsTooMuch);
         }
         Ok(())

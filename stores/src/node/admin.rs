@@ -8,18 +8,18 @@ use axum::response::Response;
 use serde::Deserialize;
 
 use super::config::check_url;
-use super::server::{Api, Body, Failure, parse, respond};
+use super::server::{ApiState, Body, ErrorResponse, output_to_response, parse_json_body};
 use crate::replica::{Admin, NodeId, Request};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Transfer {
+struct TransferBody {
     to: NodeId,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Add {
+struct AddNodeBody {
     node: NodeId,
     #[serde(default)]
     address: Option<Arc<str>>,
@@ -27,37 +27,47 @@ struct Add {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Remove {
+struct RemoveNodeBody {
     node: NodeId,
 }
 
-type Shared = State<Arc<Api>>;
+type SharedApiState = State<Arc<ApiState>>;
 
 /// Transfers leadership. The body has the form `{"to": 3}`.
-pub(super) async fn transfer(State(api): Shared, body: Body) -> Result<Response, Failure> {
-    let Transfer { to } = parse(&body?)?;
+pub(super) async fn transfer_leadership(
+    State(api): SharedApiState,
+    body: Body,
+) -> Result<Response, ErrorResponse> {
+    let TransferBody { to } = parse_json_body(&body?)?;
     submit_admin(&api, Admin::Transfer { to }).await
 }
 
 /// Adds a node to the cluster. The body has the form `{"node": 4, "address":
 /// "http://127.0.0.1:4004"}`.
-pub(super) async fn add(State(api): Shared, body: Body) -> Result<Response, Failure> {
-    let Add { node, address } = parse(&body?)?;
+pub(super) async fn add_node(
+    State(api): SharedApiState,
+    body: Body,
+) -> Result<Response, ErrorResponse> {
+    let AddNodeBody { node, address } = parse_json_body(&body?)?;
     if node == NodeId(0) {
-        return Err(Failure::bad("node numbers start at 1"));
+        return Err(ErrorResponse::bad_request("node numbers start at 1"));
     }
     if let Some(address) = &address {
-        check_url(address).map_err(|why| Failure::bad(format!("invalid address: {why}")))?;
+        check_url(address)
+            .map_err(|why| ErrorResponse::bad_request(format!("invalid address: {why}")))?;
     }
     submit_admin(&api, Admin::AddServer { node, address }).await
 }
 
 /// Removes a node from the cluster. The body has the form `{"node": 4}`.
-pub(super) async fn remove(State(api): Shared, body: Body) -> Result<Response, Failure> {
-    let Remove { node } = parse(&body?)?;
+pub(super) async fn remove_node(
+    State(api): SharedApiState,
+    body: Body,
+) -> Result<Response, ErrorResponse> {
+    let RemoveNodeBody { node } = parse_json_body(&body?)?;
     submit_admin(&api, Admin::RemoveServer { node }).await
 }
 
-async fn submit_admin(api: &Api, request: Admin) -> Result<Response, Failure> {
-    respond(api.submit(Request::Admin(request)).await?)
+async fn submit_admin(api: &ApiState, request: Admin) -> Result<Response, ErrorResponse> {
+    output_to_response(api.submit_request(Request::Admin(request)).await?)
 }

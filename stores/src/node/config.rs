@@ -20,7 +20,7 @@ pub struct Config {
     /// This node's number, from 1.
     pub id: NodeId,
     /// Address to listen on. With port 0, the operating system chooses a port.
-    #[serde(default = "loopback")]
+    #[serde(default = "default_listen_address")]
     pub listen: SocketAddr,
     /// Base URL at which this node reaches each peer, such as `http://127.0.0.1:4002`. Nodes that
     /// join the cluster later need not be listed.
@@ -66,7 +66,7 @@ pub struct Config {
     pub trace: Option<PathBuf>,
 }
 
-fn loopback() -> SocketAddr {
+fn default_listen_address() -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0)
 }
 
@@ -168,7 +168,9 @@ pub enum ConfigError {
     #[error("the store {0} has exactly one node: it cannot have peers or other members")]
     NotAlone(Store),
     /// A peer's address is invalid.
-    #[error("the address of {peer}, {url:?}, is invalid: {why}; use the form http://127.0.0.1:4002")]
+    #[error(
+        "the address of {peer}, {url:?}, is invalid: {why}; use the form http://127.0.0.1:4002"
+    )]
     PeerUrl {
         /// The peer whose address is invalid.
         peer: NodeId,
@@ -184,8 +186,10 @@ pub enum ConfigError {
     )]
     Timing(Timing),
     /// The snapshot settings are out of range.
-    #[error("invalid snapshot settings {0:?}: `every` must be positive, and `chunk_bytes` must be \
-         from 1 to {CHUNK_BYTES_MAX}")]
+    #[error(
+        "invalid snapshot settings {0:?}: `every` must be positive, and `chunk_bytes` must be \
+         from 1 to {CHUNK_BYTES_MAX}"
+    )]
     Snapshots(Snapshots),
     /// Quorums might not intersect, or are larger than the cluster.
     #[error(transparent)]
@@ -215,12 +219,12 @@ impl Config {
     /// # Errors
     /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        self.check()?;
+        self.check_common_settings()?;
         self.check_store(self.store.parse()?)
     }
 
     /// Validates the settings that do not depend on the store.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn check_common_settings(&self) -> Result<(), ConfigError> {
         let members = self.members();
         if [&self.id].into_iter().chain(self.peers.keys()).chain(&members).any(|id| id.0 == 0) {
             return Err(ConfigError::NodeZero);

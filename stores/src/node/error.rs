@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::config::ConfigError;
-use super::host::HostError;
+use super::event_loop::EventLoopError;
 use super::storage::StorageError;
 use super::trace_file::TraceError;
 use crate::replica::RecoverError;
@@ -45,12 +45,12 @@ pub enum NodeError {
     Panic(#[source] tokio::task::JoinError),
 }
 
-impl From<HostError> for NodeError {
-    fn from(error: HostError) -> Self {
+impl From<EventLoopError> for NodeError {
+    fn from(error: EventLoopError) -> Self {
         match error {
-            HostError::Storage(error) => NodeError::Storage(error),
-            HostError::StorageGone => NodeError::StorageGone,
-            HostError::Trace(error) => NodeError::Trace(error),
+            EventLoopError::Storage(error) => NodeError::Storage(error),
+            EventLoopError::StorageGone => NodeError::StorageGone,
+            EventLoopError::Trace(error) => NodeError::Trace(error),
         }
     }
 }

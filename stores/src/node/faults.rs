@@ -28,7 +28,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::volatile::{Loss, VolatileFile};
+use super::volatile_file::{LostWrites, VolatileFile};
 use crate::replica::{NodeId, Time};
 
 /// A fault to inject into a running node.
@@ -99,7 +99,7 @@ impl FromStr for NodeFault {
 #[derive(Clone, Debug)]
 pub struct NodeFaults {
     clock: watch::Sender<ClockState>,
-    pub(super) disk: Arc<Disk>,
+    pub(super) disk: Arc<DiskFaults>,
     pub(super) added_peers: AddedPeers,
 }
 
@@ -121,7 +121,7 @@ impl AddedPeers {
 
 /// The active faults of a node's disk.
 #[derive(Debug, Default)]
-pub(super) struct Disk {
+pub(super) struct DiskFaults {
     stall_ns: AtomicU64,
     full: AtomicBool,
     /// Set if the next fsync must fail; the seed selects which unsynced writes are lost.
@@ -130,9 +130,9 @@ pub(super) struct Disk {
     file: OnceLock<Weak<VolatileFile>>,
 }
 
-impl Disk {
+impl DiskFaults {
     /// Returns `false` while the disk is full.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_free_space(&self) -> bool {
         !self.full.load(Ordering::Relaxed)
     }
 
@@ -165,7 +165,7 @@ impl Disk {
     fn lose_power(&self, seed: u64) {
         let file = self.file.get().and_then(Weak::upgrade);
         match file.map(|file| file.lose_power(seed)) {
-            Some(Ok(Loss { unsynced, lost })) => {
+            Some(Ok(LostWrites { unsynced, lost })) => {
                 tracing::info!("lost {lost} of {unsynced} unsynced writes");
             }
             Some(Err(error)) => tracing::error!("cannot drop the unsynced writes: {error}"),
@@ -202,7 +202,7 @@ impl ClockRate {
                 let (period, elapsed) = (2 * u128::from(phase), elapsed.as_nanos());
                 let within = elapsed % period;
                 let (fast, slow) = (within.min(period / 2), within.saturating_sub(period / 2));
-                nanoseconds(elapsed - within + (fast * 190 + slow * 10) / 100)
+                saturating_duration_from_nanos(elapsed - within + (fast * 190 + slow * 10) / 100)
             }
         }
     }
@@ -216,7 +216,7 @@ impl ClockRate {
                 let within = gain % period;
                 let fast = u128::from(phase) * 190 / 100;
                 let (fast, slow) = (within.min(fast), within.saturating_sub(fast));
-                nanoseconds(gain - within + fast * 100 / 190 + slow * 10)
+                saturating_duration_from_nanos(gain - within + fast * 100 / 190 + slow * 10)
             }
         };
         // Add a margin for the two integer divisions above, which round down, so that a timer never
@@ -225,7 +225,7 @@ impl ClockRate {
     }
 }
 
-fn nanoseconds(count: u128) -> Duration {
+fn saturating_duration_from_nanos(count: u128) -> Duration {
     Duration::from_nanos(u64::try_from(count).unwrap_or(u64::MAX))
 }
 
@@ -235,7 +235,7 @@ impl ClockState {
     }
 
     /// Applies a clock jump or rate change at the instant `at`. Ignores other faults.
-    fn apply(&mut self, at: Instant, fault: NodeFault) {
+    fn apply_clock_fault(&mut self, at: Instant, fault: NodeFault) {
         *self = ClockState { at, time: self.time_at(at), clock_rate: self.clock_rate };
         match fault {
             NodeFault::Leap(by) => self.time += by,
@@ -274,7 +274,7 @@ impl NodeFaults {
     pub fn inject(&self, fault: NodeFault) {
         match fault {
             NodeFault::Leap(_) | NodeFault::Rate(_) | NodeFault::Strobe(_) => {
-                self.clock.send_modify(|state| state.apply(Instant::now(), fault));
+                self.clock.send_modify(|state| state.apply_clock_fault(Instant::now(), fault));
             }
             NodeFault::Stall(by) => {
                 let nanoseconds = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX);
@@ -290,22 +290,22 @@ impl NodeFaults {
         }
     }
 
-    pub(super) fn clock(&self) -> Clock {
-        Clock(self.clock.subscribe())
+    pub(super) fn clock(&self) -> NodeClock {
+        NodeClock(self.clock.subscribe())
     }
 }
 
 /// The node's clock, which is subject to injected jumps and drift.
 #[derive(Clone, Debug)]
-pub(super) struct Clock(watch::Receiver<ClockState>);
+pub(super) struct NodeClock(watch::Receiver<ClockState>);
 
-impl Clock {
+impl NodeClock {
     pub(super) fn now(&self) -> Time {
         self.0.borrow().time_at(Instant::now())
     }
 
     /// Returns the instant at which the clock will read `time`, at its current rate.
-    pub(super) fn instant(&self, time: Time) -> Instant {
+    pub(super) fn real_instant_of(&self, time: Time) -> Instant {
         self.0.borrow().instant_of(time)
     }
 
@@ -364,7 +364,7 @@ mod tests {
         let check_and_apply = |state: &mut ClockState, after: u32, time: u32, fault| {
             let at = start + after * second;
             assert_eq!(state.time_at(at), time * second, "before {fault:?}");
-            state.apply(at, fault);
+            state.apply_clock_fault(at, fault);
         };
         check_and_apply(&mut state, 1, 101, NodeFault::Leap(5 * second));
         check_and_apply(&mut state, 1, 106, NodeFault::Rate(200));
@@ -407,10 +407,10 @@ mod tests {
     #[test]
     fn full_disk_fault_can_be_set_and_cleared() {
         let faults = NodeFaults::default();
-        assert!(faults.disk.has_room());
+        assert!(faults.disk.has_free_space());
         faults.inject(NodeFault::Full(true));
-        assert!(!faults.disk.has_room());
+        assert!(!faults.disk.has_free_space());
         faults.inject(NodeFault::Full(false));
-        assert!(faults.disk.has_room());
+        assert!(faults.disk.has_free_space());
     }
 }

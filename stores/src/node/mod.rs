@@ -26,16 +26,16 @@ mod admin;
 mod config;
 mod encoding;
 mod error;
+mod event_loop;
 mod faults;
-mod host;
+mod peer_stream;
 pub mod server;
 mod snapshot;
 mod storage;
-mod stream;
 mod trace_file;
 mod transaction;
 mod transport;
-mod volatile;
+mod volatile_file;
 
 use std::net::{SocketAddr, TcpListener};
 use std::pin::Pin;
@@ -65,12 +65,12 @@ use crate::paxos::Paxos;
 use crate::raft::Raft;
 use crate::replica::{Effects, NodeId, Replica, Setup};
 use crate::single::Single;
-use faults::Clock;
-use host::{Call, Host, HostError};
-use server::{Api, NodeInfo};
-use storage::{Owner, Reports, Storage, StoredState};
+use event_loop::{EventLoop, EventLoopCall, EventLoopError};
+use faults::NodeClock;
+use server::{ApiState, NodeInfo};
+use storage::{CommitReports, DatabaseOwner, Storage, StoredState};
 use trace_file::TraceFile;
-use transport::{Deliver, Links, Traffic};
+use transport::{DecodeFrameFn, PeerLinks, TrafficCounters};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -94,7 +94,7 @@ impl Node {
     /// Fails if the configuration is invalid, the address is in use, or the disk cannot be used.
     pub async fn start(config: Config) -> Result<Node, NodeError> {
         config.validate()?;
-        let listener = listen(config.listen)?;
+        let listener = bind_listener(config.listen)?;
         Node::start_on(config, listener).await
     }
 
@@ -117,9 +117,9 @@ impl Node {
         config: Config,
         options: R::Options,
     ) -> Result<Node, NodeError> {
-        config.check()?;
-        let listener = listen(config.listen)?;
-        start::<R>(config, options, listener).await
+        config.check_common_settings()?;
+        let listener = bind_listener(config.listen)?;
+        start_protocol::<R>(config, options, listener).await
     }
 
     /// Runs until the future `until` resolves or the node fails. `until` receives a handle for
@@ -162,7 +162,7 @@ impl Node {
     }
 }
 
-fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
+fn bind_listener(address: SocketAddr) -> Result<TcpListener, NodeError> {
     TcpListener::bind(address).map_err(|source| NodeError::Listen { address, source })
 }
 
@@ -175,34 +175,35 @@ fn start_store(
     Ok(match config.store.parse()? {
         Store::Raft(settings) => {
             let options = config.raft_options(settings)?;
-            start::<Raft>(config, options, listener)
+            start_protocol::<Raft>(config, options, listener)
         }
         Store::Paxos(settings) => {
             let options = config.paxos_options(settings)?;
-            start::<Paxos>(config, options, listener)
+            start_protocol::<Paxos>(config, options, listener)
         }
         Store::Single => {
             let options = config.single_options();
-            start::<Single>(config, options, listener)
+            start_protocol::<Single>(config, options, listener)
         }
         Store::Eventual(settings) => {
             let options = config.eventual_options(settings)?;
-            start::<Eventual>(config, options, listener)
+            start_protocol::<Eventual>(config, options, listener)
         }
     })
 }
 
-/// Starts a node that runs the protocol `R`. Only this function and [`Host`] are generic over the
-/// protocol, and so compiled once for each.
-fn start<R: Replica>(
+/// Starts a node that runs the protocol `R`. Only this function and [`EventLoop`] are generic over
+/// the protocol, and so compiled once for each.
+fn start_protocol<R: Replica>(
     config: Config,
     options: R::Options,
     listener: TcpListener,
 ) -> BoxFuture<Result<Node, NodeError>> {
     Box::pin(async move {
         let link_timeout = config.timing.link_timeout();
-        let (parts, server) = prepare(config, listener, encoding::from_json::<R::Record>).await?;
-        let HostParts { setup, stored, clock, storage, reports, links, trace } = parts;
+        let (parts, server) =
+            open_node_resources(config, listener, encoding::from_json::<R::Record>).await?;
+        let EventLoopParts { setup, stored, clock, storage, reports, links, trace } = parts;
         let (id, incarnation) = (setup.id, stored.incarnation);
         let mut effects = Effects::default();
         let core = R::recover(setup, options, stored.records()?, clock.now(), &mut effects)?;
@@ -217,32 +218,38 @@ fn start<R: Replica>(
         server.peers.iter().for_each(|peer| observer.add_peer(*peer));
         observer.started(clock.now(), incarnation);
         let added_peers = server.faults.added_peers.clone();
-        let host =
-            Host::new(id, (core, effects), clock, storage, (links, added_peers), (observer, trace));
-        let (calls, inbox) = mpsc::channel(host::INBOX_MAX);
+        let host = EventLoop::new(
+            id,
+            (core, effects),
+            clock,
+            storage,
+            (links, added_peers),
+            (observer, trace),
+        );
+        let (calls, inbox) = mpsc::channel(event_loop::INPUT_QUEUE_CAPACITY);
         let host = Box::pin(host.run(inbox, reports));
-        Ok(server.start(host, calls, transport::deliver::<R::Message>))
+        Ok(server.spawn_node(host, calls, transport::decode_frame::<R::Message>))
     })
 }
 
 /// The resources needed to start a node's protocol core and event loop.
-struct HostParts {
+struct EventLoopParts {
     setup: Setup,
     stored: StoredState,
-    clock: Clock,
+    clock: NodeClock,
     storage: Storage,
-    reports: Reports,
-    links: Links,
+    reports: CommitReports,
+    links: PeerLinks,
     trace: Option<(TraceFile, Tracer)>,
 }
 
 /// The resources needed to start a node's HTTP server.
-struct Server {
+struct HttpServerParts {
     listener: tokio::net::TcpListener,
     address: SocketAddr,
     faults: NodeFaults,
     peers: Vec<NodeId>,
-    traffic: Arc<Traffic>,
+    traffic: Arc<TrafficCounters>,
     commits: Arc<AtomicU64>,
     about: NodeInfo,
     id: NodeId,
@@ -251,11 +258,11 @@ struct Server {
 
 /// Opens the listener, storage, peer links and trace file. This setup is the same for every
 /// protocol.
-fn prepare(
+fn open_node_resources(
     config: Config,
     listener: TcpListener,
-    convert: storage::Convert,
-) -> BoxFuture<Result<(HostParts, Server), NodeError>> {
+    convert: storage::MigrateRecordFn,
+) -> BoxFuture<Result<(EventLoopParts, HttpServerParts), NodeError>> {
     Box::pin(async move {
         let Config { id, ref cluster, ref store, .. } = config;
         let listen_error = |source| NodeError::Listen { address: config.listen, source };
@@ -263,7 +270,7 @@ fn prepare(
         let listener = tokio::net::TcpListener::from_std(listener).map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
 
-        let owner = Owner { cluster: cluster.clone(), id, store: store.clone() };
+        let owner = DatabaseOwner { cluster: cluster.clone(), id, store: store.clone() };
         let data_dir = config.data_dir.clone();
         let faults = NodeFaults::default();
         let disk = faults.disk.clone();
@@ -273,7 +280,8 @@ fn prepare(
         let (storage, reports, stored) = opened.map_err(NodeError::Panic)??;
         let incarnation = stored.incarnation;
         let timeout = config.timing.link_timeout();
-        let links = Links::new(cluster, id, &config.peers, timeout).map_err(NodeError::Links)?;
+        let links =
+            PeerLinks::new(cluster, id, &config.peers, timeout).map_err(NodeError::Links)?;
         let trace = config.trace.as_deref().map(|path| TraceFile::open(path, id)).transpose()?;
 
         let about = NodeInfo {
@@ -284,7 +292,7 @@ fn prepare(
         };
         let seed = mix_seed(config.seed, u64::from(id.0), incarnation);
         let setup = Setup { id, members: config.members(), seed };
-        let server = Server {
+        let server = HttpServerParts {
             listener,
             address,
             peers: config.peers.keys().copied().collect(),
@@ -296,25 +304,34 @@ fn prepare(
             faults,
         };
         let clock = server.faults.clock();
-        Ok((HostParts { setup, stored, clock, storage, reports, links, trace }, server))
+        Ok((EventLoopParts { setup, stored, clock, storage, reports, links, trace }, server))
     })
 }
 
-impl Server {
+impl HttpServerParts {
     /// Spawns the HTTP server and the event loop. They run until the node is stopped or one of them
     /// ends.
-    fn start(
+    fn spawn_node(
         self,
-        host: BoxFuture<Result<(), HostError>>,
-        calls: mpsc::Sender<Call>,
-        deliver: Deliver,
+        host: BoxFuture<Result<(), EventLoopError>>,
+        calls: mpsc::Sender<EventLoopCall>,
+        decode_frame: DecodeFrameFn,
     ) -> Node {
-        let Server { listener, address, faults, traffic, commits, about, .. } = self;
+        let HttpServerParts { listener, address, faults, traffic, commits, about, .. } = self;
         let (id, request_timeout) = (self.id, self.request_timeout);
         let addressee = server::addressee(&about.cluster, id.0);
-        let api = Api { calls, deliver, traffic, commits, about, id, addressee, request_timeout };
+        let api = ApiState {
+            calls,
+            decode_frame,
+            traffic,
+            commits,
+            about,
+            id,
+            addressee,
+            request_timeout,
+        };
         let (stop, stopped) = watch::channel(false);
-        let task = tokio::spawn(supervise(host, listener, Arc::new(api), stopped));
+        let task = tokio::spawn(supervise_node_tasks(host, listener, Arc::new(api), stopped));
         Node { address, faults, stop, task }
     }
 }
@@ -327,10 +344,10 @@ fn mix_seed(seed: u64, id: u64, incarnation: u64) -> u64 {
 
 /// Runs the event loop and the HTTP server until the node is stopped or either task ends, then
 /// stops both.
-async fn supervise(
-    host: BoxFuture<Result<(), HostError>>,
+async fn supervise_node_tasks(
+    host: BoxFuture<Result<(), EventLoopError>>,
     listener: tokio::net::TcpListener,
-    api: Arc<Api>,
+    api: Arc<ApiState>,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), NodeError> {
     let mut tasks = JoinSet::new();

@@ -24,11 +24,11 @@ use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
 use super::admin;
-use super::host::Call;
+use super::event_loop::EventLoopCall;
+use super::peer_stream;
 use super::snapshot;
-use super::stream;
 use super::transaction;
-use super::transport::{Deliver, Traffic};
+use super::transport::{DecodeFrameFn, TrafficCounters};
 use crate::kv::{self, Command, Op, Output, Rejection, Session, Value};
 use crate::replica::{NodeId, Refusal, Request, Status};
 
@@ -70,11 +70,11 @@ const CLIENT_BODY_MAX: usize = 2 * 6 * VALUE_MAX + 1024;
 
 /// State shared by the HTTP handlers.
 #[derive(Debug)]
-pub(super) struct Api {
-    pub(super) calls: mpsc::Sender<Call>,
+pub(super) struct ApiState {
+    pub(super) calls: mpsc::Sender<EventLoopCall>,
     /// Function that decodes the protocol's peer messages.
-    pub(super) deliver: Deliver,
-    pub(super) traffic: Arc<Traffic>,
+    pub(super) decode_frame: DecodeFrameFn,
+    pub(super) traffic: Arc<TrafficCounters>,
     pub(super) commits: Arc<AtomicU64>,
     pub(super) about: NodeInfo,
     pub(super) id: NodeId,
@@ -127,36 +127,41 @@ pub struct ErrorBody {
     pub definite: bool,
 }
 
-pub(super) fn router(api: Arc<Api>) -> Router {
-    let put = with_value(MethodFilter::PUT, |key, value| Op::Put { key, value });
-    let append = with_value(MethodFilter::POST, |key, value| Op::Append { key, value });
-    let add = with_value(MethodFilter::POST, |key, element| Op::Add { key, element });
+pub(super) fn router(api: Arc<ApiState>) -> Router {
+    let put = value_write_route(MethodFilter::PUT, |key, value| Op::Put { key, value });
+    let append = value_write_route(MethodFilter::POST, |key, value| Op::Append { key, value });
+    let add = value_write_route(MethodFilter::POST, |key, element| Op::Add { key, element });
     Router::new()
-        .route("/kv/{key}", get(read).delete(delete).merge(put))
-        .route("/kv/{key}/cas", post(cas))
+        .route("/kv/{key}", get(handle_read).delete(handle_delete).merge(put))
+        .route("/kv/{key}/cas", post(handle_cas))
         .route("/kv/{key}/append", append)
         .route("/kv/{key}/add", add)
-        .route("/kv/{key}/increment", post(increment))
-        .route("/txn", post(transaction::transact))
-        .route("/status", get(status))
-        .route("/snapshot", get(snapshot::latest).post(snapshot::begin))
-        .route("/snapshot/{number}", get(snapshot::part))
-        .route("/admin/transfer", post(admin::transfer))
-        .route("/admin/add", post(admin::add))
-        .route("/admin/remove", post(admin::remove))
+        .route("/kv/{key}/increment", post(handle_increment))
+        .route("/txn", post(transaction::handle_transaction))
+        .route("/status", get(handle_status))
+        .route(
+            "/snapshot",
+            get(snapshot::get_latest_snapshot_number).post(snapshot::start_snapshot),
+        )
+        .route("/snapshot/{number}", get(snapshot::get_local_snapshot))
+        .route("/admin/transfer", post(admin::transfer_leadership))
+        .route("/admin/add", post(admin::add_node))
+        .route("/admin/remove", post(admin::remove_node))
         .layer(DefaultBodyLimit::max(CLIENT_BODY_MAX))
-        .route(stream::PATH, post(peer))
+        .route(peer_stream::PEER_PATH, post(handle_peer_connection))
         .layer(middleware::from_fn_with_state(api.clone(), check_addressee))
-        .fallback(|| async { Failure::new(StatusCode::NOT_FOUND, "no-route", NO_ROUTE) })
+        .fallback(|| async {
+            ErrorResponse::new(StatusCode::NOT_FOUND, "no-route", UNKNOWN_PATH_MESSAGE)
+        })
         .method_not_allowed_fallback(|| async {
-            Failure::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", NO_METHOD)
+            ErrorResponse::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", WRONG_METHOD_MESSAGE)
         })
         .with_state(api)
 }
 
 /// Rejects requests that are addressed to another node.
 async fn check_addressee(
-    State(api): State<Arc<Api>>,
+    State(api): State<Arc<ApiState>>,
     request: extract::Request,
     next: middleware::Next,
 ) -> Response {
@@ -164,26 +169,26 @@ async fn check_addressee(
     if request.headers().get(TO_HEADER).is_none_or(is_this_node) {
         return next.run(request).await;
     }
-    let message = format!("the request is addressed to another node; this node is {}", api.addressee);
-    Failure::new(StatusCode::MISDIRECTED_REQUEST, "misdirected", message).into_response()
+    let message =
+        format!("the request is addressed to another node; this node is {}", api.addressee);
+    ErrorResponse::new(StatusCode::MISDIRECTED_REQUEST, "misdirected", message).into_response()
 }
 
-const NO_ROUTE: &str = "unknown path; use /kv/{key}, /kv/{key}/cas, /kv/{key}/append, \
+const UNKNOWN_PATH_MESSAGE: &str = "unknown path; use /kv/{key}, /kv/{key}/cas, /kv/{key}/append, \
                         /kv/{key}/add, /kv/{key}/increment, /txn, /status, /snapshot, \
                         /snapshot/{number}, /admin/transfer, /admin/add or /admin/remove";
-const NO_METHOD: &str = "method not allowed; use GET, PUT or DELETE for /kv/{key}; POST for \
-                         /kv/{key}/cas, /kv/{key}/append, /kv/{key}/add, /kv/{key}/increment, \
-                         /txn, /admin/... and /snapshot; GET for /status, /snapshot and \
-                         /snapshot/{number}";
+const WRONG_METHOD_MESSAGE: &str = "method not allowed; use GET, PUT or DELETE for /kv/{key}; \
+    POST for /kv/{key}/cas, /kv/{key}/append, /kv/{key}/add, /kv/{key}/increment, /txn, \
+    /admin/... and /snapshot; GET for /status, /snapshot and /snapshot/{number}";
 
 /// An error response.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct ErrorResponse {
     code: StatusCode,
     body: ErrorBody,
 }
 
-impl Failure {
+impl ErrorResponse {
     /// Creates a definite failure: the request had no effect.
     pub(super) fn new(code: StatusCode, error: &str, message: impl Into<String>) -> Self {
         let body = ErrorBody {
@@ -192,25 +197,25 @@ impl Failure {
             leader: None,
             definite: true,
         };
-        Failure { code, body }
+        ErrorResponse { code, body }
     }
 
-    pub(super) fn bad(message: impl Into<String>) -> Self {
-        Failure::new(StatusCode::BAD_REQUEST, "bad-request", message)
+    pub(super) fn bad_request(message: impl Into<String>) -> Self {
+        ErrorResponse::new(StatusCode::BAD_REQUEST, "bad-request", message)
     }
 
     pub(super) fn too_large(message: impl Into<String>) -> Self {
-        Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", message)
+        ErrorResponse::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", message)
     }
 
     /// Creates an indeterminate failure: a write may or may not have taken effect.
     fn indeterminate(code: StatusCode, error: &str, message: impl Into<String>) -> Self {
-        let mut failure = Failure::new(code, error, message);
+        let mut failure = ErrorResponse::new(code, error, message);
         failure.body.definite = false;
         failure
     }
 
-    fn refused(refusal: &Refusal) -> Self {
+    fn from_refusal(refusal: &Refusal) -> Self {
         let (code, error, leader) = match refusal {
             Refusal::NotLeader { leader } => {
                 (StatusCode::MISDIRECTED_REQUEST, "not-leader", *leader)
@@ -226,116 +231,136 @@ impl Failure {
             Refusal::Inapplicable { .. } => (StatusCode::CONFLICT, "inapplicable", None),
             Refusal::Unfinished { .. } => (StatusCode::SERVICE_UNAVAILABLE, "unfinished", None),
         };
-        let mut failure = Failure::new(code, error, refusal.to_string());
+        let mut failure = ErrorResponse::new(code, error, refusal.to_string());
         failure.body.leader = leader;
         failure.body.definite = refusal.is_definite();
         failure
     }
 
-    fn rejected(rejection: &Rejection) -> Self {
+    fn from_rejection(rejection: &Rejection) -> Self {
         let message = rejection.to_string();
         match rejection {
             Rejection::TypeMismatch { .. } => {
-                Failure::new(StatusCode::CONFLICT, "type-mismatch", message)
+                ErrorResponse::new(StatusCode::CONFLICT, "type-mismatch", message)
             }
-            Rejection::TooLarge | Rejection::ReadsTooMuch => Failure::too_large(message),
-            Rejection::Conflict { .. } => Failure::new(StatusCode::CONFLICT, "conflict", message),
+            Rejection::TooLarge | Rejection::ReadsTooMuch => ErrorResponse::too_large(message),
+            Rejection::Conflict { .. } => {
+                ErrorResponse::new(StatusCode::CONFLICT, "conflict", message)
+            }
             Rejection::Unexpected { .. } => {
-                Failure::new(StatusCode::CONFLICT, "unexpected", message)
+                ErrorResponse::new(StatusCode::CONFLICT, "unexpected", message)
             }
-            Rejection::Overflow => Failure::new(StatusCode::CONFLICT, "overflow", message),
+            Rejection::Overflow => ErrorResponse::new(StatusCode::CONFLICT, "overflow", message),
             // This attempt has no effect, but an earlier attempt of the same command may have had
             // one.
             Rejection::StaleSequence { .. } => {
-                Failure::indeterminate(StatusCode::CONFLICT, "stale-sequence", message)
+                ErrorResponse::indeterminate(StatusCode::CONFLICT, "stale-sequence", message)
             }
         }
     }
 
     /// Marks the failure as definite (certain to have had no effect), which is always true of a
     /// read.
-    fn for_read(mut self) -> Self {
+    fn mark_definite(mut self) -> Self {
         self.body.definite = true;
         self
     }
 }
 
-impl IntoResponse for Failure {
+impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         (self.code, Json(self.body)).into_response()
     }
 }
 
-impl From<PathRejection> for Failure {
+impl From<PathRejection> for ErrorResponse {
     fn from(rejection: PathRejection) -> Self {
-        Failure::bad(format!("the key is not UTF-8: {}", rejection.body_text()))
+        ErrorResponse::bad_request(format!("the key is not UTF-8: {}", rejection.body_text()))
     }
 }
 
-impl From<BytesRejection> for Failure {
+impl From<BytesRejection> for ErrorResponse {
     fn from(rejection: BytesRejection) -> Self {
         match rejection.status() {
-            StatusCode::PAYLOAD_TOO_LARGE => Failure::too_large("the request body is too large"),
-            _ => Failure::bad(rejection.body_text()),
+            StatusCode::PAYLOAD_TOO_LARGE => {
+                ErrorResponse::too_large("the request body is too large")
+            }
+            _ => ErrorResponse::bad_request(rejection.body_text()),
         }
     }
 }
 
-pub(super) type Shared = State<Arc<Api>>;
+pub(super) type SharedApiState = State<Arc<ApiState>>;
 type KeyPath = Result<Path<kv::Key>, PathRejection>;
 pub(super) type Body = Result<Bytes, BytesRejection>;
 
-async fn read(State(api): Shared, key: KeyPath, headers: HeaderMap) -> Result<Response, Failure> {
-    let request = with_context(&headers, Request::Read(checked_key(key)?))?;
-    let output = api.submit(request).await.map_err(Failure::for_read)?;
-    respond(output)
+async fn handle_read(
+    State(api): SharedApiState,
+    key: KeyPath,
+    headers: HeaderMap,
+) -> Result<Response, ErrorResponse> {
+    let request = attach_causal_context(&headers, Request::Read(checked_key(key)?))?;
+    let output = api.submit_request(request).await.map_err(ErrorResponse::mark_definite)?;
+    output_to_response(output)
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ValueBody {
-    #[serde(deserialize_with = "required")]
+    #[serde(deserialize_with = "deserialize_required")]
     value: Value,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CasBody {
-    #[serde(deserialize_with = "required")]
+    #[serde(deserialize_with = "deserialize_required")]
     expected: Value,
-    #[serde(deserialize_with = "required")]
+    #[serde(deserialize_with = "deserialize_required")]
     new: Value,
 }
 
 /// Deserializes a required value. With `deserialize_with`, serde rejects a missing field instead of
 /// treating it as null.
-fn required<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+fn deserialize_required<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Value, D::Error> {
     Value::deserialize(deserializer)
 }
 
 /// Returns the route for a write operation whose body is `{"value": ...}`.
-fn with_value(method: MethodFilter, op: fn(kv::Key, Value) -> Op) -> MethodRouter<Arc<Api>> {
-    on(method, move |State(api): Shared, key: KeyPath, headers: HeaderMap, body: Body| async move {
-        let key = checked_key(key)?;
-        let ValueBody { value } = parse(&body?)?;
-        api.write(&headers, op(key, checked_value(value)?)).await
-    })
+fn value_write_route(
+    method: MethodFilter,
+    op: fn(kv::Key, Value) -> Op,
+) -> MethodRouter<Arc<ApiState>> {
+    on(
+        method,
+        move |State(api): SharedApiState, key: KeyPath, headers: HeaderMap, body: Body| async move {
+            let key = checked_key(key)?;
+            let ValueBody { value } = parse_json_body(&body?)?;
+            api.submit_write(&headers, op(key, checked_value(value)?)).await
+        },
+    )
 }
 
-async fn delete(State(api): Shared, key: KeyPath, headers: HeaderMap) -> Result<Response, Failure> {
-    api.write(&headers, Op::Delete { key: checked_key(key)? }).await
+async fn handle_delete(
+    State(api): SharedApiState,
+    key: KeyPath,
+    headers: HeaderMap,
+) -> Result<Response, ErrorResponse> {
+    api.submit_write(&headers, Op::Delete { key: checked_key(key)? }).await
 }
 
-async fn cas(
-    State(api): Shared,
+async fn handle_cas(
+    State(api): SharedApiState,
     key: KeyPath,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Failure> {
+) -> Result<Response, ErrorResponse> {
     let key = checked_key(key)?;
-    let CasBody { expected, new } = parse(&body?)?;
+    let CasBody { expected, new } = parse_json_body(&body?)?;
     let op = Op::Cas { key, expected: checked_value(expected)?, new: checked_value(new)? };
-    api.write(&headers, op).await
+    api.submit_write(&headers, op).await
 }
 
 #[derive(Deserialize)]
@@ -344,20 +369,20 @@ struct IncrementBody {
     by: i64,
 }
 
-async fn increment(
-    State(api): Shared,
+async fn handle_increment(
+    State(api): SharedApiState,
     key: KeyPath,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Failure> {
+) -> Result<Response, ErrorResponse> {
     let key = checked_key(key)?;
-    let IncrementBody { by } = parse(&body?)?;
-    api.write(&headers, Op::Increment { key, by }).await
+    let IncrementBody { by } = parse_json_body(&body?)?;
+    api.submit_write(&headers, Op::Increment { key, by }).await
 }
 
-async fn status(State(api): Shared) -> Result<Json<StatusBody>, Failure> {
+async fn handle_status(State(api): SharedApiState) -> Result<Json<StatusBody>, ErrorResponse> {
     let (reply, receiver) = oneshot::channel();
-    let status = api.query(Call::Status(reply), receiver).await?;
+    let status = api.query_event_loop(EventLoopCall::Status(reply), receiver).await?;
     Ok(Json(StatusBody {
         status,
         about: api.about.clone(),
@@ -367,68 +392,75 @@ async fn status(State(api): Shared) -> Result<Json<StatusBody>, Failure> {
     }))
 }
 
-async fn peer(State(api): Shared, request: extract::Request) -> Result<Response, Failure> {
-    stream::accept(&api, request).await
+async fn handle_peer_connection(
+    State(api): SharedApiState,
+    request: extract::Request,
+) -> Result<Response, ErrorResponse> {
+    peer_stream::accept_peer(&api, request).await
 }
 
-impl Api {
-    async fn write(&self, headers: &HeaderMap, op: Op) -> Result<Response, Failure> {
-        let session = session(headers)?;
-        let request = with_context(headers, Request::Write(Command { session, op }))?;
-        respond(self.submit(request).await?)
+impl ApiState {
+    async fn submit_write(&self, headers: &HeaderMap, op: Op) -> Result<Response, ErrorResponse> {
+        let session = parse_session_headers(headers)?;
+        let request = attach_causal_context(headers, Request::Write(Command { session, op }))?;
+        output_to_response(self.submit_request(request).await?)
     }
 
     /// Submits a client request to the protocol and waits for the outcome, up to the request
     /// timeout.
-    pub(super) async fn submit(&self, request: Request) -> Result<Output, Failure> {
+    pub(super) async fn submit_request(&self, request: Request) -> Result<Output, ErrorResponse> {
         let (reply, outcome) = oneshot::channel();
         let exchange = async {
-            self.call(Call::Request(request, reply)).await?;
+            self.send_to_event_loop(EventLoopCall::Request(request, reply)).await?;
             outcome.await.map_err(|_| {
                 let message = "the node stopped before the request completed";
-                Failure::indeterminate(StatusCode::SERVICE_UNAVAILABLE, "stopped", message)
+                ErrorResponse::indeterminate(StatusCode::SERVICE_UNAVAILABLE, "stopped", message)
             })
         };
         tokio::time::timeout(self.request_timeout, exchange)
             .await
-            .map_err(|_| self.timed_out())??
-            .map_err(|refusal| Failure::refused(&refusal))
+            .map_err(|_| self.timeout_error())??
+            .map_err(|refusal| ErrorResponse::from_refusal(&refusal))
     }
 
     /// Sends a status or snapshot query to the node's event loop and waits for the response, up to
     /// the request timeout.
-    pub(super) async fn query<T>(
+    pub(super) async fn query_event_loop<T>(
         &self,
-        call: Call,
+        call: EventLoopCall,
         receiver: oneshot::Receiver<T>,
-    ) -> Result<T, Failure> {
-        self.call(call).await?;
+    ) -> Result<T, ErrorResponse> {
+        self.send_to_event_loop(call).await?;
         tokio::time::timeout(self.request_timeout, receiver)
             .await
-            .map_err(|_| self.timed_out().for_read())?
-            .map_err(|_| stopping())
+            .map_err(|_| self.timeout_error().mark_definite())?
+            .map_err(|_| node_stopping_error())
     }
 
-    pub(super) async fn call(&self, call: Call) -> Result<(), Failure> {
-        self.calls.send(call).await.map_err(|_| stopping())
+    pub(super) async fn send_to_event_loop(
+        &self,
+        call: EventLoopCall,
+    ) -> Result<(), ErrorResponse> {
+        self.calls.send(call).await.map_err(|_| node_stopping_error())
     }
 
-    fn timed_out(&self) -> Failure {
-        let message = format!("the request timed out after {} ms", self.request_timeout.as_millis());
-        Failure::indeterminate(StatusCode::GATEWAY_TIMEOUT, "timeout", message)
+    fn timeout_error(&self) -> ErrorResponse {
+        let message =
+            format!("the request timed out after {} ms", self.request_timeout.as_millis());
+        ErrorResponse::indeterminate(StatusCode::GATEWAY_TIMEOUT, "timeout", message)
     }
 }
 
 /// Returns the error for a request that arrives while the node is shutting down.
-fn stopping() -> Failure {
-    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "stopping", "the node is stopping")
+fn node_stopping_error() -> ErrorResponse {
+    ErrorResponse::new(StatusCode::SERVICE_UNAVAILABLE, "stopping", "the node is stopping")
 }
 
-pub(super) fn respond(output: Output) -> Result<Response, Failure> {
+pub(super) fn output_to_response(output: Output) -> Result<Response, ErrorResponse> {
     Ok(Json(response_body(output)?).into_response())
 }
 
-fn response_body(output: Output) -> Result<serde_json::Value, Failure> {
+fn response_body(output: Output) -> Result<serde_json::Value, ErrorResponse> {
     Ok(match output {
         Output::Done => json!({}),
         Output::Value(value) => json!({ "value": value }),
@@ -436,7 +468,7 @@ fn response_body(output: Output) -> Result<serde_json::Value, Failure> {
         Output::Siblings(values) => json!({ "values": values }),
         Output::Cas { applied: true, .. } => json!({ "applied": true }),
         Output::Cas { applied: false, current } => json!({ "applied": false, "current": current }),
-        Output::Rejected(rejection) => return Err(Failure::rejected(&rejection)),
+        Output::Rejected(rejection) => return Err(ErrorResponse::from_rejection(&rejection)),
         Output::Causal { context, output } => {
             let mut body = response_body(*output)?;
             body["context"] = json!(context);
@@ -445,64 +477,77 @@ fn response_body(output: Output) -> Result<serde_json::Value, Failure> {
     })
 }
 
-pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body).map_err(|error| Failure::bad(format!("invalid request body: {error}")))
+pub(super) fn parse_json_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
+    serde_json::from_slice(body)
+        .map_err(|error| ErrorResponse::bad_request(format!("invalid request body: {error}")))
 }
 
-fn checked_key(key: KeyPath) -> Result<kv::Key, Failure> {
+fn checked_key(key: KeyPath) -> Result<kv::Key, ErrorResponse> {
     let Path(key) = key?;
     check_key(&key)?;
     Ok(key)
 }
 
-pub(super) fn check_key(key: &str) -> Result<(), Failure> {
+pub(super) fn check_key(key: &str) -> Result<(), ErrorResponse> {
     if key.is_empty() || key.len() > KEY_MAX {
-        return Err(Failure::bad(format!("a key must be 1 to {KEY_MAX} bytes long")));
+        return Err(ErrorResponse::bad_request(format!("a key must be 1 to {KEY_MAX} bytes long")));
     }
     Ok(())
 }
 
-fn checked_value(value: Value) -> Result<Value, Failure> {
+fn checked_value(value: Value) -> Result<Value, ErrorResponse> {
     check_value(&value)?;
     Ok(value)
 }
 
-pub(super) fn check_value(value: &Value) -> Result<(), Failure> {
+pub(super) fn check_value(value: &Value) -> Result<(), ErrorResponse> {
     if value.size() > VALUE_MAX {
-        return Err(Failure::too_large(format!("a value must not exceed {VALUE_MAX} bytes")));
+        return Err(ErrorResponse::too_large(format!("a value must not exceed {VALUE_MAX} bytes")));
     }
     if value.depth() > DEPTH_MAX {
-        return Err(Failure::bad(format!("lists must not be nested more than {DEPTH_MAX} deep")));
+        return Err(ErrorResponse::bad_request(format!(
+            "lists must not be nested more than {DEPTH_MAX} deep"
+        )));
     }
     Ok(())
 }
 
 /// Wraps `request` with the causal context from the headers, if there is one.
-fn with_context(headers: &HeaderMap, request: Request) -> Result<Request, Failure> {
+fn attach_causal_context(headers: &HeaderMap, request: Request) -> Result<Request, ErrorResponse> {
     let Some(header) = headers.get(CONTEXT_HEADER) else { return Ok(request) };
-    let bad = |why: String| Failure::bad(format!("invalid {CONTEXT_HEADER} header: {why}"));
-    let text = header.to_str().map_err(|_| bad("only visible ASCII characters are allowed".to_owned()))?;
-    let context = text.parse().map_err(|why: kv::ParseContextError| bad(why.to_string()))?;
+    let bad_request =
+        |why: String| ErrorResponse::bad_request(format!("invalid {CONTEXT_HEADER} header: {why}"));
+    let text = header
+        .to_str()
+        .map_err(|_| bad_request("only visible ASCII characters are allowed".to_owned()))?;
+    let context =
+        text.parse().map_err(|why: kv::ParseContextError| bad_request(why.to_string()))?;
     Ok(Request::Causal { context, request: Box::new(request) })
 }
 
 /// Parses the optional session from the request headers. The client and sequence headers must
 /// appear together.
-pub(super) fn session(headers: &HeaderMap) -> Result<Option<Session>, Failure> {
+pub(super) fn parse_session_headers(headers: &HeaderMap) -> Result<Option<Session>, ErrorResponse> {
     let (client, sequence) = match (headers.get(SESSION_HEADER), headers.get(SEQUENCE_HEADER)) {
         (None, None) => return Ok(None),
         (Some(client), Some(sequence)) => (client, sequence),
         _ => {
-            let message = format!("the {SESSION_HEADER} and {SEQUENCE_HEADER} headers must be sent together");
-            return Err(Failure::bad(message));
+            let message =
+                format!("the {SESSION_HEADER} and {SEQUENCE_HEADER} headers must be sent together");
+            return Err(ErrorResponse::bad_request(message));
         }
     };
     let client = client.to_str().ok().filter(|name| (1..=CLIENT_MAX).contains(&name.len()));
     let client = client.ok_or_else(|| {
-        Failure::bad(format!("the {SESSION_HEADER} header must be 1 to {CLIENT_MAX} visible ASCII characters"))
+        ErrorResponse::bad_request(format!(
+            "the {SESSION_HEADER} header must be 1 to {CLIENT_MAX} visible ASCII characters"
+        ))
     })?;
     let sequence = sequence.to_str().ok().and_then(|text| text.parse().ok());
-    let sequence = sequence
-        .ok_or_else(|| Failure::bad(format!("the {SEQUENCE_HEADER} header must be a non-negative integer")))?;
+    let sequence = sequence.ok_or_else(|| {
+        ErrorResponse::bad_request(format!(
+            "the {SEQUENCE_HEADER} header must be a non-negative integer"
+        ))
+    })?;
     Ok(Some(Session { client: client.into(), sequence }))
 }

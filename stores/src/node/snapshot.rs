@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::host::Call;
-use super::server::{Body, Failure, Shared, parse};
+use super::event_loop::EventLoopCall;
+use super::server::{Body, ErrorResponse, SharedApiState, parse_json_body};
 use crate::observe::cut::would_change;
 use crate::observe::snapshot::{Part, SnapshotOptions};
 use crate::replica::{Replica, Status};
@@ -56,7 +56,7 @@ pub struct InFlightMessage {
 }
 
 /// Converts a node's local snapshot into the response body.
-pub(super) fn body<R: Replica>(part: &Part<R, R::Message>) -> PartBody {
+pub(super) fn to_response_body<R: Replica>(part: &Part<R, R::Message>) -> PartBody {
     part.map(
         |part| part.state.status(),
         |part, from, message| {
@@ -82,39 +82,45 @@ fn kind_and_key(message: &impl Serialize) -> (String, Option<String>) {
 }
 
 /// Returns the number of the latest snapshot.
-pub(super) async fn latest(State(api): Shared) -> Result<Json<SnapshotBody>, Failure> {
+pub(super) async fn get_latest_snapshot_number(
+    State(api): SharedApiState,
+) -> Result<Json<SnapshotBody>, ErrorResponse> {
     let (reply, receiver) = oneshot::channel();
-    let snapshot = api.query(Call::Snapshot(None, reply), receiver).await?;
+    let snapshot = api.query_event_loop(EventLoopCall::Snapshot(None, reply), receiver).await?;
     Ok(Json(SnapshotBody { snapshot }))
 }
 
 /// Starts the snapshot with the number given in the body, or the next one if the body is empty.
-pub(super) async fn begin(State(api): Shared, body: Body) -> Result<Json<SnapshotBody>, Failure> {
+pub(super) async fn start_snapshot(
+    State(api): SharedApiState,
+    body: Body,
+) -> Result<Json<SnapshotBody>, ErrorResponse> {
     let body = body?;
     let snapshot = if body.is_empty() {
-        latest(State(api.clone())).await?.0.snapshot + 1
+        get_latest_snapshot_number(State(api.clone())).await?.0.snapshot + 1
     } else {
-        parse::<SnapshotBody>(&body)?.snapshot
+        parse_json_body::<SnapshotBody>(&body)?.snapshot
     };
     let (reply, receiver) = oneshot::channel();
-    let snapshot = api.query(Call::Snapshot(Some(snapshot), reply), receiver).await?;
+    let snapshot =
+        api.query_event_loop(EventLoopCall::Snapshot(Some(snapshot), reply), receiver).await?;
     Ok(Json(SnapshotBody { snapshot }))
 }
 
 /// Returns the node's local snapshot for the requested snapshot number, which must be the latest
 /// one.
-pub(super) async fn part(
-    State(api): Shared,
+pub(super) async fn get_local_snapshot(
+    State(api): SharedApiState,
     number: Result<Path<u64>, PathRejection>,
-) -> Result<Json<PartBody>, Failure> {
-    let Path(number) = number.map_err(|error| Failure::bad(error.body_text()))?;
+) -> Result<Json<PartBody>, ErrorResponse> {
+    let Path(number) = number.map_err(|error| ErrorResponse::bad_request(error.body_text()))?;
     let (reply, receiver) = oneshot::channel();
-    let part = api.query(Call::Part(reply), receiver).await?;
+    let part = api.query_event_loop(EventLoopCall::Part(reply), receiver).await?;
     part.filter(|part| part.snapshot == number).map(Json).ok_or_else(|| {
         let message = format!(
             "snapshot {number} is not available on this node, which keeps only its latest snapshot"
         );
-        Failure::new(StatusCode::NOT_FOUND, "no-snapshot", message)
+        ErrorResponse::new(StatusCode::NOT_FOUND, "no-snapshot", message)
     })
 }
 

@@ -30,19 +30,19 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc as channel;
 
 use super::encoding::{self, Encode};
-use super::faults::Disk;
-use super::volatile::{Backend, VolatileFile};
+use super::faults::DiskFaults;
+use super::volatile_file::{VolatileBackend, VolatileFile};
 use crate::replica::{NodeId, Slot, Ticket, Write};
 
-const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
-const METADATA: TableDefinition<'_, &str, &str> = TableDefinition::new("about");
-const FORMAT: &str = "2";
+const RECORDS_TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
+const METADATA_TABLE: TableDefinition<'_, &str, &str> = TableDefinition::new("about");
+const STORAGE_FORMAT: &str = "2";
 const JSON_FORMAT: &str = "1";
-const FILE: &str = "node.redb";
+const DATABASE_FILE_NAME: &str = "node.redb";
 
 /// Identity of the node that a database belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Owner {
+pub(super) struct DatabaseOwner {
     pub(super) cluster: String,
     pub(super) id: NodeId,
     pub(super) store: String,
@@ -125,7 +125,9 @@ impl StoredState {
     ) -> Result<Vec<(Slot, Record)>, StorageError> {
         let read = |(slot, bytes): (Slot, Vec<u8>)| match encoding::read(&mut &bytes[..]) {
             Ok(record) => Ok((slot, record)),
-            Err(error) => Err(self.file.corrupt(format!("cannot decode the record at {slot:?}: {error}"))),
+            Err(error) => Err(self
+                .file
+                .corruption_error(format!("cannot decode the record at {slot:?}: {error}"))),
         };
         self.records.into_iter().map(read).collect()
     }
@@ -134,33 +136,34 @@ impl StoredState {
 /// A handle to the storage thread. Dropping it waits for pending writes.
 #[derive(Debug)]
 pub(super) struct Storage {
-    batches: Option<mpsc::Sender<Batch>>,
+    batches: Option<mpsc::Sender<WriteBatch>>,
     thread: Option<JoinHandle<()>>,
     commits: Arc<AtomicU64>,
 }
 
-type Batch = (Ticket, Vec<Write<Box<dyn Encode>>>);
+type WriteBatch = (Ticket, Vec<Write<Box<dyn Encode>>>);
 
 /// Channel on which the storage thread reports each commit, with the sequence number of the last
 /// durable batch. An error is the final report.
-pub(super) type Reports = channel::UnboundedReceiver<Result<Ticket, StorageError>>;
+pub(super) type CommitReports = channel::UnboundedReceiver<Result<Ticket, StorageError>>;
 
 /// Converts a record from JSON to the current encoding; see [`encoding::from_json`].
-pub(super) type Convert = fn(&[u8]) -> Result<Vec<u8>, String>;
+pub(super) type MigrateRecordFn = fn(&[u8]) -> Result<Vec<u8>, String>;
 
 /// Opens the database in `directory`, creating both if necessary, and starts the storage thread.
 pub(super) fn open(
     directory: &Path,
-    owner: &Owner,
-    disk: Arc<Disk>,
-    convert: Convert,
-) -> Result<(Storage, Reports, StoredState), StorageError> {
+    owner: &DatabaseOwner,
+    disk: Arc<DiskFaults>,
+    convert: MigrateRecordFn,
+) -> Result<(Storage, CommitReports, StoredState), StorageError> {
     std::fs::create_dir_all(directory)
         .map_err(|source| StorageError::Directory { path: directory.to_owned(), source })?;
-    let file = DatabaseFile { path: directory.join(FILE) };
+    let file = DatabaseFile { path: directory.join(DATABASE_FILE_NAME) };
     let database = file.open(&disk)?;
-    let incarnation = file.claim(&database, owner, convert)?;
-    let stored = StoredState { records: file.read(&database)?, incarnation, file: file.clone() };
+    let incarnation = file.check_owner_and_migrate(&database, owner, convert)?;
+    let stored =
+        StoredState { records: file.read_records(&database)?, incarnation, file: file.clone() };
     let (batches, queue) = mpsc::channel();
     let commits = Arc::new(AtomicU64::new(0));
     let committed = commits.clone();
@@ -169,7 +172,7 @@ pub(super) fn open(
         .name(format!("storage-{}", owner.id))
         .spawn(move || {
             let mut queue = queue;
-            while let Some(result) = file.write_queued(&database, &disk, &mut queue) {
+            while let Some(result) = file.commit_queued_batches(&database, &disk, &mut queue) {
                 let failed = result.is_err();
                 committed.fetch_add(u64::from(!failed), Ordering::Relaxed);
                 if reporter.send(result).is_err() || failed {
@@ -188,7 +191,7 @@ impl Storage {
         self.commits.clone()
     }
 
-    /// Queues a batch for writing. Completion or failure arrives through [`Reports`].
+    /// Queues a batch for writing. Completion or failure arrives through [`CommitReports`].
     pub(super) fn write<Record: Encode + 'static>(
         &self,
         ticket: Ticket,
@@ -225,63 +228,68 @@ struct DatabaseFile {
 }
 
 impl DatabaseFile {
-    fn error(&self, doing: &'static str, source: impl Into<redb::Error>) -> StorageError {
+    fn database_error(&self, doing: &'static str, source: impl Into<redb::Error>) -> StorageError {
         StorageError::Database { doing, path: self.path.clone(), source: Box::new(source.into()) }
     }
 
-    fn corrupt(&self, why: impl Into<String>) -> StorageError {
+    fn corruption_error(&self, why: impl Into<String>) -> StorageError {
         StorageError::Corrupt { path: self.path.clone(), why: why.into() }
     }
 
     /// Opens the database and verifies every checksum in it.
-    fn open(&self, disk: &Arc<Disk>) -> Result<Database, StorageError> {
+    fn open(&self, disk: &Arc<DiskFaults>) -> Result<Database, StorageError> {
         let opened = panic::catch_unwind(AssertUnwindSafe(|| {
             let file = VolatileFile::open(&self.path, disk.clone());
-            let file = file.map_err(|e| self.cannot_open(e))?;
+            let file = file.map_err(|e| self.open_error(e))?;
             disk.register_file(&file);
-            let database = Database::builder().create_with_backend(Backend(file));
-            let mut database = database.map_err(|e| self.cannot_open(e))?;
-            match database.check_integrity().map_err(|e| self.cannot_open(e))? {
+            let database = Database::builder().create_with_backend(VolatileBackend(file));
+            let mut database = database.map_err(|e| self.open_error(e))?;
+            match database.check_integrity().map_err(|e| self.open_error(e))? {
                 true => Ok(database),
-                false => Err(self.corrupt("the database checksums do not match")),
+                false => Err(self.corruption_error("the database checksums do not match")),
             }
         }));
         // Redb panics on some kinds of corruption; the panic message has already been printed.
-        opened.unwrap_or_else(|_| Err(self.corrupt("the database library panicked while reading it")))
+        opened.unwrap_or_else(|_| {
+            Err(self.corruption_error("the database library panicked while reading it"))
+        })
     }
 
-    fn cannot_open(&self, error: DatabaseError) -> StorageError {
+    fn open_error(&self, error: DatabaseError) -> StorageError {
         match error {
-            DatabaseError::Storage(redb::StorageError::Corrupted(why)) => self.corrupt(why),
-            other => self.error("open", other),
+            DatabaseError::Storage(redb::StorageError::Corrupted(why)) => {
+                self.corruption_error(why)
+            }
+            other => self.database_error("open", other),
         }
     }
 
     /// Begins a write transaction with redb's two-phase commit, so that a corrupt transaction is
     /// detected instead of being rolled back silently.
-    fn begin(
+    fn begin_two_phase_write(
         &self,
         database: &Database,
         doing: &'static str,
     ) -> Result<WriteTransaction, StorageError> {
-        let mut transaction = database.begin_write().map_err(|e| self.error(doing, e))?;
+        let mut transaction = database.begin_write().map_err(|e| self.database_error(doing, e))?;
         transaction.set_two_phase_commit(true);
         Ok(transaction)
     }
 
     /// Checks that the database belongs to `owner`, or records the owner in a new database. Also
     /// migrates an old storage format, and increments and returns the node's start count.
-    fn claim(
+    fn check_owner_and_migrate(
         &self,
         database: &Database,
-        owner: &Owner,
-        convert: Convert,
+        owner: &DatabaseOwner,
+        convert: MigrateRecordFn,
     ) -> Result<u64, StorageError> {
         let doing = "write the metadata in";
-        let transaction = self.begin(database, doing)?;
-        let mut metadata = transaction.open_table(METADATA).map_err(|e| self.error(doing, e))?;
+        let transaction = self.begin_two_phase_write(database, doing)?;
+        let mut metadata =
+            transaction.open_table(METADATA_TABLE).map_err(|e| self.database_error(doing, e))?;
         let expected_metadata = [
-            ("format", FORMAT.to_owned()),
+            ("format", STORAGE_FORMAT.to_owned()),
             ("cluster", owner.cluster.clone()),
             ("store", owner.store.to_string()),
             ("node", owner.id.to_string()),
@@ -302,40 +310,44 @@ impl DatabaseFile {
         }
         let before = self.replace_metadata(&mut metadata, "incarnation", "")?;
         let before: u64 = match before {
-            Some(count) => {
-                count.parse().map_err(|_| self.corrupt("the stored restart counter is invalid"))?
-            }
+            Some(count) => count
+                .parse()
+                .map_err(|_| self.corruption_error("the stored restart counter is invalid"))?,
             None => 0,
         };
         let incarnation = before + 1;
         self.replace_metadata(&mut metadata, "incarnation", &incarnation.to_string())?;
         self.replace_metadata(&mut metadata, "version", env!("CARGO_PKG_VERSION"))?;
         drop(metadata);
-        let mut records = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
+        let mut records =
+            transaction.open_table(RECORDS_TABLE).map_err(|e| self.database_error(doing, e))?;
         if has_json {
-            self.convert(&mut records, convert)?;
+            self.migrate_json_records(&mut records, convert)?;
         }
         drop(records);
-        transaction.commit().map_err(|e| self.error(doing, e))?;
+        transaction.commit().map_err(|e| self.database_error(doing, e))?;
         Ok(incarnation)
     }
 
-    fn convert(
+    fn migrate_json_records(
         &self,
         records: &mut Table<'_, &[u8], &[u8]>,
-        convert: Convert,
+        convert: MigrateRecordFn,
     ) -> Result<(), StorageError> {
         let doing = "convert the records in";
         let mut converted = Vec::new();
-        for row in records.iter().map_err(|e| self.error(doing, e))? {
-            let (key, json) = row.map_err(|e| self.error(doing, e))?;
+        for row in records.iter().map_err(|e| self.database_error(doing, e))? {
+            let (key, json) = row.map_err(|e| self.database_error(doing, e))?;
             let record = convert(json.value()).map_err(|error| {
-                self.corrupt(format!("cannot decode the record at {:?}: {error}", decode_slot(key.value())))
+                self.corruption_error(format!(
+                    "cannot decode the record at {:?}: {error}",
+                    decode_slot(key.value())
+                ))
             })?;
             converted.push((key.value().to_owned(), record));
         }
         for (key, record) in converted {
-            records.insert(&key[..], &record[..]).map_err(|e| self.error(doing, e))?;
+            records.insert(&key[..], &record[..]).map_err(|e| self.database_error(doing, e))?;
         }
         Ok(())
     }
@@ -348,20 +360,22 @@ impl DatabaseFile {
     ) -> Result<Option<String>, StorageError> {
         let before = metadata
             .insert(what, value)
-            .map_err(|e| self.error("write the metadata in", e))?
+            .map_err(|e| self.database_error("write the metadata in", e))?
             .map(|found| found.value().to_owned());
         Ok(before)
     }
 
-    fn read(&self, database: &Database) -> Result<Vec<(Slot, Vec<u8>)>, StorageError> {
+    fn read_records(&self, database: &Database) -> Result<Vec<(Slot, Vec<u8>)>, StorageError> {
         let doing = "read the records in";
-        let transaction = database.begin_read().map_err(|e| self.error(doing, e))?;
-        let table = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
+        let transaction = database.begin_read().map_err(|e| self.database_error(doing, e))?;
+        let table =
+            transaction.open_table(RECORDS_TABLE).map_err(|e| self.database_error(doing, e))?;
         let mut records = Vec::new();
-        for row in table.iter().map_err(|e| self.error(doing, e))? {
-            let (key, value) = row.map_err(|e| self.error(doing, e))?;
-            let slot = decode_slot(key.value())
-                .ok_or_else(|| self.corrupt(format!("{:?} is not a valid storage key", key.value())))?;
+        for row in table.iter().map_err(|e| self.database_error(doing, e))? {
+            let (key, value) = row.map_err(|e| self.database_error(doing, e))?;
+            let slot = decode_slot(key.value()).ok_or_else(|| {
+                self.corruption_error(format!("{:?} is not a valid storage key", key.value()))
+            })?;
             records.push((slot, value.value().to_owned()));
         }
         Ok(records)
@@ -369,35 +383,36 @@ impl DatabaseFile {
 
     /// Waits for a batch of writes, commits it together with all other queued batches, and returns
     /// the sequence number of the last one. Returns `None` once the channel is closed.
-    fn write_queued(
+    fn commit_queued_batches(
         &self,
         database: &Database,
-        disk: &Disk,
-        queue: &mut mpsc::Receiver<Batch>,
+        disk: &DiskFaults,
+        queue: &mut mpsc::Receiver<WriteBatch>,
     ) -> Option<Result<Ticket, StorageError>> {
         let first = queue.recv().ok()?;
-        if !disk.has_room() {
+        if !disk.has_free_space() {
             return Some(Err(StorageError::Full { path: self.path.clone() }));
         }
         let batches = std::iter::once(first).chain(queue.try_iter());
-        Some(self.write(database, batches))
+        Some(self.commit_batches(database, batches))
     }
 
-    fn write(
+    fn commit_batches(
         &self,
         database: &Database,
-        batches: impl Iterator<Item = Batch>,
+        batches: impl Iterator<Item = WriteBatch>,
     ) -> Result<Ticket, StorageError> {
         let doing = "write to";
-        let transaction = self.begin(database, doing)?;
+        let transaction = self.begin_two_phase_write(database, doing)?;
         let mut last = Ticket::NONE;
-        let mut table = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
+        let mut table =
+            transaction.open_table(RECORDS_TABLE).map_err(|e| self.database_error(doing, e))?;
         for (ticket, writes) in batches {
             self.write_batch(&mut table, writes)?;
             last = ticket;
         }
         drop(table);
-        transaction.commit().map_err(|e| self.error(doing, e))?;
+        transaction.commit().map_err(|e| self.database_error(doing, e))?;
         Ok(last)
     }
 
@@ -411,18 +426,18 @@ impl DatabaseFile {
             match write {
                 Write::Put(slot, record) => {
                     let mut bytes = Vec::new();
-                    record
-                        .write(&mut bytes)
-                        .map_err(|e| self.corrupt(format!("a record cannot be encoded: {e}")))?;
+                    record.write(&mut bytes).map_err(|e| {
+                        self.corruption_error(format!("a record cannot be encoded: {e}"))
+                    })?;
                     table
                         .insert(encode_slot(&slot).as_slice(), bytes.as_slice())
-                        .map_err(|e| self.error(doing, e))?;
+                        .map_err(|e| self.database_error(doing, e))?;
                 }
                 Write::Erase(from, to) => {
                     let (from, to) = (encode_slot(&from), encode_slot(&to));
                     table
                         .retain_in(from.as_slice()..=to.as_slice(), |_, _| false)
-                        .map_err(|e| self.error(doing, e))?;
+                        .map_err(|e| self.database_error(doing, e))?;
                 }
             }
         }
@@ -467,26 +482,26 @@ mod tests {
     use super::super::faults::{NodeFault, NodeFaults};
     use super::*;
 
-    fn owner() -> Owner {
-        Owner { cluster: "test".to_owned(), id: NodeId(1), store: "raft".to_owned() }
+    fn owner() -> DatabaseOwner {
+        DatabaseOwner { cluster: "test".to_owned(), id: NodeId(1), store: "raft".to_owned() }
     }
 
     /// An open database: its handle, its channel of commit reports, the node's start count, and the
     /// stored records.
-    type Opened<Record> = (Storage, Reports, u64, Vec<(Slot, Record)>);
+    type OpenedDatabase<Record> = (Storage, CommitReports, u64, Vec<(Slot, Record)>);
 
     /// Opens a database with records of type `Record`.
     fn open<Record: DeserializeOwned + Encode>(
         directory: &Path,
-        disk: Arc<Disk>,
-    ) -> Result<Opened<Record>, StorageError> {
+        disk: Arc<DiskFaults>,
+    ) -> Result<OpenedDatabase<Record>, StorageError> {
         let (storage, reports, stored) =
             super::open(directory, &owner(), disk, encoding::from_json::<Record>)?;
         let incarnation = stored.incarnation;
         Ok((storage, reports, incarnation, stored.records()?))
     }
 
-    fn slot() -> impl Strategy<Value = Slot> {
+    fn arb_slot() -> impl Strategy<Value = Slot> {
         let number = prop_oneof![0u64..10, Just(255), Just(256), Just(u64::MAX)];
         prop_oneof![
             (0u8..3, number).prop_map(|(area, number)| Slot::Numbered(area, number)),
@@ -494,10 +509,10 @@ mod tests {
         ]
     }
 
-    fn write() -> impl Strategy<Value = Write<u32>> {
+    fn arb_write() -> impl Strategy<Value = Write<u32>> {
         prop_oneof![
-            3 => (slot(), any::<u32>()).prop_map(|(slot, record)| Write::Put(slot, record)),
-            1 => (slot(), slot()).prop_map(|(a, b)| Write::Erase(a.clone().min(b.clone()), a.max(b))),
+            3 => (arb_slot(), any::<u32>()).prop_map(|(slot, record)| Write::Put(slot, record)),
+            1 => (arb_slot(), arb_slot()).prop_map(|(a, b)| Write::Erase(a.clone().min(b.clone()), a.max(b))),
         ]
     }
 
@@ -505,7 +520,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(30))]
 
         #[test]
-        fn slots_are_ordered_on_disk_as_in_memory(a in slot(), b in slot()) {
+        fn encoded_storage_keys_keep_their_order(a in arb_slot(), b in arb_slot()) {
             prop_assert_eq!(encode_slot(&a).cmp(&encode_slot(&b)), a.cmp(&b));
             prop_assert_eq!(decode_slot(&encode_slot(&a)), Some(a));
         }
@@ -513,7 +528,7 @@ mod tests {
         /// However the storage thread groups batches into commits, reopening the database after the
         /// last commit finds all of them.
         #[test]
-        fn batches_survive_reopening(runs in vec(vec(vec(write(), 1..4), 0..8), 1..3)) {
+        fn batches_survive_reopening(runs in vec(vec(vec(arb_write(), 1..4), 0..8), 1..3)) {
             let directory = tempfile::tempdir().expect("a directory");
             let mut expected = BTreeMap::new();
             for (restarts, batches) in runs.into_iter().enumerate() {
@@ -534,7 +549,8 @@ mod tests {
                 }
                 let mut last = Ticket::NONE;
                 while last < Ticket(count) {
-                    let report = reports.blocking_recv().expect("a commit is reported").expect("the write succeeds");
+                    let report = reports.blocking_recv().expect("a commit is reported");
+                    let report = report.expect("the write succeeds");
                     prop_assert!(report > last, "reported batch numbers increase");
                     last = report;
                 }
@@ -572,7 +588,10 @@ mod tests {
             let reopened = open::<String>(directory.path(), Arc::default());
             let (_, _, _, found) = reopened.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let count = found.len() as u64;
-            assert!(count >= durable.0, "seed {seed}: {count} records, but {durable:?} was durable");
+            assert!(
+                count >= durable.0,
+                "seed {seed}: {count} records, but {durable:?} was durable"
+            );
             for (position, (slot, record)) in found.iter().enumerate() {
                 let number = position as u64 + 1;
                 assert_eq!(*slot, Slot::Numbered(2, number), "seed {seed}");
@@ -585,15 +604,18 @@ mod tests {
 
     /// Writes sixty records and returns the file's contents after a clean shutdown and after a
     /// crash.
-    fn files(directory: &Path) -> [Vec<u8>; 2] {
+    fn closed_and_crashed_files(directory: &Path) -> [Vec<u8>; 2] {
         let (storage, mut reports, ..) =
             open::<String>(directory, Arc::default()).expect("the database opens");
         for number in 1..=60 {
             let record = format!("record {number} of a log with something in it");
             storage.write(Ticket(number), vec![Write::Put(Slot::Numbered(2, number), record)]);
         }
-        while reports.blocking_recv().expect("a commit is reported").expect("the write succeeds") < Ticket(60) {}
-        let read = || std::fs::read(directory.join(FILE)).expect("the database file exists");
+        while reports.blocking_recv().expect("a commit is reported").expect("the write succeeds")
+            < Ticket(60)
+        {}
+        let read =
+            || std::fs::read(directory.join(DATABASE_FILE_NAME)).expect("the database file exists");
         let after_a_crash = read();
         drop(storage);
         [read(), after_a_crash]
@@ -604,8 +626,10 @@ mod tests {
     #[test]
     fn corruption_is_detected() {
         let directory = tempfile::tempdir().expect("a directory");
-        for (intact, kind) in files(directory.path()).into_iter().zip(["closed", "crashed"]) {
-            let path = directory.path().join(FILE);
+        for (intact, kind) in
+            closed_and_crashed_files(directory.path()).into_iter().zip(["closed", "crashed"])
+        {
+            let path = directory.path().join(DATABASE_FILE_NAME);
             let used: Vec<usize> = (0..intact.len()).filter(|at| intact[*at] != 0).collect();
             let mut detected = 0;
             for at in used.iter().step_by(1 + used.len() / 80) {
@@ -622,27 +646,31 @@ mod tests {
                         assert!(found.iter().all(is_intact), "{kind}, byte {at}");
                     }
                     Err(error) => {
-                        assert!(error.to_string().contains(FILE), "{error}");
+                        assert!(error.to_string().contains(DATABASE_FILE_NAME), "{error}");
                         detected += 1;
                     }
                 }
             }
-            assert!(detected > 5, "{kind}: only {detected} corruptions detected in {} used bytes", used.len());
+            assert!(
+                detected > 5,
+                "{kind}: only {detected} corruptions detected in {} used bytes",
+                used.len()
+            );
         }
     }
 
     /// Writes a database in storage format 1, which the first release used: each record is encoded
     /// as JSON.
     fn write_format_1(directory: &Path, records: &[String]) {
-        let database = Database::create(directory.join(FILE)).unwrap();
+        let database = Database::create(directory.join(DATABASE_FILE_NAME)).unwrap();
         let transaction = database.begin_write().unwrap();
-        let mut metadata = transaction.open_table(METADATA).unwrap();
+        let mut metadata = transaction.open_table(METADATA_TABLE).unwrap();
         for (key, value) in
             [("format", "1"), ("cluster", "test"), ("store", "raft"), ("node", "n1")]
         {
             metadata.insert(key, value).unwrap();
         }
-        let mut table = transaction.open_table(RECORDS).unwrap();
+        let mut table = transaction.open_table(RECORDS_TABLE).unwrap();
         for (number, json) in (0..).zip(records) {
             table.insert(&encode_slot(&Slot::Numbered(0, number))[..], json.as_bytes()).unwrap();
         }
@@ -652,16 +680,19 @@ mod tests {
 
     /// A record type with integer map keys. JSON stores them as strings, so the format migration
     /// works only if it decodes records with their own type.
-    type Counts = BTreeMap<u16, u64>;
+    type IntKeyedRecord = BTreeMap<u16, u64>;
 
-    fn open_counts(directory: &Path, disk: Arc<Disk>) -> Result<Vec<Counts>, StorageError> {
-        let (.., records) = open::<Counts>(directory, disk)?;
+    fn read_int_keyed_records(
+        directory: &Path,
+        disk: Arc<DiskFaults>,
+    ) -> Result<Vec<IntKeyedRecord>, StorageError> {
+        let (.., records) = open::<IntKeyedRecord>(directory, disk)?;
         Ok(records.into_iter().map(|(_, record)| record).collect())
     }
 
     #[test]
     fn a_power_loss_during_the_conversion_of_format_1_loses_nothing() {
-        let expected: Vec<Counts> = (0..300).map(|count| [(7, count)].into()).collect();
+        let expected: Vec<IntKeyedRecord> = (0..300).map(|count| [(7, count)].into()).collect();
         let json: Vec<String> = (0..300).map(|count| format!(r#"{{"7":{count}}}"#)).collect();
         for seed in 0..12 {
             let directory = tempfile::tempdir().unwrap();
@@ -669,12 +700,15 @@ mod tests {
             let faults = NodeFaults::default();
             faults.inject(NodeFault::Stall(Duration::from_millis(3)));
             std::thread::scope(|scope| {
-                scope.spawn(|| drop(open_counts(directory.path(), faults.disk.clone())));
+                scope.spawn(|| drop(read_int_keyed_records(directory.path(), faults.disk.clone())));
                 std::thread::sleep(Duration::from_millis(seed * seed));
                 faults.inject(NodeFault::Unplug(seed));
             });
             for _ in 0..2 {
-                assert_eq!(open_counts(directory.path(), Arc::default()).unwrap(), expected);
+                assert_eq!(
+                    read_int_keyed_records(directory.path(), Arc::default()).unwrap(),
+                    expected
+                );
             }
         }
     }
@@ -683,7 +717,7 @@ mod tests {
     fn a_failed_conversion_leaves_format_1_unchanged() {
         let directory = tempfile::tempdir().unwrap();
         write_format_1(directory.path(), &[r#"{"7":1}"#.into(), r#""text""#.into()]);
-        let error = open_counts(directory.path(), Arc::default()).unwrap_err();
+        let error = read_int_keyed_records(directory.path(), Arc::default()).unwrap_err();
         assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
         let (.., records) = open::<serde_json::Value>(directory.path(), Arc::default()).unwrap();
         assert_eq!(records[0].1, serde_json::json!({ "7": 1 }));
@@ -699,6 +733,6 @@ mod tests {
         let error =
             open::<String>(directory.path(), Arc::default()).expect_err("5 is not a string");
         assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
-        assert!(error.to_string().contains(FILE), "{error}");
+        assert!(error.to_string().contains(DATABASE_FILE_NAME), "{error}");
     }
 }

@@ -13,32 +13,34 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use serde::Deserialize;
 
-use super::server::{self, Body, Failure, Shared, VALUE_MAX};
+use super::server::{self, Body, ErrorResponse, SharedApiState, VALUE_MAX};
 use crate::kv::{STEPS_MAX, Step, Transaction};
 use crate::replica::Request;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Steps {
+struct TransactionBody {
     steps: Vec<Step>,
 }
 
-pub(super) async fn transact(
-    State(api): Shared,
+pub(super) async fn handle_transaction(
+    State(api): SharedApiState,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Failure> {
-    let Steps { steps } = server::parse(&body?)?;
-    let session = server::session(&headers)?;
-    let transaction = checked(Transaction { session, steps, view: None })?;
-    server::respond(api.submit(Request::Transaction(transaction)).await?)
+) -> Result<Response, ErrorResponse> {
+    let TransactionBody { steps } = server::parse_json_body(&body?)?;
+    let session = server::parse_session_headers(&headers)?;
+    let transaction = check_transaction_limits(Transaction { session, steps, view: None })?;
+    server::output_to_response(api.submit_request(Request::Transaction(transaction)).await?)
 }
 
 /// Validates the transaction's limits. A transaction is one command, so its total size has the same
 /// limit as a single value.
-fn checked(transaction: Transaction) -> Result<Transaction, Failure> {
+fn check_transaction_limits(transaction: Transaction) -> Result<Transaction, ErrorResponse> {
     if !(1..=STEPS_MAX).contains(&transaction.steps.len()) {
-        return Err(Failure::bad(format!("a transaction must have 1 to {STEPS_MAX} steps")));
+        return Err(ErrorResponse::bad_request(format!(
+            "a transaction must have 1 to {STEPS_MAX} steps"
+        )));
     }
     for step in &transaction.steps {
         server::check_key(step.key())?;
@@ -48,7 +50,7 @@ fn checked(transaction: Transaction) -> Result<Transaction, Failure> {
     }
     if transaction.size() > VALUE_MAX {
         let message = format!("a transaction's keys and values must not exceed {VALUE_MAX} bytes");
-        return Err(Failure::too_large(message));
+        return Err(ErrorResponse::too_large(message));
     }
     Ok(transaction)
 }

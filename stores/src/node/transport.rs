@@ -27,67 +27,67 @@ use crate::observe::snapshot::Marker;
 use crate::replica::NodeId;
 
 use super::encoding::{DecodeError, Encode, EncodeError, read};
+use super::peer_stream::{self, PeerStream};
 use super::server::addressee;
-use super::stream::{self, Stream};
 
 /// Capacity of a link's queue; further messages are dropped.
-const QUEUE_MAX: usize = 1024;
+const LINK_QUEUE_CAPACITY: usize = 1024;
 
 /// Frame size in bytes at which no further messages are added.
-const FRAME_BYTES: usize = 1 << 20;
+const FRAME_BATCH_BYTES: usize = 1 << 20;
 
 /// Delay after a failed send, so that a peer that is down costs little CPU time.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The header that precedes each item on the wire. For a protocol message it holds the [`Envelope`]
 /// fields as a tuple, which omits the field names. For a snapshot marker it is `None`.
-type Header = Option<(u64, u64, u64, Option<Vector>)>;
+type ItemHeader = Option<(u64, u64, u64, Option<Vector>)>;
 
 /// An item sent over a link: a protocol message or a snapshot marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum LinkItem<Message> {
     /// A protocol message, with its tracing and snapshot metadata.
-    Message(Enveloped<Message>),
+    Message(MessageWithEnvelope<Message>),
     /// A Chandy-Lamport snapshot marker.
     Marker(Marker),
 }
 
 /// A protocol message, with its tracing and snapshot metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Enveloped<Message> {
+pub(super) struct MessageWithEnvelope<Message> {
     pub(super) envelope: Envelope,
     pub(super) message: Message,
 }
 
 /// A message or snapshot marker to send, with the protocol's message type erased.
-pub(super) type Outgoing = LinkItem<Box<dyn Encode>>;
+pub(super) type OutgoingItem = LinkItem<Box<dyn Encode>>;
 
-impl Outgoing {
+impl OutgoingItem {
     /// Appends the encoded message or snapshot marker to `frame`.
     fn write(self, frame: &mut Vec<u8>) -> Result<(), EncodeError> {
         match self {
-            LinkItem::Message(Enveloped { envelope, message }) => {
+            LinkItem::Message(MessageWithEnvelope { envelope, message }) => {
                 let Envelope { incarnation, number, snapshot, clock } = envelope;
-                Header::Some((incarnation, number, snapshot, clock)).write(frame)?;
+                ItemHeader::Some((incarnation, number, snapshot, clock)).write(frame)?;
                 message.write(frame)
             }
             LinkItem::Marker(marker) => {
-                Header::None.write(frame).and_then(|()| marker.write(frame))
+                ItemHeader::None.write(frame).and_then(|()| marker.write(frame))
             }
         }
     }
 }
 
 /// Decodes the messages and snapshot markers in a frame.
-fn decode<Message: DeserializeOwned>(
+fn decode_items<Message: DeserializeOwned>(
     mut frame: &[u8],
 ) -> Result<Vec<LinkItem<Message>>, DecodeError> {
     let mut items = Vec::new();
     while !frame.is_empty() {
-        items.push(match read::<Header>(&mut frame)? {
+        items.push(match read::<ItemHeader>(&mut frame)? {
             Some((incarnation, number, snapshot, clock)) => {
                 let envelope = Envelope { incarnation, number, snapshot, clock };
-                LinkItem::Message(Enveloped { envelope, message: read(&mut frame)? })
+                LinkItem::Message(MessageWithEnvelope { envelope, message: read(&mut frame)? })
             }
             None => LinkItem::Marker(read(&mut frame)?),
         });
@@ -97,27 +97,27 @@ fn decode<Message: DeserializeOwned>(
 
 /// The decoded contents of a frame, as a type-erased `Vec<LinkItem<Message>>`. The HTTP server does
 /// not know the protocol's message type.
-pub(super) type Delivery = Box<dyn Any + Send>;
+pub(super) type DecodedFrame = Box<dyn Any + Send>;
 
 /// A function that decodes a frame into type-erased messages and snapshot markers.
-pub(super) type Deliver = fn(&[u8]) -> Result<Delivery, DecodeError>;
+pub(super) type DecodeFrameFn = fn(&[u8]) -> Result<DecodedFrame, DecodeError>;
 
 /// Decodes a frame and erases the message type, so that the HTTP server can call this as a
-/// [`Deliver`] function.
-pub(super) fn deliver<Message: DeserializeOwned + Send + 'static>(
+/// [`DecodeFrameFn`] function.
+pub(super) fn decode_frame<Message: DeserializeOwned + Send + 'static>(
     content: &[u8],
-) -> Result<Delivery, DecodeError> {
-    Ok(Box::new(decode::<Message>(content)?))
+) -> Result<DecodedFrame, DecodeError> {
+    Ok(Box::new(decode_items::<Message>(content)?))
 }
 
 /// Counters of sent and dropped messages across all links.
 #[derive(Debug, Default)]
-pub(super) struct Traffic {
+pub(super) struct TrafficCounters {
     sent: AtomicU64,
     dropped: AtomicU64,
 }
 
-impl Traffic {
+impl TrafficCounters {
     pub(super) fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
@@ -129,16 +129,16 @@ impl Traffic {
 
 /// The outgoing links from this node to all its peers. Dropping this value ends their tasks.
 #[derive(Debug)]
-pub(super) struct Links {
+pub(super) struct PeerLinks {
     cluster: String,
     from: NodeId,
     timeout: Duration,
-    queues: BTreeMap<NodeId, mpsc::Sender<(Instant, Outgoing)>>,
-    traffic: Arc<Traffic>,
+    queues: BTreeMap<NodeId, mpsc::Sender<(Instant, OutgoingItem)>>,
+    traffic: Arc<TrafficCounters>,
     tasks: JoinSet<()>,
 }
 
-impl Links {
+impl PeerLinks {
     /// Creates a link to each peer. Connections are opened on first use.
     pub(super) fn new(
         cluster: &str,
@@ -146,7 +146,7 @@ impl Links {
         peers: &BTreeMap<NodeId, String>,
         timeout: Duration,
     ) -> Result<Self, reqwest::Error> {
-        let mut links = Links {
+        let mut links = PeerLinks {
             cluster: cluster.to_owned(),
             from,
             timeout,
@@ -155,16 +155,16 @@ impl Links {
             tasks: JoinSet::new(),
         };
         for (to, base) in peers {
-            links.connect(*to, base)?;
+            links.add_link(*to, base)?;
         }
         Ok(links)
     }
 
     /// Creates a link to an additional peer.
-    pub(super) fn connect(&mut self, to: NodeId, base: &str) -> Result<(), reqwest::Error> {
-        let (queue, pending) = mpsc::channel(QUEUE_MAX);
-        let link = Link {
-            client: client(self.timeout)?,
+    pub(super) fn add_link(&mut self, to: NodeId, base: &str) -> Result<(), reqwest::Error> {
+        let (queue, pending) = mpsc::channel(LINK_QUEUE_CAPACITY);
+        let link = PeerLink {
+            client: build_http_client(self.timeout)?,
             base: base.to_owned(),
             from: self.from,
             to,
@@ -178,26 +178,26 @@ impl Links {
     }
 
     /// Returns `true` if there is a link to `to`.
-    pub(super) fn has(&self, to: NodeId) -> bool {
+    pub(super) fn has_link_to(&self, to: NodeId) -> bool {
         self.queues.contains_key(&to)
     }
 
     /// Queues a message or snapshot marker for the peer `to`, or drops it if the queue is full or
     /// the peer is unknown.
-    pub(super) fn send(&self, to: NodeId, item: Outgoing) {
+    pub(super) fn send(&self, to: NodeId, item: OutgoingItem) {
         let queued = self.queues.get(&to).map(|queue| queue.try_send((Instant::now(), item)));
         if !matches!(queued, Some(Ok(()))) {
             self.traffic.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    pub(super) fn traffic(&self) -> Arc<Traffic> {
+    pub(super) fn traffic(&self) -> Arc<TrafficCounters> {
         self.traffic.clone()
     }
 }
 
 /// Builds an HTTP client that keeps a single connection and ignores proxy environment variables.
-fn client(timeout: Duration) -> Result<reqwest::Client, reqwest::Error> {
+fn build_http_client(timeout: Duration) -> Result<reqwest::Client, reqwest::Error> {
     reqwest::Client::builder()
         .no_proxy()
         .http1_only()
@@ -208,7 +208,7 @@ fn client(timeout: Duration) -> Result<reqwest::Client, reqwest::Error> {
         .build()
 }
 
-struct Link {
+struct PeerLink {
     client: reqwest::Client,
     base: String,
     from: NodeId,
@@ -216,13 +216,13 @@ struct Link {
     /// Value of the `rashomon-to` header for this peer.
     addressee: String,
     timeout: Duration,
-    traffic: Arc<Traffic>,
+    traffic: Arc<TrafficCounters>,
 }
 
-impl Link {
-    async fn run(self, mut pending: mpsc::Receiver<(Instant, Outgoing)>) {
+impl PeerLink {
+    async fn run(self, mut pending: mpsc::Receiver<(Instant, OutgoingItem)>) {
         let (mut stream, mut healthy) = (None, true);
-        while let Some(first) = next(&mut pending, &mut stream).await {
+        while let Some(first) = next_queued_item(&mut pending, &mut stream).await {
             let (frame, count) = match self.build_frame(first, &mut pending) {
                 Ok(gathered) => gathered,
                 Err(error) => {
@@ -234,7 +234,7 @@ impl Link {
                 continue;
             }
             let result = self.send(stream.take(), frame).await;
-            self.log_transition(result.as_ref().err(), healthy);
+            self.log_health_change(result.as_ref().err(), healthy);
             healthy = result.is_ok();
             let counter = if healthy { &self.traffic.sent } else { &self.traffic.dropped };
             counter.fetch_add(count, Ordering::Relaxed);
@@ -249,10 +249,10 @@ impl Link {
     /// timeout. Returns the frame and the number of messages in it.
     fn build_frame(
         &self,
-        first: (Instant, Outgoing),
-        pending: &mut mpsc::Receiver<(Instant, Outgoing)>,
+        first: (Instant, OutgoingItem),
+        pending: &mut mpsc::Receiver<(Instant, OutgoingItem)>,
     ) -> Result<(Vec<u8>, u64), EncodeError> {
-        let mut frame = stream::frame();
+        let mut frame = peer_stream::empty_frame();
         let mut count = 0;
         let mut next = Some(first);
         while let Some((queued_at, item)) = next {
@@ -262,18 +262,22 @@ impl Link {
             } else {
                 self.traffic.dropped.fetch_add(1, Ordering::Relaxed);
             }
-            next = if frame.len() < FRAME_BYTES { pending.try_recv().ok() } else { None };
+            next = if frame.len() < FRAME_BATCH_BYTES { pending.try_recv().ok() } else { None };
         }
         Ok((frame, count))
     }
 
     /// Sends a frame on `stream`, or on a new connection if there is none. Returns the connection
     /// on success.
-    async fn send(&self, stream: Option<Stream>, frame: Vec<u8>) -> Result<Stream, SendError> {
+    async fn send(
+        &self,
+        stream: Option<PeerStream>,
+        frame: Vec<u8>,
+    ) -> Result<PeerStream, SendError> {
         let sent = async {
             let Some(mut stream) = stream else {
                 let ends = (self.from, &*self.addressee);
-                return Stream::open(&self.client, &self.base, ends, frame).await;
+                return PeerStream::open(&self.client, &self.base, ends, frame).await;
             };
             stream.send(frame).await?;
             Ok(stream)
@@ -282,8 +286,8 @@ impl Link {
     }
 
     /// Logs only the transitions between a working and a failing link.
-    fn log_transition(&self, error: Option<&SendError>, was_healthy: bool) {
-        let Link { from, to, .. } = self;
+    fn log_health_change(&self, error: Option<&SendError>, was_healthy: bool) {
+        let PeerLink { from, to, .. } = self;
         match error {
             None if !was_healthy => tracing::info!("{from}: the link to {to} works again"),
             Some(why) if was_healthy => {
@@ -298,10 +302,10 @@ impl Link {
 type SendError = Box<dyn Error + Send + Sync>;
 
 /// Waits for the next queued message. Drops the connection if the peer closes it in the meantime.
-async fn next(
-    pending: &mut mpsc::Receiver<(Instant, Outgoing)>,
-    stream: &mut Option<Stream>,
-) -> Option<(Instant, Outgoing)> {
+async fn next_queued_item(
+    pending: &mut mpsc::Receiver<(Instant, OutgoingItem)>,
+    stream: &mut Option<PeerStream>,
+) -> Option<(Instant, OutgoingItem)> {
     if let Some(open) = stream {
         tokio::select! {
             biased;
@@ -329,16 +333,16 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::node::host::Call;
-    use crate::node::server::{Api, NodeInfo, router};
+    use crate::node::event_loop::EventLoopCall;
+    use crate::node::server::{ApiState, NodeInfo, router};
 
     const TIMEOUT: Duration = Duration::from_millis(200);
     const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
     const ENVELOPE: Envelope = Envelope { incarnation: 1, number: 1, snapshot: 0, clock: None };
 
-    fn outgoing(message: impl Encode + 'static) -> Outgoing {
-        LinkItem::Message(Enveloped { envelope: ENVELOPE, message: Box::new(message) })
+    fn outgoing(message: impl Encode + 'static) -> OutgoingItem {
+        LinkItem::Message(MessageWithEnvelope { envelope: ENVELOPE, message: Box::new(message) })
     }
 
     fn messages<Message>(items: Vec<LinkItem<Message>>) -> Vec<Message> {
@@ -349,19 +353,19 @@ mod tests {
         items.into_iter().filter_map(message).collect()
     }
 
-    fn links(address: std::net::SocketAddr) -> Links {
+    fn links(address: std::net::SocketAddr) -> PeerLinks {
         let peers = [(NodeId(2), format!("http://{address}/"))].into();
-        Links::new("test", NodeId(1), &peers, TIMEOUT).expect("a client")
+        PeerLinks::new("test", NodeId(1), &peers, TIMEOUT).expect("a client")
     }
 
     /// Serves the HTTP API of node 2 without an event loop, and returns the channel that receives
     /// the decoded messages.
-    fn serve(listener: TcpListener) -> mpsc::Receiver<Call> {
+    fn serve(listener: TcpListener) -> mpsc::Receiver<EventLoopCall> {
         let (calls, inbox) = mpsc::channel(10);
         let (cluster, store) = ("test".to_owned(), "none".to_owned());
-        let api = Api {
+        let api = ApiState {
             calls,
-            deliver: deliver::<u32>,
+            decode_frame: decode_frame::<u32>,
             traffic: Arc::default(),
             commits: Arc::default(),
             addressee: addressee(&cluster, 2),
@@ -375,11 +379,11 @@ mod tests {
     }
 
     /// Returns the next batch of messages that node 2 receives from node 1.
-    async fn receive(inbox: &mut mpsc::Receiver<Call>) -> Vec<u32> {
+    async fn receive(inbox: &mut mpsc::Receiver<EventLoopCall>) -> Vec<u32> {
         match tokio::time::timeout(TEST_TIMEOUT, inbox.recv()).await.expect("no timeout") {
-            Some(Call::Messages(NodeId(1), delivery)) => {
-                messages(*delivery.downcast::<Vec<LinkItem<u32>>>().expect("the messages are numbers"))
-            }
+            Some(EventLoopCall::Messages(NodeId(1), delivery)) => messages(
+                *delivery.downcast::<Vec<LinkItem<u32>>>().expect("the messages are numbers"),
+            ),
             other => panic!("expected messages from node 1: {other:?}"),
         }
     }
@@ -406,7 +410,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let links = links(listener.local_addr().expect("an address"));
         // The link's task cannot drain the queue until this task yields.
-        for number in 0..QUEUE_MAX as u32 + 7 {
+        for number in 0..LINK_QUEUE_CAPACITY as u32 + 7 {
             links.send(NodeId(2), outgoing(number));
         }
         assert_eq!(links.traffic().dropped(), 7);
@@ -438,7 +442,7 @@ mod tests {
         let _unread_inbox = serve(listener);
         // Send too few messages to fill the link's queue or the socket buffers, so that only a
         // missing acknowledgement can cause a drop.
-        for number in 0..QUEUE_MAX as u32 / 2 {
+        for number in 0..LINK_QUEUE_CAPACITY as u32 / 2 {
             links.send(NodeId(2), outgoing(number));
             tokio::time::sleep(Duration::from_millis(10)).await;
             if links.traffic().dropped() > 0 {
@@ -448,9 +452,9 @@ mod tests {
         panic!("the hung connection was never detected");
     }
 
-    fn link_to_nowhere() -> Link {
-        Link {
-            client: client(TIMEOUT).expect("a client"),
+    fn unconnected_link() -> PeerLink {
+        PeerLink {
+            client: build_http_client(TIMEOUT).expect("a client"),
             base: String::new(),
             from: NodeId(1),
             to: NodeId(2),
@@ -462,7 +466,7 @@ mod tests {
 
     #[test]
     fn expired_messages_are_not_sent() {
-        let link = link_to_nowhere();
+        let link = unconnected_link();
         let now = Instant::now();
         let old = now.checked_sub(TEST_TIMEOUT).expect("the machine has run for a while");
         let (queue, mut pending) = mpsc::channel(10);
@@ -471,8 +475,8 @@ mod tests {
         }
         let (frame, count) =
             link.build_frame((old, outgoing(1_u32)), &mut pending).expect("a frame");
-        let content = &frame[stream::frame().len()..];
-        assert_eq!(messages(decode::<u32>(content).expect("messages")), [3, 5]);
+        let content = &frame[peer_stream::empty_frame().len()..];
+        assert_eq!(messages(decode_items::<u32>(content).expect("messages")), [3, 5]);
         assert_eq!((count, link.traffic.dropped()), (2, 3));
     }
 
@@ -481,21 +485,23 @@ mod tests {
         let clock = Some("n1:3,n2:5".parse().expect("a clock"));
         let envelope = Envelope { incarnation: 2, number: 7, snapshot: 0, clock };
         let marker = Marker { snapshot: 1, incarnation: 2, sent: 7, wants: true };
-        let link = link_to_nowhere();
+        let link = unconnected_link();
         let (queue, mut pending) = mpsc::channel(10);
-        let second =
-            Enveloped { envelope: envelope.clone(), message: Box::new("@") as Box<dyn Encode> };
+        let second = MessageWithEnvelope {
+            envelope: envelope.clone(),
+            message: Box::new("@") as Box<dyn Encode>,
+        };
         for item in [LinkItem::Message(second), LinkItem::Marker(marker)] {
             queue.try_send((Instant::now(), item)).expect("the queue has capacity");
         }
         let first = (Instant::now(), outgoing("one"));
         let (frame, _) = link.build_frame(first, &mut pending).expect("a frame");
-        let frame = &frame[stream::frame().len()..];
+        let frame = &frame[peer_stream::empty_frame().len()..];
         let enveloped = |envelope, text: &str| {
-            LinkItem::Message(Enveloped { envelope, message: text.to_owned() })
+            LinkItem::Message(MessageWithEnvelope { envelope, message: text.to_owned() })
         };
         let sent = [enveloped(ENVELOPE, "one"), enveloped(envelope, "@"), LinkItem::Marker(marker)];
-        assert_eq!(decode::<String>(frame).expect("messages"), sent);
-        assert!(decode::<String>(&frame[..frame.len() - 1]).is_err());
+        assert_eq!(decode_items::<String>(frame).expect("messages"), sent);
+        assert!(decode_items::<String>(&frame[..frame.len() - 1]).is_err());
     }
 }

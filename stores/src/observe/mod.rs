@@ -104,20 +104,20 @@ impl<R: Replica> Observer<R> {
     pub fn started(&mut self, now: Time, incarnation: u64) {
         self.incarnation = incarnation;
         self.recorder.started(incarnation);
-        self.log(now, Kind::Start, &NO_DETAILS);
+        self.log_event(now, Kind::Start, &NO_DETAILS);
     }
 
     /// Records a crash of the node and discards its local snapshot. Used in simulation, where the
     /// observer outlives the crash.
     pub fn crashed(&mut self, now: Time) {
         self.recorder.started(self.incarnation);
-        self.log(now, Kind::Crash, &NO_DETAILS);
+        self.log_event(now, Kind::Crash, &NO_DETAILS);
     }
 
     /// Records an outgoing message, and returns the metadata to attach to it.
     pub fn sent(&mut self, now: Time, to: NodeId, message: &R::Message) -> Envelope {
         let envelope = self.recorder.sent(to);
-        self.log(now, Kind::Send { to, number: envelope.number }, message);
+        self.log_event(now, Kind::Send { to, number: envelope.number }, message);
         let clock = self.tracer.as_ref().map(|tracer| tracer.clock().clone());
         Envelope { clock, ..envelope }
     }
@@ -133,11 +133,11 @@ impl<R: Replica> Observer<R> {
         message: &R::Message,
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
-        self.record_if_new(now, envelope.map_or(0, |envelope| envelope.snapshot), view);
+        self.record_snapshot_if_new(now, envelope.map_or(0, |envelope| envelope.snapshot), view);
         self.recorder.received(now, from, envelope, message);
         let Some(tracer) = &mut self.tracer else { return };
         let (sent_in, number) = envelope.map_or((0, 0), |envelope| {
-            envelope.clock.iter().for_each(|clock| tracer.learn(clock));
+            envelope.clock.iter().for_each(|clock| tracer.merge_clock(clock));
             (envelope.incarnation, envelope.number)
         });
         tracer.log(now, self.incarnation, Kind::Receive { from, sent_in, number }, message);
@@ -146,7 +146,7 @@ impl<R: Replica> Observer<R> {
     /// Starts the distributed snapshot with number `snapshot` by recording the node's state, unless
     /// the node has already recorded this snapshot or a later one.
     pub fn begin(&mut self, now: Time, snapshot: u64, view: impl FnOnce() -> View<R, R::Message>) {
-        self.record_if_new(now, snapshot, view);
+        self.record_snapshot_if_new(now, snapshot, view);
     }
 
     /// Handles a snapshot marker from a peer.
@@ -157,7 +157,7 @@ impl<R: Replica> Observer<R> {
         marker: Marker,
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
-        self.record_if_new(now, marker.snapshot, view);
+        self.record_snapshot_if_new(now, marker.snapshot, view);
         self.recorder.marker_received(now, from, marker);
     }
 
@@ -172,39 +172,39 @@ impl<R: Replica> Observer<R> {
 
     /// Records a diagnostic event that the protocol emitted.
     pub fn noted(&mut self, now: Time, note: &impl Display) {
-        self.log(now, Kind::Note, &format_args!("{note}"));
+        self.log_event(now, Kind::Note, &format_args!("{note}"));
     }
 
     /// Records the arrival of a client request.
     pub fn request_received(&mut self, now: Time, id: RequestId, request: &impl Debug) {
-        self.log(now, Kind::Request { id }, request);
+        self.log_event(now, Kind::Request { id }, request);
     }
 
     /// Records a reply to a client.
     pub fn answered(&mut self, now: Time, to: RequestId, reply: &impl Debug) {
-        self.log(now, Kind::Reply { to }, reply);
+        self.log_event(now, Kind::Reply { to }, reply);
     }
 
     /// Records that all disk writes up to sequence number `ticket` are durable.
     pub fn persisted(&mut self, now: Time, ticket: Ticket) {
-        self.log(now, Kind::Persisted { ticket }, &NO_DETAILS);
+        self.log_event(now, Kind::Persisted { ticket }, &NO_DETAILS);
     }
 
     /// Records the node's state for `snapshot`, if that is newer than the last snapshot recorded.
-    fn record_if_new(
+    fn record_snapshot_if_new(
         &mut self,
         now: Time,
         snapshot: u64,
         view: impl FnOnce() -> View<R, R::Message>,
     ) {
         if self.recorder.is_newer(snapshot) {
-            self.log(now, Kind::Snapshot { number: snapshot }, &NO_DETAILS);
+            self.log_event(now, Kind::Snapshot { number: snapshot }, &NO_DETAILS);
             let clock = self.tracer.as_ref().map(|tracer| tracer.clock().clone());
             self.recorder.record(now, snapshot, view(), clock);
         }
     }
 
-    fn log(&mut self, now: Time, kind: Kind, text: &impl Debug) {
+    fn log_event(&mut self, now: Time, kind: Kind, text: &impl Debug) {
         if let Some(tracer) = &mut self.tracer {
             tracer.log(now, self.incarnation, kind, text);
         }

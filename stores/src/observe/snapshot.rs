@@ -37,7 +37,7 @@ use crate::replica::{NodeId, Time};
 pub use crate::deprecated::observe_snapshot::*;
 
 /// Maximum number of missing sequence numbers tracked per link; older gaps count as lost messages.
-const GAPS_MAX: usize = 1024;
+const MISSING_MESSAGES_MAX: usize = 1024;
 
 /// Options for recording snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub struct SnapshotOptions {
 
 impl SnapshotOptions {
     /// Maximum number of times that a marker is resent to an unresponsive peer.
-    const RESENDS_MAX: u32 = 200;
+    const MARKER_RESENDS_MAX: u32 = 200;
 }
 
 /// A Chandy-Lamport marker, which announces that the sender has recorded its state.
@@ -198,7 +198,7 @@ impl<S, M> Part<S, M> {
 
 /// Tracks which sequence numbers have arrived on a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Arrivals {
+struct ReceivedSequenceNumbers {
     incarnation: u64,
     /// Highest sequence number received.
     highest: u64,
@@ -209,11 +209,11 @@ struct Arrivals {
     has_untracked: bool,
 }
 
-impl Arrivals {
+impl ReceivedSequenceNumbers {
     /// Records the arrival of a message. Returns `false` if it is known to be a duplicate.
     fn record(&mut self, envelope: &Envelope) -> bool {
         if envelope.incarnation > self.incarnation {
-            *self = Arrivals::new(envelope.incarnation);
+            *self = ReceivedSequenceNumbers::new(envelope.incarnation);
         }
         if envelope.incarnation < self.incarnation {
             return true;
@@ -221,11 +221,12 @@ impl Arrivals {
         if envelope.number <= self.highest {
             return self.gaps.remove(&envelope.number);
         }
-        // Track at most `GAPS_MAX` missing messages. Only a long partition loses more, and the
-        // oldest then count as lost.
-        let first = (self.highest + 1).max(envelope.number.saturating_sub(GAPS_MAX as u64));
+        // Track at most `MISSING_MESSAGES_MAX` missing messages. Only a long partition loses more,
+        // and the oldest then count as lost.
+        let first =
+            (self.highest + 1).max(envelope.number.saturating_sub(MISSING_MESSAGES_MAX as u64));
         self.gaps.extend(first..envelope.number);
-        while self.gaps.len() > GAPS_MAX {
+        while self.gaps.len() > MISSING_MESSAGES_MAX {
             self.gaps.pop_first();
         }
         self.highest = envelope.number;
@@ -235,7 +236,7 @@ impl Arrivals {
     fn new(incarnation: u64) -> Self {
         // If the sender has restarted, messages from before the restart may still arrive.
         let has_untracked = incarnation != 1;
-        Arrivals { incarnation, highest: 0, gaps: BTreeSet::new(), has_untracked }
+        ReceivedSequenceNumbers { incarnation, highest: 0, gaps: BTreeSet::new(), has_untracked }
     }
 
     /// Returns how many of the first `sent` messages have not arrived.
@@ -244,7 +245,7 @@ impl Arrivals {
     }
 
     /// Stops waiting for missing messages with sequence numbers up to `sent`.
-    fn give_up_through(&mut self, incarnation: u64, sent: u64) {
+    fn stop_waiting_for_messages(&mut self, incarnation: u64, sent: u64) {
         if incarnation == self.incarnation {
             self.gaps = self.gaps.split_off(&(sent + 1));
             self.highest = self.highest.max(sent);
@@ -267,7 +268,7 @@ pub struct Recorder<S, M> {
     sent: BTreeMap<NodeId, u64>,
     /// Number of messages that had been sent to each peer when the latest snapshot was recorded.
     sent_by_cut: BTreeMap<NodeId, u64>,
-    arrivals: BTreeMap<NodeId, Arrivals>,
+    arrivals: BTreeMap<NodeId, ReceivedSequenceNumbers>,
     part: Option<Part<S, M>>,
     resends: u32,
     next_tick: Option<Time>,
@@ -333,7 +334,7 @@ impl<S, M: Clone> Recorder<S, M> {
         let number = self.sent.entry(to).or_insert(0);
         *number += 1;
         let number = *number;
-        let late = self.bug(Bug::MarkerLate) && self.resends == 0 && self.part.is_some();
+        let late = self.has_bug(Bug::MarkerLate) && self.resends == 0 && self.part.is_some();
         let snapshot = if late { 0 } else { self.snapshot };
         Envelope { incarnation: self.incarnation, number, snapshot, clock: None }
     }
@@ -360,7 +361,7 @@ impl<S, M: Clone> Recorder<S, M> {
         self.part = Some(part);
         self.resends = 0;
         self.next_tick = Some(now + self.options.resend);
-        if !self.bug(Bug::MarkerLate) {
+        if !self.has_bug(Bug::MarkerLate) {
             self.request_markers();
         }
     }
@@ -378,7 +379,7 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     fn queue_marker(&mut self, to: NodeId, wants: bool) {
-        let sent = if self.bug(Bug::MarkerLate) { &self.sent } else { &self.sent_by_cut };
+        let sent = if self.has_bug(Bug::MarkerLate) { &self.sent } else { &self.sent_by_cut };
         let sent = sent.get(&to).copied().unwrap_or(0);
         let (snapshot, incarnation) = (self.snapshot, self.incarnation);
         self.markers.push((to, Marker { snapshot, incarnation, sent, wants }));
@@ -392,8 +393,8 @@ impl<S, M: Clone> Recorder<S, M> {
         let is_new = envelope.is_none_or(|envelope| {
             let own = self.incarnation;
             let arrivals = self.arrivals.entry(from).or_insert_with(|| {
-                let arrivals = Arrivals::new(incarnation);
-                Arrivals {
+                let arrivals = ReceivedSequenceNumbers::new(incarnation);
+                ReceivedSequenceNumbers {
                     has_untracked: arrivals.has_untracked || own != 1 || number != 1,
                     ..arrivals
                 }
@@ -401,7 +402,7 @@ impl<S, M: Clone> Recorder<S, M> {
             arrivals.record(envelope)
         });
         self.add_peer(from);
-        let skips_channels = self.bug(Bug::ChannelForgotten);
+        let skips_channels = self.has_bug(Bug::ChannelForgotten);
         let Some(part) = &mut self.part else { return };
         let channel = part.channels.entry(from).or_insert_with(|| Channel::new(0));
         let before_cut = snapshot < part.snapshot
@@ -412,7 +413,7 @@ impl<S, M: Clone> Recorder<S, M> {
         if is_new && before_cut && !channel.closed && !skips_channels {
             channel.messages.push(InChannel { incarnation, number, message: message.clone() });
         }
-        self.try_close(now, from);
+        self.close_channel_if_complete(now, from);
     }
 
     /// Handles a peer's marker; check [`Recorder::is_newer`] first.
@@ -428,7 +429,7 @@ impl<S, M: Clone> Recorder<S, M> {
                 // Drop messages that the sender sent after a restart: they were sent after it
                 // recorded its state, so they were not in flight.
                 channel.messages.retain(|found| found.incarnation <= marker.incarnation);
-                self.try_close(now, from);
+                self.close_channel_if_complete(now, from);
             }
         }
         if marker.wants {
@@ -438,7 +439,7 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Stops recording the channel from `from` once its marker has arrived, and either all earlier
     /// messages have arrived too or the wait has timed out.
-    fn try_close(&mut self, now: Time, from: NodeId) {
+    fn close_channel_if_complete(&mut self, now: Time, from: NodeId) {
         let patience = self.options.patience;
         let Some(part) = &mut self.part else { return };
         let Some(channel) = part.channels.get_mut(&from).filter(|channel| !channel.closed) else {
@@ -456,7 +457,7 @@ impl<S, M: Clone> Recorder<S, M> {
         if timed_out || (channel.missing == 0 && !has_untracked) {
             channel.closed = true;
             if let Some(arrivals) = arrivals {
-                arrivals.give_up_through(incarnation, sent);
+                arrivals.stop_waiting_for_messages(incarnation, sent);
             }
         }
     }
@@ -474,11 +475,11 @@ impl<S, M: Clone> Recorder<S, M> {
             .map(|(peer, _)| *peer)
             .collect();
         for peer in &open {
-            self.try_close(now, *peer);
+            self.close_channel_if_complete(now, *peer);
         }
         self.request_markers();
         self.resends += 1;
-        let keep_ticking = !open.is_empty() && self.resends < SnapshotOptions::RESENDS_MAX;
+        let keep_ticking = !open.is_empty() && self.resends < SnapshotOptions::MARKER_RESENDS_MAX;
         self.next_tick = keep_ticking.then(|| now + self.options.resend);
     }
 
@@ -486,7 +487,7 @@ impl<S, M: Clone> Recorder<S, M> {
     /// node's state a second time.
     pub fn records_late(&self, now: Time) -> bool {
         let first = self.resends == 0 && self.next_tick.is_some_and(|next_tick| now >= next_tick);
-        self.bug(Bug::StateLate) && first
+        self.has_bug(Bug::StateLate) && first
     }
 
     /// Implements the planted bug [`Bug::StateLate`]: overwrites the recorded state with the node's
@@ -497,7 +498,7 @@ impl<S, M: Clone> Recorder<S, M> {
         }
     }
 
-    fn bug(&self, bug: Bug) -> bool {
+    fn has_bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 }

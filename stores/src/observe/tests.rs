@@ -74,7 +74,7 @@ fn restart_resumes_the_clock_and_resets_sequence_numbers() {
 }
 
 #[test]
-fn untraced_node_only_numbers_its_messages() {
+fn node_without_tracing_attaches_no_vector_clock() {
     let mut untraced: Observer<Eventual> = Observer::new(N1, None, OPTIONS);
     untraced.started(NOW, 3);
     untraced.sent(NOW, N2, &message(1));
@@ -91,7 +91,7 @@ fn untraced_node_only_numbers_its_messages() {
 /// A message sent after the sender's snapshot makes the receiver record its own state before
 /// handling the message.
 #[test]
-fn post_cut_message_does_not_affect_the_recorded_state() {
+fn message_sent_after_the_snapshot_does_not_affect_the_recorded_state() {
     let (mut one, mut two) = (observer(N1), observer(N2));
     let before = one.sent(NOW, N2, &message(1));
     one.begin(NOW, 1, view);
@@ -110,7 +110,7 @@ fn post_cut_message_does_not_affect_the_recorded_state() {
 
 /// Returns snapshot recorders for two nodes that are peers of each other. Their messages are single
 /// characters.
-fn pair() -> [Recorder<u8, char>; 2] {
+fn recorder_pair() -> [Recorder<u8, char>; 2] {
     [N1, N2].map(|node| {
         let mut recorder = Recorder::new(node, OPTIONS);
         recorder.add_peer(N1);
@@ -142,67 +142,72 @@ fn exchange_markers(now: Time, [one, two]: &mut [Recorder<u8, char>; 2]) {
     }
 }
 
-fn parts(recorders: &[Recorder<u8, char>; 2]) -> BTreeMap<NodeId, super::snapshot::Part<u8, char>> {
+fn local_snapshots(
+    recorders: &[Recorder<u8, char>; 2],
+) -> BTreeMap<NodeId, super::snapshot::Part<u8, char>> {
     let parts = recorders.iter().filter_map(|recorder| recorder.part().cloned());
     parts.map(|part| (part.node, part)).collect()
 }
 
 #[test]
-fn cut_completes_once_all_pre_cut_messages_have_arrived() {
-    let mut pair = pair();
+fn snapshot_completes_once_all_earlier_messages_have_arrived() {
+    let mut pair = recorder_pair();
     let (first, second) = (pair[0].sent(N2), pair[0].sent(N2));
     pair[1].received(NOW, N1, Some(&first), &'a');
     pair[0].record(NOW, 1, state(11), None);
     exchange_markers(NOW, &mut pair);
     assert_eq!(
-        Cut::of(1, &[N1, N2], parts(&pair)).expect_err("message b is still in flight"),
+        Cut::of(1, &[N1, N2], local_snapshots(&pair)).expect_err("message b is still in flight"),
         CutError::Open(N2)
     );
     // The network duplicates both messages.
     for (envelope, message) in [(&first, 'a'), (&second, 'b'), (&second, 'b')] {
         pair[1].received(NOW, N1, Some(envelope), &message);
     }
-    let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("the cut is complete");
+    let cut = Cut::of(1, &[N1, N2], local_snapshots(&pair)).expect("the cut is complete");
     assert_eq!(cut.in_flight().collect::<Vec<_>>(), [(N1, N2, &'b')]);
     assert_eq!((cut.parts[&N1].state, cut.parts[&N2].state, cut.missing()), (11, 22, 0));
 }
 
 #[test]
 fn lost_messages_time_out_and_are_counted() {
-    let mut pair = pair();
+    let mut pair = recorder_pair();
     let [_lost, late] = [pair[0].sent(N2), pair[0].sent(N2)];
     pair[0].record(NOW, 1, state(11), None);
     let after = pair[0].sent(N2);
     exchange_markers(NOW, &mut pair);
     pair[1].received(NOW, N1, Some(&after), &'c');
     pair[1].tick(NOW + TIMEOUT / 2);
-    assert!(!parts(&pair)[&N2].is_complete(&[N1, N2]));
+    assert!(!local_snapshots(&pair)[&N2].is_complete(&[N1, N2]));
     pair[1].received(NOW + TIMEOUT / 2, N1, Some(&late), &'b');
     pair[1].tick(NOW + TIMEOUT);
-    let cut = Cut::of(1, &[N1, N2], parts(&pair)).expect("the cut is complete");
+    let cut = Cut::of(1, &[N1, N2], local_snapshots(&pair)).expect("the cut is complete");
     assert_eq!(cut.in_flight().collect::<Vec<_>>(), [(N1, N2, &'b')]);
     assert_eq!(cut.missing(), 1);
     // The next snapshot does not wait for the lost message again.
     pair[1].record(NOW + TIMEOUT, 2, state(12), None);
     exchange_markers(NOW + TIMEOUT, &mut pair);
-    assert_eq!(Cut::of(2, &[N1, N2], parts(&pair)).expect("the cut is complete").missing(), 0);
+    assert_eq!(
+        Cut::of(2, &[N1, N2], local_snapshots(&pair)).expect("the cut is complete").missing(),
+        0
+    );
 }
 
 #[test]
 fn lost_marker_is_resent_and_answered() {
-    let mut pair = pair();
+    let mut pair = recorder_pair();
     pair[0].record(NOW, 1, state(11), None);
     assert_eq!(pair[0].take_markers().len(), 1, "one marker, which the test drops");
     let later = NOW + RESEND;
     assert_eq!(pair[0].deadline(), Some(later));
     pair[0].tick(later);
     exchange_markers(later, &mut pair);
-    assert!(Cut::of(1, &[N1, N2], parts(&pair)).is_ok());
+    assert!(Cut::of(1, &[N1, N2], local_snapshots(&pair)).is_ok());
 }
 
 #[test]
 fn crash_during_a_snapshot_invalidates_it() {
-    let mut pair = pair();
+    let mut pair = recorder_pair();
     pair[0].record(NOW, 1, state(11), None);
     let collected = pair[0].part().cloned().expect("n1 has recorded its local snapshot");
     pair[0].started(2);
@@ -215,7 +220,7 @@ fn crash_during_a_snapshot_invalidates_it() {
     let marker = Marker { snapshot: 1, incarnation: 1, sent: 0, wants: false };
     pair[1].marker_received(NOW, N1, marker);
     pair[1].tick(NOW + TIMEOUT);
-    let mut parts = parts(&pair);
+    let mut parts = local_snapshots(&pair);
     parts.insert(N1, collected);
     for channel in parts.get_mut(&N1).expect("n1 has a local snapshot").channels.values_mut() {
         channel.closed = true;
@@ -227,7 +232,7 @@ fn crash_during_a_snapshot_invalidates_it() {
 
 /// Returns a global snapshot of two nodes with the message `in_flight` between them. The second
 /// node stores a key if `has_key` is set.
-fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
+fn two_node_snapshot(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
     let mut pair = [N1, N2].map(|node| {
         let mut recorder: Recorder<Eventual, Message> = Recorder::new(node, OPTIONS);
         recorder.add_peer(N1);
@@ -238,7 +243,7 @@ fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
     let envelope = pair[0].sent(N2);
     let mut second = view().state;
     if has_key {
-        let input = Input::Message { from: N1, message: stored() };
+        let input = Input::Message { from: N1, message: replication_message() };
         second.step(NOW, input, &mut Effects::default());
     }
     pair[0].record(NOW, 1, View { state: view().state, held: Vec::new() }, None);
@@ -253,7 +258,7 @@ fn cut(has_key: bool, in_flight: &Message) -> Cut<Eventual, Message> {
 }
 
 /// Returns the replication message for a write.
-fn stored() -> Message {
+fn replication_message() -> Message {
     let mut writer = view().state;
     let mut effects = Effects::default();
     let op = Op::Put { key: "x".into(), value: Value::Int(1) };
@@ -268,9 +273,12 @@ fn stored() -> Message {
 
 #[test]
 fn convergence_requires_equal_data_and_no_updates_in_flight() {
-    assert_eq!(cut(false, &message(0)).converged(), Ok(()));
-    let why = cut(false, &stored()).converged().expect_err("a write is in flight");
+    assert_eq!(two_node_snapshot(false, &message(0)).converged(), Ok(()));
+    let why = two_node_snapshot(false, &replication_message())
+        .converged()
+        .expect_err("a write is in flight");
     assert!(why.starts_with("a message in flight from n1 would change n2: "), "{why}");
-    let why = cut(true, &stored()).converged().expect_err("n1 lacks the key");
+    let why =
+        two_node_snapshot(true, &replication_message()).converged().expect_err("n1 lacks the key");
     assert_eq!(why, "n1 and n2 have different data");
 }

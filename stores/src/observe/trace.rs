@@ -151,7 +151,7 @@ impl Tracer {
     }
 
     /// Merges the vector clock of a received message.
-    pub(super) fn learn(&mut self, clock: &Vector) {
+    pub(super) fn merge_clock(&mut self, clock: &Vector) {
         self.clock.merge(clock);
     }
 

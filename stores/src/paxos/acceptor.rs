@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::collect::ArchivedSession;
+use super::garbage_collection::ArchivedSession;
 use super::membership::Configuration;
 use super::message::{Age, Ballot, Body};
 use super::mutants::Bug;
@@ -40,8 +40,8 @@ pub enum Record {
 /// Storage key of the upper bound on the ballot counters that this node has used.
 pub const RESERVED: Slot = Slot::Numbered(0, 0);
 /// Storage key of the node's garbage collection generation ([`Age`]).
-pub(super) const AGE: Slot = Slot::Numbered(1, 0);
-const AGES: Slot = Slot::Numbered(2, 0);
+pub(super) const GC_GENERATION_SLOT: Slot = Slot::Numbered(1, 0);
+const MIN_GC_GENERATIONS_SLOT: Slot = Slot::Numbered(2, 0);
 /// Storage key of the cluster configuration.
 pub const CONFIGURATION: Slot = Slot::Numbered(6, 0);
 
@@ -85,7 +85,7 @@ pub struct Acceptor {
 }
 
 /// A response, and the writes that must be durable before it is sent.
-pub(super) type Response = (Body, Vec<Write<Record>>);
+pub(super) type AcceptorResponse = (Body, Vec<Write<Record>>);
 
 impl Acceptor {
     /// Creates an empty acceptor.
@@ -104,7 +104,7 @@ impl Acceptor {
     }
 
     /// Returns the promise and accepted state of `key`, creating an empty entry if necessary.
-    fn cell_mut(&mut self, key: &Key) -> &mut Cell {
+    fn key_entry_mut(&mut self, key: &Key) -> &mut Cell {
         self.cells.entry(key.clone()).or_insert_with(|| {
             self.keys.insert(key.clone());
             Cell::default()
@@ -139,13 +139,13 @@ impl Acceptor {
     pub(super) fn load(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
         let loses_promises = self.bug == Some(Bug::PromiseForgotten);
         match (slot, record) {
-            (AGES, Record::Ages(ages)) => self.ages = ages,
+            (MIN_GC_GENERATIONS_SLOT, Record::Ages(ages)) => self.ages = ages,
             (Slot::Named(3, _), Record::Promised(_)) if loses_promises => {}
             (Slot::Named(3, key), Record::Promised(ballot)) => {
-                self.cell_mut(&key).promised = ballot;
+                self.key_entry_mut(&key).promised = ballot;
             }
             (Slot::Named(4, key), Record::Accepted(ballot, state)) => {
-                let (bug, cell) = (self.bug, self.cell_mut(&key));
+                let (bug, cell) = (self.bug, self.key_entry_mut(&key));
                 if loses_promises {
                     cell.promised = ballot;
                 }
@@ -164,14 +164,14 @@ impl Acceptor {
 
     /// Returns `false` if a message from `proposer` was sent before a tombstone was
     /// garbage-collected, which its generation number `age` shows.
-    pub(super) fn allows_age(&self, proposer: NodeId, age: Age) -> bool {
+    pub(super) fn is_gc_generation_current(&self, proposer: NodeId, age: Age) -> bool {
         self.ages.get(&proposer).is_none_or(|min_age| age >= *min_age)
             || self.bug == Some(Bug::AgeUnchecked)
     }
 
     /// Handles a `Prepare` request (phase 1).
-    pub(super) fn prepare(&mut self, key: &Key, ballot: Ballot) -> Response {
-        let (bug, cell) = (self.bug, self.cell_mut(key));
+    pub(super) fn on_prepare(&mut self, key: &Key, ballot: Ballot) -> AcceptorResponse {
+        let (bug, cell) = (self.bug, self.key_entry_mut(key));
         // A prepare for an already accepted ballot is a delayed duplicate.
         if ballot < cell.promised || ballot == cell.accepted {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
@@ -188,14 +188,14 @@ impl Acceptor {
     }
 
     /// Handles an `Accept` request (phase 2). A duplicate gets the same response.
-    pub(super) fn accept(
+    pub(super) fn on_accept(
         &mut self,
         key: &Key,
         ballot: Ballot,
         state: Arc<Register>,
         next: Option<Ballot>,
-    ) -> Response {
-        let (bug, cell) = (self.bug, self.cell_mut(key));
+    ) -> AcceptorResponse {
+        let (bug, cell) = (self.bug, self.key_entry_mut(key));
         let unchecked = bug == Some(Bug::OldBallotAccepted);
         if ballot < cell.promised && ballot != cell.accepted && !unchecked {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
@@ -217,17 +217,17 @@ impl Acceptor {
     /// Erases a tombstone, unless a later ballot has been promised or accepted for the key. In
     /// either case, messages from a proposer with a lower generation number than in `ages` are
     /// rejected from then on.
-    pub(super) fn erase(
+    pub(super) fn erase_tombstone(
         &mut self,
         key: &Key,
         tombstone: Ballot,
         ages: &BTreeMap<NodeId, Age>,
-    ) -> Response {
+    ) -> AcceptorResponse {
         for (proposer, age) in ages {
             let min_age = self.ages.entry(*proposer).or_default();
             *min_age = (*min_age).max(*age);
         }
-        let mut writes = vec![Write::Put(AGES, Record::Ages(self.ages.clone()))];
+        let mut writes = vec![Write::Put(MIN_GC_GENERATIONS_SLOT, Record::Ages(self.ages.clone()))];
         let cell = self.cells.get(key);
         let untouched = |cell: &Cell| (cell.accepted, cell.promised) == (tombstone, tombstone);
         if !cell.is_none_or(untouched) {

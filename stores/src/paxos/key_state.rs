@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::collect::Collection;
+use super::garbage_collection::TombstoneGcStage;
 use super::message::{Ballot, KeyOperation};
 use crate::kv::{Output, Register};
 use crate::replica::{NodeId, NodeSet, RequestId, Time};
 
 /// The sender of a request, to which the reply goes.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Origin {
+pub(super) enum RequestOrigin {
     Client(RequestId),
     /// A membership change that this node coordinates. The value is the sequence number of the
     /// stage that made the request.
@@ -19,17 +19,17 @@ pub(super) enum Origin {
     Node(NodeId, Ballot),
 }
 
-impl Origin {
+impl RequestOrigin {
     /// Returns `true` if the request came directly from a client.
     pub(super) fn is_client(self) -> bool {
-        matches!(self, Origin::Client(_))
+        matches!(self, RequestOrigin::Client(_))
     }
 }
 
 /// A request that is waiting to be proposed or chosen.
 #[derive(Clone, Debug)]
 pub(super) struct PendingRequest {
-    pub(super) origin: Origin,
+    pub(super) origin: RequestOrigin,
     pub(super) want: KeyOperation,
     /// Time at which the request times out.
     pub(super) deadline: Time,
@@ -55,8 +55,8 @@ pub(super) struct KeyState {
     /// Whether this node has stopped forwarding requests for the key, because a forwarded request
     /// failed or timed out.
     pub(super) forwarding_suspended: bool,
-    pub(super) round: Option<Round>,
-    pub(super) cache: Option<Cache>,
+    pub(super) round: Option<PaxosRound>,
+    pub(super) cache: Option<CachedChosenState>,
     /// Number of consecutive proposals that were abandoned; it determines the back-off.
     pub(super) conflict_streak: u32,
     /// End of the back-off after a conflict.
@@ -68,7 +68,7 @@ pub(super) struct KeyState {
     pub(super) yielded: bool,
     /// Time at which the current request is resent to the nodes that have not responded.
     pub(super) resend: Option<Time>,
-    pub(super) collection: Option<Collection>,
+    pub(super) collection: Option<TombstoneGcStage>,
     /// Time at which the garbage collection of this key's tombstone times out.
     pub(super) collection_deadline: Time,
     /// Number of consecutive failed attempts to garbage-collect this key's tombstone.
@@ -80,7 +80,7 @@ pub(super) struct KeyState {
 /// The state that this node last got chosen for a key. It is cached once a prepare quorum has
 /// accepted it and promised this node's next ballot, so that the next proposal can skip phase 1.
 #[derive(Clone, Debug)]
-pub(super) struct Cache {
+pub(super) struct CachedChosenState {
     pub(super) ballot: Ballot,
     pub(super) parent: Ballot,
     pub(super) state: Arc<Register>,
@@ -88,16 +88,16 @@ pub(super) struct Cache {
 
 /// An in-progress Paxos round for one ballot.
 #[derive(Clone, Debug)]
-pub(super) struct Round {
+pub(super) struct PaxosRound {
     pub(super) ballot: Ballot,
     /// The acceptors that rejected the round, each with the higher ballot that it promised.
     pub(super) conflicts: BTreeMap<NodeId, Ballot>,
-    pub(super) phase: Phase,
+    pub(super) phase: RoundPhase,
 }
 
 /// The phase of a proposal.
 #[derive(Clone, Debug)]
-pub(super) enum Phase {
+pub(super) enum RoundPhase {
     /// Phase 1, with the promises received so far: acceptor, accepted ballot and accepted state.
     Prepare(Vec<(NodeId, Ballot, Arc<Register>)>),
     /// Phase 2, with the proposed state.
@@ -136,19 +136,20 @@ impl KeyState {
     }
 
     /// Returns `true` if there is no round, or its proposal is already chosen.
-    pub(super) fn is_round_settled(&self) -> bool {
-        let chosen = |round: &Round| matches!(&round.phase, Phase::Accept(it) if it.chosen);
+    pub(super) fn has_no_open_proposal(&self) -> bool {
+        let chosen =
+            |round: &PaxosRound| matches!(&round.phase, RoundPhase::Accept(it) if it.chosen);
         self.round.as_ref().is_none_or(chosen)
     }
 
     /// Returns the time of this key's earliest timer.
     pub(super) fn next_wake_time(&self) -> Option<Time> {
         let due = match &self.collection {
-            Some(Collection::Due(at)) => Some(*at),
+            Some(TombstoneGcStage::Due(at)) => Some(*at),
             _ => None,
         };
-        let awaits_responses =
-            self.round.is_some() || self.collection.as_ref().is_some_and(Collection::is_running);
+        let awaits_responses = self.round.is_some()
+            || self.collection.as_ref().is_some_and(TombstoneGcStage::is_running);
         let resend = self.resend.filter(|_| awaits_responses);
         let forward_deadline = self.forwarded.iter().map(|it| it.deadline).min();
         [self.backoff_until.max(self.yields_until), due, resend, forward_deadline]

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::acceptor::{CONFIGURATION, Record};
-use super::key_state::Phase;
+use super::key_state::RoundPhase;
 use super::message::{Body, Epoch, Message};
 use super::mutants::Bug;
 use super::{Note, Options, Paxos, QuorumError, Quorums, mutants};
@@ -71,7 +71,7 @@ impl Members {
         Ok(Members { nodes, prepare, accept })
     }
 
-    fn count<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> usize {
+    fn count_members_among<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> usize {
         nodes.filter(|node| self.nodes.contains_key(node)).count()
     }
 }
@@ -99,14 +99,14 @@ impl Configuration {
 
     /// Returns `true` if the nodes in `by` include a prepare quorum.
     pub fn is_prepare_quorum<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
-        self.members.count(by) >= self.members.prepare
+        self.members.count_members_among(by) >= self.members.prepare
     }
 
     /// Returns `true` if the nodes in `by` include an accept quorum; in a joint configuration, one
     /// of both the old and the new members.
     pub fn is_accept_quorum(&self, by: &NodeSet) -> bool {
         let mut all = std::iter::once(&self.members).chain(&self.next);
-        all.all(|members| members.count(by.iter()) >= members.accept)
+        all.all(|members| members.count_members_among(by.iter()) >= members.accept)
     }
 
     /// Returns all acceptors: the current members and, in a joint configuration, the new ones.
@@ -121,24 +121,24 @@ impl Configuration {
     }
 
     /// Returns the epoch in which `node` joined, or `None` if it is not an acceptor.
-    fn joined(&self, node: NodeId) -> Option<Epoch> {
+    fn join_epoch(&self, node: NodeId) -> Option<Epoch> {
         let mut all = self.next.iter().chain([&self.members]);
         all.find_map(|members| members.nodes.get(&node).copied())
     }
 
     /// Returns `true` if `node` is a current or new member.
     fn is_acceptor(&self, node: NodeId) -> bool {
-        self.joined(node).is_some()
+        self.join_epoch(node).is_some()
     }
 
     /// Iterates over the nodes that are being added.
-    pub(super) fn joining(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn joining_nodes(&self) -> impl Iterator<Item = NodeId> {
         let next = self.next.iter().flat_map(|next| next.nodes.keys().copied());
         next.filter(|node| !self.is_member(*node))
     }
 
     /// Encodes the configuration as a register value; the initial configuration is null.
-    pub(super) fn value(&self) -> Value {
+    pub(super) fn to_register_value(&self) -> Value {
         if self.epoch == 0 {
             return Value::Null;
         }
@@ -168,7 +168,7 @@ impl Paxos {
 
     /// Returns the error with which a node outside the cluster rejects requests. The error names a
     /// member to try instead.
-    pub(super) fn not_member(&self) -> Refusal {
+    pub(super) fn not_member_error(&self) -> Refusal {
         Refusal::NotMember { member: self.configuration.members.nodes.keys().next().copied() }
     }
 
@@ -196,29 +196,34 @@ impl Paxos {
     /// Returns `true` if `from` may send `body`: requests must come from members, and responses
     /// from acceptors. A removed node may still hold the value of a key that has since been
     /// deleted.
-    pub(super) fn may_send(&self, from: NodeId, body: &Body) -> bool {
+    pub(super) fn is_authorised_sender(&self, from: NodeId, body: &Body) -> bool {
         match body {
             // Any node may send or request a configuration.
             Body::Adopt { .. } | Body::Behind { .. } => true,
             body if body.is_request() => self.configuration.is_member(from),
-            _ => self.configuration.is_acceptor(from) || self.bug(Bug::NonMemberCounted),
+            _ => self.configuration.is_acceptor(from) || self.has_bug(Bug::NonMemberCounted),
         }
     }
 
     /// Handles a peer's report that its configuration is outdated: sends it this node's
     /// configuration, then resends the current proposal.
-    pub(super) fn on_behind(&mut self, from: NodeId, message: &Message, out: &mut Effects<Self>) {
+    pub(super) fn on_stale_config(
+        &mut self,
+        from: NodeId,
+        message: &Message,
+        out: &mut Effects<Self>,
+    ) {
         let Body::Behind { epoch } = message.body else { return };
         if epoch < self.configuration.epoch {
             let adopt = Body::Adopt { configuration: self.configuration.clone() };
             self.send(from, &message.key, adopt, out);
-            self.send_round_to(&[from], &message.key, out);
+            self.send_round_requests_to(&[from], &message.key, out);
         }
     }
 
     /// Adopts `configuration` if it is newer than the current one. `own` is `true` if it results
     /// from a membership change that this node coordinates.
-    pub(super) fn adopt(
+    pub(super) fn adopt_configuration(
         &mut self,
         configuration: Arc<Configuration>,
         own: bool,
@@ -227,11 +232,11 @@ impl Paxos {
         if configuration.epoch <= self.configuration.epoch {
             return;
         }
-        let joined = configuration.joined(self.id);
-        let anew = joined.is_some() && joined != self.configuration.joined(self.id);
+        let joined = configuration.join_epoch(self.id);
+        let anew = joined.is_some() && joined != self.configuration.join_epoch(self.id);
         let record = Record::Configuration(configuration.clone());
         let mut writes = vec![Write::Put(CONFIGURATION, record)];
-        if anew && !self.bug(Bug::OldStateKept) {
+        if anew && !self.has_bug(Bug::OldStateKept) {
             writes.extend(self.acceptor.clear());
         }
         out.persist(writes);
@@ -247,7 +252,7 @@ impl Paxos {
         // Sort the keys, so that behaviour does not depend on hash map order.
         let keys: BTreeSet<_> = self.key_states.keys().cloned().collect();
         for key in keys {
-            self.abort_collection(&key, out);
+            self.abort_tombstone_gc(&key, out);
             let Some(key_state) = self.key_states.get_mut(&key) else { continue };
             key_state.cache = None;
             key_state.yields_until = None;
@@ -256,11 +261,11 @@ impl Paxos {
             // retry those that they forwarded.
             key_state.queue.retain(|pending| pending.origin.is_client());
             if let Some(round) = key_state.round.take()
-                && let Phase::Accept(proposal) = round.phase
+                && let RoundPhase::Accept(proposal) = round.phase
             {
                 for (pending, _) in proposal.batch.into_iter().rev() {
                     if pending.origin.is_client() {
-                        self.requeue(&key, pending, out);
+                        self.requeue_or_fail_request(&key, pending, out);
                     }
                 }
             }
@@ -272,7 +277,7 @@ impl Paxos {
     }
 
     /// Adopts a chosen configuration and sends it to the old and the new members.
-    pub(super) fn announce(
+    pub(super) fn adopt_and_broadcast_config(
         &mut self,
         configuration: Configuration,
         own: bool,
@@ -282,7 +287,7 @@ impl Paxos {
         let mut others = self.configuration.acceptors();
         configuration.acceptors().iter().for_each(|node| others.insert(*node));
         others.remove(self.id);
-        self.adopt(configuration.clone(), own, out);
+        self.adopt_configuration(configuration.clone(), own, out);
         for node in others {
             let body = Body::Adopt { configuration: configuration.clone() };
             self.send(node, &REGISTER.into(), body, out);

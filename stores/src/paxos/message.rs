@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::collect::ArchivedSession;
+use super::garbage_collection::ArchivedSession;
 use super::membership::Configuration;
 use crate::kv::{Command, Key, Register};
 use crate::replica::{NodeId, Reply};

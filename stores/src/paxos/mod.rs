@@ -34,15 +34,15 @@
 //! and thousands of keys, not millions.
 
 pub mod acceptor;
-mod change;
-mod collect;
-mod forward;
+mod events;
+mod forwarding;
+mod garbage_collection;
 mod key_state;
 pub mod membership;
 pub mod message;
 pub mod mutants;
-mod note;
 mod proposer;
+mod reconfiguration;
 pub mod settings;
 #[cfg(test)]
 mod tests;
@@ -62,13 +62,13 @@ use crate::replica::{
 };
 pub use acceptor::Record;
 use acceptor::{Acceptor, CONFIGURATION, RESERVED};
-use change::Change;
-use collect::SessionArchive;
+pub use events::Note;
+use garbage_collection::SessionArchive;
 use key_state::KeyState;
 use membership::{Configuration, Members};
 use message::{Age, Ballot, Body, KeyOperation, Message};
 use mutants::Bug;
-pub use note::Note;
+use reconfiguration::MembershipChange;
 pub use settings::Settings;
 
 /// Configuration options of a CASPaxos node.
@@ -131,7 +131,7 @@ impl Default for Options {
             batch_max: 256,
             requests_max: 4096,
             sessions_max: None,
-            listed_max: change::PAGE_KEYS_MAX,
+            listed_max: reconfiguration::PAGE_KEYS_MAX,
             collect_after: Duration::from_secs(2),
             bug: None,
         }
@@ -190,7 +190,7 @@ pub struct Wake;
 
 /// Number of ballot counter values that a node reserves with one disk write. After a restart, it
 /// resumes above the reserved values.
-const COUNTER_BLOCK_SIZE: u64 = 1000;
+const BALLOT_RESERVATION_SIZE: u64 = 1000;
 
 /// A node of a CASPaxos cluster.
 #[derive(Clone, Debug)]
@@ -201,7 +201,7 @@ pub struct Paxos {
     /// constantly during a membership change.
     listed: OnceLock<(Vec<NodeId>, Vec<NodeId>)>,
     /// The membership change that this node is coordinating.
-    change: Option<Change>,
+    change: Option<MembershipChange>,
     /// Number of membership change stages that this node has started. It serves as the ID of the
     /// current stage.
     steps: u64,
@@ -257,7 +257,7 @@ impl Replica for Paxos {
     ) -> Result<Self, RecoverError> {
         let first = setup.members.iter().map(|node| (*node, 0)).collect();
         let first = Members::of(first, &options).map_err(|why| RecoverError(why.to_string()))?;
-        let options = options.with_controls();
+        let options = options.with_harmless_change();
         let mut paxos = Paxos {
             id: setup.id,
             configuration: Arc::new(Configuration::first(first)),
@@ -324,7 +324,7 @@ impl Replica for Paxos {
             Input::Request { id, request: Request::Transaction(_) } => {
                 out.reply_at_once(id, Err(Refusal::no_transactions()));
             }
-            Input::Timer(Wake) => self.wake(out),
+            Input::Timer(Wake) => self.on_timer(out),
             Input::Stored(ticket) => self.durable = ticket,
         }
         self.process_pending_work(out);
@@ -356,7 +356,7 @@ impl Replica for Paxos {
 
     fn status(&self) -> Status {
         let voters = self.configuration.members.nodes.keys().copied();
-        let list = || (voters.collect(), self.configuration.joining().collect());
+        let list = || (voters.collect(), self.configuration.joining_nodes().collect());
         let (voters, learners) = self.listed.get_or_init(list).clone();
         Status {
             voters,
@@ -380,22 +380,22 @@ impl Paxos {
     /// Allocates a new ballot. Its counter is higher than that of `above`, and than any counter
     /// that this node has used or seen.
     fn next_ballot(&mut self, above: Ballot, out: &mut Effects<Self>) -> Ballot {
-        let step = if self.bug(Bug::BallotsInTens) { 10 } else { 1 };
+        let step = if self.has_bug(Bug::BallotsInTens) { 10 } else { 1 };
         self.counter = self.counter.max(above.counter) + step;
-        if let Some(write) = self.reserve() {
+        if let Some(write) = self.reserve_ballot_counters() {
             self.reservation = out.persist(vec![write]);
         }
-        let node = if self.bug(Bug::BallotsCollide) { NodeId(0) } else { self.id };
+        let node = if self.has_bug(Bug::BallotsCollide) { NodeId(0) } else { self.id };
         Ballot { epoch: self.configuration.epoch, counter: self.counter, node }
     }
 
     /// Reserves another block of ballot counters if the current block is used up. Returns the disk
     /// write that persists the reservation.
-    fn reserve(&mut self) -> Option<Write<Record>> {
+    fn reserve_ballot_counters(&mut self) -> Option<Write<Record>> {
         if self.counter < self.reserved {
             return None;
         }
-        self.reserved = self.counter + COUNTER_BLOCK_SIZE;
+        self.reserved = self.counter + BALLOT_RESERVATION_SIZE;
         Some(Write::Put(RESERVED, Record::Reserved(self.reserved)))
     }
 
@@ -403,11 +403,11 @@ impl Paxos {
         if !self.check_epoch(from, &message, out) {
             return;
         }
-        if !self.may_send(from, &message.body) {
+        if !self.is_authorised_sender(from, &message.body) {
             return;
         }
         if let Body::Behind { .. } = message.body {
-            return self.on_behind(from, &message, out);
+            return self.on_stale_config(from, &message, out);
         }
         if from != self.id {
             *self.last_heard.entry(from) = Some(self.now);
@@ -415,29 +415,29 @@ impl Paxos {
         let Message { key, body } = message;
         match body {
             Body::Prepare { ballot, age } | Body::Accept { ballot, age, .. }
-                if !self.acceptor.allows_age(from, age) =>
+                if !self.acceptor.is_gc_generation_current(from, age) =>
             {
                 out.note(Note::TooYoung { key: key.clone(), from });
-                self.respond(from, &key, Body::TooYoung { ballot }, out);
+                self.send_response(from, &key, Body::TooYoung { ballot }, out);
             }
             Body::Prepare { ballot, .. } => {
                 let before = self.acceptor.promised(&key);
-                let (response, writes) = self.acceptor.prepare(&key, ballot);
+                let (response, writes) = self.acceptor.on_prepare(&key, ballot);
                 // Only a new, higher ballot indicates a competing proposer; a duplicate `Prepare`
                 // does not.
                 if from != self.id && ballot > before {
                     self.on_competing_prepare(&key);
                 }
                 self.persist(writes, out);
-                self.respond(from, &key, response, out);
+                self.send_response(from, &key, response, out);
             }
             Body::Accept { ballot, state, next, .. } => {
-                let (response, writes) = self.acceptor.accept(&key, ballot, state, next);
+                let (response, writes) = self.acceptor.on_accept(&key, ballot, state, next);
                 if from != self.id && matches!(response, Body::Accepted { .. }) {
                     self.on_competing_accept(&key);
                 }
                 self.persist(writes, out);
-                self.respond(from, &key, response, out);
+                self.send_response(from, &key, response, out);
             }
             Body::Promise { ballot, accepted, state } => {
                 self.on_promise(from, &key, ballot, (accepted, state), out);
@@ -452,24 +452,26 @@ impl Paxos {
             Body::Entrusted { ticket, reply } => {
                 self.on_forwarded_response(from, &key, (ticket, *reply), out);
             }
-            Body::TooYoung { ballot } => self.on_stale_age(from, &key, ballot, out),
-            Body::Retire { tombstone } => self.on_retire(from, &key, tombstone, out),
-            Body::Retired { tombstone, age } => self.on_retired(from, &key, (tombstone, age), out),
+            Body::TooYoung { ballot } => self.on_stale_gc_generation(from, &key, ballot, out),
+            Body::Retire { tombstone } => self.on_drop_cache_request(from, &key, tombstone, out),
+            Body::Retired { tombstone, age } => {
+                self.on_drop_cache_response(from, &key, (tombstone, age), out)
+            }
             Body::Erase { tombstone, ages } => {
-                let (response, writes) = self.acceptor.erase(&key, tombstone, &ages);
+                let (response, writes) = self.acceptor.erase_tombstone(&key, tombstone, &ages);
                 self.persist(writes, out);
-                self.respond(from, &key, response, out);
+                self.send_response(from, &key, response, out);
             }
-            Body::Erased { tombstone } => self.on_erased(from, &key, tombstone, out),
-            Body::InUse { tombstone } => self.on_in_use(&key, tombstone, out),
-            Body::Adopt { configuration } => self.adopt(configuration, false, out),
+            Body::Erased { tombstone } => self.on_tombstone_erased(from, &key, tombstone, out),
+            Body::InUse { tombstone } => self.on_key_still_in_use(&key, tombstone, out),
+            Body::Adopt { configuration } => self.adopt_configuration(configuration, false, out),
             Body::Behind { .. } => {}
-            Body::List { after, .. } => self.on_list(from, after, out),
+            Body::List { after, .. } => self.on_list_keys_request(from, after, out),
             Body::Listed { after, keys, more, .. } => {
-                self.on_listed(from, &after, (keys, more), out);
+                self.on_list_keys_response(from, &after, (keys, more), out);
             }
-            Body::Inherit { graves, .. } => self.on_inherit(from, graves, out),
-            Body::Inherited { .. } => self.on_inherited(from, out),
+            Body::Inherit { graves, .. } => self.on_archived_sessions(from, graves, out),
+            Body::Inherited { .. } => self.on_archived_sessions_ack(from, out),
         }
         self.mark_dirty(key);
     }
@@ -486,7 +488,7 @@ impl Paxos {
         let message = Message { key: key.clone(), body };
         if to == self.id {
             self.loopback.push_back(message);
-        } else if self.reservation <= self.durable || self.bug(Bug::BallotUnreserved) {
+        } else if self.reservation <= self.durable || self.has_bug(Bug::BallotUnreserved) {
             out.send_at_once(to, message);
         } else {
             out.send(to, message);
@@ -495,14 +497,14 @@ impl Paxos {
 
     /// Sends a response once the writes that it depends on are durable. Rejections to peers are
     /// sent immediately.
-    fn respond(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
+    fn send_response(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
         let needs_fsync =
             !matches!(body, Body::Conflict { .. } | Body::TooYoung { .. } | Body::InUse { .. });
         let message = Message { key: key.clone(), body };
         if to == self.id {
             self.loopback_after_sync.push_back((out.last_ticket(), message));
-        } else if needs_fsync && !self.bug(Bug::AnswerBeforeFsync) {
-            if self.bug(Bug::EverythingTwice) {
+        } else if needs_fsync && !self.has_bug(Bug::AnswerBeforeFsync) {
+            if self.has_bug(Bug::EverythingTwice) {
                 out.send(to, message.clone());
             }
             out.send(to, message);
@@ -512,13 +514,13 @@ impl Paxos {
     }
 
     /// Handles all entries of the timer queue that are due.
-    fn wake(&mut self, out: &mut Effects<Self>) {
+    fn on_timer(&mut self, out: &mut Effects<Self>) {
         self.timer_set_for = None;
         while let Some((at, _)) = self.timers.first()
             && *at <= self.now
             && let Some((_, key)) = self.timers.pop_first()
         {
-            if &*key == change::TIMER_KEY {
+            if &*key == reconfiguration::MEMBERSHIP_TIMER_KEY {
                 self.on_change_timer(out);
                 continue;
             }
@@ -545,16 +547,16 @@ impl Paxos {
             if let Some(message) = self.next_loopback_message() {
                 self.on_message(self.id, message, out);
             } else if let Some((step, key, reply)) = self.internal_replies.pop_front() {
-                self.on_internal_reply(step, &key, reply, out);
+                self.on_membership_change_reply(step, &key, reply, out);
             } else if let Some(key) = self.dirty_keys.pop() {
-                self.schedule_collection(&key);
+                self.schedule_tombstone_gc(&key);
                 let Some(key_state) = self.key_states.get(&key) else { continue };
-                if !key_state.queue.is_empty() && key_state.is_round_settled() {
-                    self.serve(&key, out);
+                if !key_state.queue.is_empty() && key_state.has_no_open_proposal() {
+                    self.process_queued_requests(&key, out);
                 } else if key_state.wake_at == key_state.next_wake_time() && !key_state.is_empty() {
                     continue;
                 }
-                self.reschedule(&key);
+                self.reschedule_key_timer(&key);
             } else {
                 break;
             }
@@ -575,7 +577,7 @@ impl Paxos {
     }
 
     /// Updates the entry of `key` in the timer queue, and drops the key's state if it is empty.
-    fn reschedule(&mut self, key: &Key) {
+    fn reschedule_key_timer(&mut self, key: &Key) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         let next = key_state.next_wake_time();
         if let Some(before) = key_state.wake_at.filter(|_| key_state.wake_at != next) {

@@ -33,12 +33,14 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
-use super::change::TIMER_KEY;
-use super::collect::Collection;
-use super::key_state::{Cache, Origin, PendingRequest, Phase, Proposal, Round};
+use super::garbage_collection::TombstoneGcStage;
+use super::key_state::{
+    CachedChosenState, PaxosRound, PendingRequest, Proposal, RequestOrigin, RoundPhase,
+};
 use super::membership::REGISTER;
 use super::message::{Ballot, Body, KeyOperation};
 use super::mutants::Bug;
+use super::reconfiguration::MEMBERSHIP_TIMER_KEY;
 use super::{Note, Paxos};
 use crate::kv::{Key, Output, Register, Value};
 use crate::replica::{Effects, NodeId, NodeSet, Refusal, Reply, RequestId, Time};
@@ -59,8 +61,8 @@ impl Paxos {
         out: &mut Effects<Self>,
     ) {
         let refusal = if !self.is_member() {
-            Some(self.not_member())
-        } else if **key == *REGISTER || **key == *TIMER_KEY {
+            Some(self.not_member_error())
+        } else if **key == *REGISTER || **key == *MEMBERSHIP_TIMER_KEY {
             Some(Refusal::Inapplicable { why: "this key is reserved for the cluster".into() })
         } else {
             (self.pending_count >= self.options.requests_max).then_some(Refusal::Busy)
@@ -70,16 +72,21 @@ impl Paxos {
         }
         self.pending_count += 1;
         let deadline = self.now + self.options.patience;
-        let origin = Origin::Client(id);
-        self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
+        let origin = RequestOrigin::Client(id);
+        self.enqueue_request(key, PendingRequest { origin, want, deadline, proposed: false }, out);
     }
 
     /// Adds a request to the queue for `key`.
-    pub(super) fn enqueue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
+    pub(super) fn enqueue_request(
+        &mut self,
+        key: &Key,
+        pending: PendingRequest,
+        out: &mut Effects<Self>,
+    ) {
         let key_state = self.key_states.entry(key.clone()).or_default();
         key_state.queue.push_back(pending);
         // Any request, even a read, aborts a running garbage collection of the key's tombstone.
-        if key_state.collection.as_ref().is_some_and(Collection::is_running) {
+        if key_state.collection.as_ref().is_some_and(TombstoneGcStage::is_running) {
             key_state.collection = None;
             out.note(Note::NotCollected { key: key.clone() });
         }
@@ -89,11 +96,11 @@ impl Paxos {
     /// Forwards the queued requests for `key` to another proposer, or else proposes them. Proposing
     /// waits while a round is in progress, or while this node is backing off or yielding to a
     /// competing proposer.
-    pub(super) fn serve(&mut self, key: &Key, out: &mut Effects<Self>) {
-        self.forward(key, out);
+    pub(super) fn process_queued_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
+        self.forward_queued_requests(key, out);
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         let is_waiting = key_state.backoff_until.is_some() || key_state.yields_until.is_some();
-        if key_state.queue.is_empty() || is_waiting || !key_state.is_round_settled() {
+        if key_state.queue.is_empty() || is_waiting || !key_state.has_no_open_proposal() {
             return;
         }
         key_state.round = None;
@@ -103,9 +110,9 @@ impl Paxos {
         match key_state.cache.take().filter(|cache| cache.ballot >= promised) {
             Some(cache) => {
                 let base = (cache.parent, cache.state);
-                self.propose(key, cache.ballot, base, Vec::new(), out);
+                self.start_accept_phase(key, cache.ballot, base, Vec::new(), out);
             }
-            None => self.prepare(key, out),
+            None => self.start_prepare_phase(key, out),
         }
     }
 
@@ -135,27 +142,32 @@ impl Paxos {
     }
 
     /// Starts Paxos phase 1 for `key` with a new ballot.
-    pub(super) fn prepare(&mut self, key: &Key, out: &mut Effects<Self>) {
+    pub(super) fn start_prepare_phase(&mut self, key: &Key, out: &mut Effects<Self>) {
         let ballot = self.next_ballot(self.acceptor.promised(key), out);
         let resend = self.now + self.options.resend;
         let Some(key_state) = self.key_states.get_mut(key) else { return };
-        let phase = Phase::Prepare(Vec::new());
-        key_state.round = Some(Round { ballot, conflicts: BTreeMap::new(), phase });
+        let phase = RoundPhase::Prepare(Vec::new());
+        key_state.round = Some(PaxosRound { ballot, conflicts: BTreeMap::new(), phase });
         key_state.resend = Some(resend);
         out.note(Note::Prepared { key: key.clone(), ballot });
-        self.send_round(key, out);
+        self.send_round_requests(key, out);
     }
 
     /// Sends the current phase's request to all acceptors that have not responded.
-    fn send_round(&mut self, key: &Key, out: &mut Effects<Self>) {
+    fn send_round_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
         let mut acceptors = self.configuration.acceptors().to_vec();
         // The local acceptor goes last, so that messages to peers do not wait for its writes.
         acceptors.sort_by_key(|node| *node == self.id);
-        self.send_round_to(&acceptors, key, out);
+        self.send_round_requests_to(&acceptors, key, out);
     }
 
     /// Sends the current phase's request to those of `nodes` that have not responded.
-    pub(super) fn send_round_to(&mut self, nodes: &[NodeId], key: &Key, out: &mut Effects<Self>) {
+    pub(super) fn send_round_requests_to(
+        &mut self,
+        nodes: &[NodeId],
+        key: &Key,
+        out: &mut Effects<Self>,
+    ) {
         let age = self.age;
         let Some(round) = self.key_states.get(key).and_then(|key_state| key_state.round.as_ref())
         else {
@@ -163,10 +175,10 @@ impl Paxos {
         };
         let ballot = round.ballot;
         let (body, responded): (Body, NodeSet) = match &round.phase {
-            Phase::Prepare(promises) => {
+            RoundPhase::Prepare(promises) => {
                 (Body::Prepare { ballot, age }, promises.iter().map(|(node, ..)| *node).collect())
             }
-            Phase::Accept(Proposal { state, next, acks, .. }) => {
+            RoundPhase::Accept(Proposal { state, next, acks, .. }) => {
                 (Body::Accept { ballot, age, state: state.clone(), next: *next }, acks.clone())
             }
         };
@@ -178,15 +190,15 @@ impl Paxos {
     /// Resends the current request after an acceptor rejected it for an outdated garbage collection
     /// generation (`Age`). The usual cause is that another key's tombstone was garbage-collected in
     /// the meantime.
-    pub(super) fn on_stale_age(
+    pub(super) fn on_stale_gc_generation(
         &mut self,
         from: NodeId,
         key: &Key,
         ballot: Ballot,
         out: &mut Effects<Self>,
     ) {
-        if self.round(key, ballot).is_some() {
-            self.send_round_to(&[from], key, out);
+        if self.round_with_ballot(key, ballot).is_some() {
+            self.send_round_requests_to(&[from], key, out);
         }
     }
 
@@ -199,10 +211,10 @@ impl Paxos {
         (accepted, state): (Ballot, Arc<Register>),
         out: &mut Effects<Self>,
     ) {
-        let takes_first = self.bug(Bug::FirstValueChosen);
+        let takes_first = self.has_bug(Bug::FirstValueChosen);
         let configuration = self.configuration.clone();
-        let Some(round) = self.round(key, ballot) else { return };
-        let Phase::Prepare(promises) = &mut round.phase else { return };
+        let Some(round) = self.round_with_ballot(key, ballot) else { return };
+        let RoundPhase::Prepare(promises) = &mut round.phase else { return };
         if promises.iter().any(|(node, ..)| *node == from) {
             return;
         }
@@ -216,15 +228,15 @@ impl Paxos {
             .drain(..)
             .reduce(|best, next| if next.1 > best.1 && !takes_first { next } else { best });
         let Some((_, parent, state)) = highest else { return };
-        if self.bug(Bug::ReadNotProposed) {
+        if self.has_bug(Bug::ReadNotProposed) {
             self.serve_reads_unproposed(key, &state, out);
         }
-        self.propose(key, ballot, (parent, state), promised, out);
+        self.start_accept_phase(key, ballot, (parent, state), promised, out);
     }
 
     /// Starts phase 2: applies the queued requests and proposes the resulting state. `promised`
     /// lists the acceptors whose promises were counted; it is empty if phase 1 was skipped.
-    fn propose(
+    fn start_accept_phase(
         &mut self,
         key: &Key,
         ballot: Ballot,
@@ -240,14 +252,14 @@ impl Paxos {
             .into_iter()
             .map(|mut pending| {
                 pending.proposed = matches!(pending.want, KeyOperation::Write(_));
-                let output = self.execute(&pending.want, &mut state);
+                let output = self.execute_request(&pending.want, &mut state);
                 (pending, output)
             })
             .collect();
         // If phase 1 shows that the key has a value rather than a tombstone, abort the garbage
         // collection. Still propose the value, so that the local acceptor learns it.
         if self.is_replicating_tombstone(key) && *state.value() != Value::Null {
-            self.abort_collection(key, out);
+            self.abort_tombstone_gc(key, out);
         }
         let is_gc_round = self.is_replicating_tombstone(key);
         let next = (self.options.one_round && !is_gc_round).then(|| self.next_ballot(ballot, out));
@@ -263,16 +275,16 @@ impl Paxos {
         let proposal = Proposal { parent, before, state, next, acks, batch, chosen: false };
         let resend = self.now + self.options.resend;
         if let Some(key_state) = self.key_states.get_mut(key) {
-            let phase = Phase::Accept(proposal);
-            key_state.round = Some(Round { ballot, conflicts: BTreeMap::new(), phase });
+            let phase = RoundPhase::Accept(proposal);
+            key_state.round = Some(PaxosRound { ballot, conflicts: BTreeMap::new(), phase });
             key_state.resend = Some(resend);
         }
-        self.send_round(key, out);
+        self.send_round_requests(key, out);
     }
 
     /// Executes a request against `state`. A command that was already executed before its key was
     /// garbage-collected returns its saved output instead.
-    pub(super) fn execute(&self, want: &KeyOperation, state: &mut Arc<Register>) -> Output {
+    pub(super) fn execute_request(&self, want: &KeyOperation, state: &mut Arc<Register>) -> Output {
         let command = match want {
             KeyOperation::Read => return Output::Value(state.value().clone()),
             KeyOperation::Write(command) => command,
@@ -280,15 +292,16 @@ impl Paxos {
         let session = command.session.as_ref();
         let archived_output =
             session.and_then(|session| self.archive.look_up(session).cached_output());
-        archived_output.unwrap_or_else(|| self.apply(command, Arc::make_mut(state)))
+        archived_output.unwrap_or_else(|| self.apply_command(command, Arc::make_mut(state)))
     }
 
     /// Returns `true` if the current proposal for `key` replicates a tombstone to all acceptors,
     /// which is the first stage of garbage collection.
     fn is_replicating_tombstone(&self, key: &Key) -> bool {
         let key_state = self.key_states.get(key);
-        key_state
-            .is_some_and(|key_state| matches!(key_state.collection, Some(Collection::Replicating)))
+        key_state.is_some_and(|key_state| {
+            matches!(key_state.collection, Some(TombstoneGcStage::Replicating))
+        })
     }
 
     /// Records an acceptance. The proposal is chosen once an accept quorum has accepted it.
@@ -301,13 +314,13 @@ impl Paxos {
     ) {
         let current = self.key_states.get(key).and_then(|key_state| key_state.round.as_ref());
         let ballot = match current {
-            Some(round) if self.bug(Bug::OldAckCounted) => round.ballot,
+            Some(round) if self.has_bug(Bug::OldAckCounted) => round.ballot,
             _ => ballot,
         };
         let (one_ack_suffices, configuration) =
-            (self.bug(Bug::OneAckIsEnough), self.configuration.clone());
-        let Some(round) = self.round(key, ballot) else { return };
-        let Phase::Accept(proposal) = &mut round.phase else { return };
+            (self.has_bug(Bug::OneAckIsEnough), self.configuration.clone());
+        let Some(round) = self.round_with_ballot(key, ballot) else { return };
+        let RoundPhase::Accept(proposal) = &mut round.phase else { return };
         round.conflicts.remove(&from);
         proposal.acks.insert(from);
         if (one_ack_suffices || configuration.is_accept_quorum(&proposal.acks)) && !proposal.chosen
@@ -335,7 +348,7 @@ impl Paxos {
         for (pending, output) in batch {
             self.count_completed(&pending);
             // The state is durable on a quorum, so the reply need not wait for a local write.
-            self.reply(pending.origin, key, Ok(output), out);
+            self.reply_to_origin(pending.origin, key, Ok(output), out);
         }
     }
 
@@ -351,11 +364,12 @@ impl Paxos {
     /// Ends the round of a chosen proposal once no more acceptances are needed. Caching the state
     /// needs a prepare quorum, and garbage-collecting a tombstone needs all acceptors.
     fn finish_round(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
-        let (collection_quorum, configuration) =
-            (self.collection_quorum(), self.configuration.clone());
+        let (gc_quorum_size, configuration) = (self.gc_quorum_size(), self.configuration.clone());
         let is_gc_round = self.is_replicating_tombstone(key);
         let Some(key_state) = self.key_states.get_mut(key) else { return };
-        let Some(Round { phase: Phase::Accept(proposal), conflicts, .. }) = &key_state.round else {
+        let Some(PaxosRound { phase: RoundPhase::Accept(proposal), conflicts, .. }) =
+            &key_state.round
+        else {
             return;
         };
         if !proposal.chosen {
@@ -363,9 +377,9 @@ impl Paxos {
         }
         let Proposal { next, acks, state, .. } = proposal;
         if is_gc_round {
-            if acks.len() >= collection_quorum {
+            if acks.len() >= gc_quorum_size {
                 key_state.round = None;
-                self.start_retiring(key, ballot, out);
+                self.request_cache_drops(key, ballot, out);
             }
             return;
         }
@@ -374,7 +388,8 @@ impl Paxos {
             // accepted, and that may be larger than an accept quorum.
             Some(_) if !configuration.is_prepare_quorum(acks.iter()) => {}
             Some(next) => {
-                let cache = Cache { ballot: next, parent: ballot, state: state.clone() };
+                let cache =
+                    CachedChosenState { ballot: next, parent: ballot, state: state.clone() };
                 key_state.cache = Some(cache);
                 key_state.round = None;
             }
@@ -403,12 +418,11 @@ impl Paxos {
             key_state.cache = None;
         }
         let is_gc_round = self.is_replicating_tombstone(key);
-        let (configuration, collection_quorum) =
-            (self.configuration.clone(), self.collection_quorum());
-        let Some(round) = self.round(key, ballot) else { return };
+        let (configuration, gc_quorum_size) = (self.configuration.clone(), self.gc_quorum_size());
+        let Some(round) = self.round_with_ballot(key, ballot) else { return };
         let has_responded = match &round.phase {
-            Phase::Prepare(promises) => promises.iter().any(|(node, ..)| *node == from),
-            Phase::Accept(proposal) if proposal.chosen && !is_gc_round => {
+            RoundPhase::Prepare(promises) => promises.iter().any(|(node, ..)| *node == from),
+            RoundPhase::Accept(proposal) if proposal.chosen && !is_gc_round => {
                 // The proposal is already chosen and its clients have their replies. After this
                 // conflict the state cannot be cached either, so end the round.
                 if let Some(key_state) = self.key_states.get_mut(key) {
@@ -416,7 +430,7 @@ impl Paxos {
                 }
                 return;
             }
-            Phase::Accept(proposal) => proposal.acks.contains(&from),
+            RoundPhase::Accept(proposal) => proposal.acks.contains(&from),
         };
         if has_responded {
             return;
@@ -425,19 +439,19 @@ impl Paxos {
         let mut remaining = configuration.acceptors();
         round.conflicts.keys().for_each(|node| remaining.remove(*node));
         let is_possible = match &round.phase {
-            Phase::Prepare(_) => configuration.is_prepare_quorum(remaining.iter()),
-            Phase::Accept(_) if is_gc_round => remaining.len() >= collection_quorum,
-            Phase::Accept(_) => configuration.is_accept_quorum(&remaining),
+            RoundPhase::Prepare(_) => configuration.is_prepare_quorum(remaining.iter()),
+            RoundPhase::Accept(_) if is_gc_round => remaining.len() >= gc_quorum_size,
+            RoundPhase::Accept(_) => configuration.is_accept_quorum(&remaining),
         };
         if !is_possible {
-            self.abandon(key, out);
+            self.abandon_proposal(key, out);
         }
     }
 
     /// Abandons the current proposal, requeues its requests and backs off.
-    pub(super) fn abandon(&mut self, key: &Key, out: &mut Effects<Self>) {
+    pub(super) fn abandon_proposal(&mut self, key: &Key, out: &mut Effects<Self>) {
         if self.is_replicating_tombstone(key) {
-            self.abort_collection(key, out);
+            self.abort_tombstone_gc(key, out);
         }
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         let Some(round) = key_state.round.take() else { return };
@@ -449,27 +463,32 @@ impl Paxos {
         let by = round.conflicts.values().max().copied().unwrap_or_default();
         let (ballot, times) = (round.ballot, key_state.conflict_streak);
         out.note(Note::Overtaken { key: key.clone(), ballot, by, times });
-        if let Phase::Accept(Proposal { parent, before, batch, .. }) = round.phase {
-            if self.bug(Bug::CacheKept) {
+        if let RoundPhase::Accept(Proposal { parent, before, batch, .. }) = round.phase {
+            if self.has_bug(Bug::CacheKept) {
                 let ballot = self.next_ballot(by, out);
                 if let Some(key_state) = self.key_states.get_mut(key) {
-                    key_state.cache = Some(Cache { ballot, parent, state: before });
+                    key_state.cache = Some(CachedChosenState { ballot, parent, state: before });
                 }
             }
             for (pending, _) in batch.into_iter().rev() {
-                self.requeue(key, pending, out);
+                self.requeue_or_fail_request(key, pending, out);
             }
         }
     }
 
     /// Requeues a request if it is safe to propose again, and otherwise replies with an error.
-    pub(super) fn requeue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
+    pub(super) fn requeue_or_fail_request(
+        &mut self,
+        key: &Key,
+        pending: PendingRequest,
+        out: &mut Effects<Self>,
+    ) {
         let is_repeatable = match &pending.want {
             KeyOperation::Read => true,
             // A membership change's compare-and-set is idempotent, so it can be proposed again.
-            KeyOperation::Write(_) if matches!(pending.origin, Origin::Change(_)) => true,
+            KeyOperation::Write(_) if matches!(pending.origin, RequestOrigin::Change(_)) => true,
             KeyOperation::Write(command) => {
-                command.session.is_some() && !self.bug(Bug::CertainRefusal)
+                command.session.is_some() && !self.has_bug(Bug::CertainRefusal)
             }
         };
         match self.key_states.get_mut(key) {
@@ -481,8 +500,8 @@ impl Paxos {
     /// Replies with an error that the request was not chosen. The error states whether the request
     /// may still take effect.
     fn reply_not_chosen(&mut self, key: &Key, pending: &PendingRequest, out: &mut Effects<Self>) {
-        let proposed = pending.proposed && !self.bug(Bug::CertainRefusal);
-        self.reply(pending.origin, key, Err(Refusal::NotChosen { proposed }), out);
+        let proposed = pending.proposed && !self.has_bug(Bug::CertainRefusal);
+        self.reply_to_origin(pending.origin, key, Err(Refusal::NotChosen { proposed }), out);
     }
 
     /// Rejects the queued requests for `key` after this node was removed from the cluster.
@@ -491,7 +510,9 @@ impl Paxos {
         for pending in std::mem::take(&mut key_state.queue) {
             match pending.proposed {
                 true => self.reply_not_chosen(key, &pending, out),
-                false => self.reply(pending.origin, key, Err(self.not_member()), out),
+                false => {
+                    self.reply_to_origin(pending.origin, key, Err(self.not_member_error()), out)
+                }
             }
         }
     }
@@ -508,29 +529,32 @@ impl Paxos {
             key_state.yields_until = None;
             key_state.yielded = !key_state.queue.is_empty();
         }
-        let is_collecting = key_state.collection.as_ref().is_some_and(Collection::is_running);
-        if matches!(key_state.collection, Some(Collection::Due(at)) if at <= now) {
-            self.start_collection(key, out);
+        let is_collecting = key_state.collection.as_ref().is_some_and(TombstoneGcStage::is_running);
+        if matches!(key_state.collection, Some(TombstoneGcStage::Due(at)) if at <= now) {
+            self.start_tombstone_gc(key, out);
         } else if key_state.resend.is_some_and(is_due) {
             key_state.resend = Some(now + self.options.resend);
             if is_collecting && is_due(key_state.collection_deadline) {
                 key_state.round = None;
-                self.abort_collection(key, out);
-            } else if key_state.round.is_some() && key_state.is_round_settled() && !is_collecting {
+                self.abort_tombstone_gc(key, out);
+            } else if key_state.round.is_some()
+                && key_state.has_no_open_proposal()
+                && !is_collecting
+            {
                 // The proposal is already chosen. More responses would only allow caching its
                 // state, so stop waiting for them.
                 key_state.round = None;
             } else if key_state.round.as_ref().is_some_and(|round| !round.conflicts.is_empty()) {
                 // Some acceptors have rejected the ballot for good, and the others may never
                 // respond, so give up on this ballot.
-                self.abandon(key, out);
+                self.abandon_proposal(key, out);
             } else if key_state.round.is_some() {
-                if self.bug(Bug::ChangedWhenResent) {
-                    self.reapply_reversed(key);
+                if self.has_bug(Bug::ChangedWhenResent) {
+                    self.recompute_proposal_in_reverse(key);
                 }
-                self.send_round(key, out);
+                self.send_round_requests(key, out);
             } else {
-                self.send_collection_requests(key, out);
+                self.send_tombstone_gc_requests(key, out);
             }
         }
     }
@@ -546,7 +570,7 @@ impl Paxos {
             if pending.deadline <= now { expired.push(pending) } else { kept.push_back(pending) }
         }
         key_state.queue = kept;
-        if let Some(Round { phase: Phase::Accept(proposal), .. }) = &mut key_state.round {
+        if let Some(PaxosRound { phase: RoundPhase::Accept(proposal), .. }) = &mut key_state.round {
             let batch = std::mem::take(&mut proposal.batch);
             let (overdue, rest): (Vec<_>, Vec<_>) =
                 batch.into_iter().partition(|(pending, _)| pending.deadline <= now);
@@ -555,7 +579,7 @@ impl Paxos {
         }
         let has_no_requests = key_state.queue.is_empty()
             && match key_state.round.as_ref().map(|round| &round.phase) {
-                Some(Phase::Accept(proposal)) => proposal.batch.is_empty(),
+                Some(RoundPhase::Accept(proposal)) => proposal.batch.is_empty(),
                 _ => true,
             };
         if has_no_requests && !is_gc_round && !expired.is_empty() {
@@ -570,27 +594,29 @@ impl Paxos {
         }
     }
 
-    pub(super) fn reply(
+    pub(super) fn reply_to_origin(
         &mut self,
-        origin: Origin,
+        origin: RequestOrigin,
         key: &Key,
         reply: Reply,
         out: &mut Effects<Self>,
     ) {
         match origin {
-            Origin::Client(id) => {
+            RequestOrigin::Client(id) => {
                 self.pending_count -= 1;
                 out.reply_at_once(id, reply);
             }
-            Origin::Node(node, ticket) => {
+            RequestOrigin::Node(node, ticket) => {
                 self.send(node, key, Body::Entrusted { ticket, reply: Box::new(reply) }, out);
             }
-            Origin::Change(step) => self.internal_replies.push_back((step, key.clone(), reply)),
+            RequestOrigin::Change(step) => {
+                self.internal_replies.push_back((step, key.clone(), reply))
+            }
         }
     }
 
     /// Returns the current round for `key` if its ballot is `ballot`.
-    fn round(&mut self, key: &Key, ballot: Ballot) -> Option<&mut Round> {
+    fn round_with_ballot(&mut self, key: &Key, ballot: Ballot) -> Option<&mut PaxosRound> {
         let round = self.key_states.get_mut(key)?.round.as_mut()?;
         (round.ballot == ballot).then_some(round)
     }

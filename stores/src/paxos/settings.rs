@@ -59,7 +59,8 @@ impl FromStr for Settings {
         let mut settings = Settings::DEFAULT;
         for word in text.split(',') {
             let unknown = || {
-                let known = ["prepare=2", "accept=4 (or other sizes)", "compete (each at most once)"];
+                let known =
+                    ["prepare=2", "accept=4 (or other sizes)", "compete (each at most once)"];
                 UnknownName::new("paxos setting", word, known.into_iter())
             };
             if word == "compete" && !settings.competes {

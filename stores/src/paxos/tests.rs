@@ -11,11 +11,11 @@ use crate::kv::{self, Command, Op, Output, Session, Value};
 use crate::replica::{Effect, Gate, Reply, RequestId};
 
 /// A test cluster with instant disk syncs and no network delay.
-struct Cluster {
+struct TestCluster {
     options: Options,
     /// Number of initial members.
     members: u16,
-    nodes: Vec<Node>,
+    nodes: Vec<TestNode>,
     /// Messages in flight, as (sender, recipient, message).
     network: VecDeque<(NodeId, NodeId, Message)>,
     /// All messages delivered so far.
@@ -27,7 +27,7 @@ struct Cluster {
     now: Time,
 }
 
-struct Node {
+struct TestNode {
     core: Paxos,
     effects: Effects<Paxos>,
     gate: Gate<Paxos>,
@@ -35,13 +35,13 @@ struct Node {
     wake: Option<Time>,
 }
 
-fn start(id: NodeId, count: u16, disk: BTreeMap<Slot, Record>, options: &Options) -> Node {
+fn start_node(id: NodeId, count: u16, disk: BTreeMap<Slot, Record>, options: &Options) -> TestNode {
     let setup = Setup { id, members: (1..=count).map(NodeId).collect(), seed: u64::from(id.0) };
     let mut effects = Effects::default();
     let records = disk.iter().map(|(slot, record)| (slot.clone(), record.clone())).collect();
     let core = Paxos::recover(setup, options.clone(), records, Time::ZERO, &mut effects);
     let core = core.expect("recovery succeeds");
-    Node { core, effects, gate: Gate::default(), disk, wake: None }
+    TestNode { core, effects, gate: Gate::default(), disk, wake: None }
 }
 
 fn key() -> Key {
@@ -65,15 +65,15 @@ fn without_session(op: Op) -> Request {
     Request::Write(Command { session: None, op })
 }
 
-impl Cluster {
+impl TestCluster {
     fn new(count: u16, options: Options) -> Self {
-        Cluster::with_spare_nodes(count, 0, options)
+        TestCluster::with_spare_nodes(count, 0, options)
     }
 
     /// Creates a cluster with `others` additional nodes that are not yet members.
     fn with_spare_nodes(members: u16, others: u16, options: Options) -> Self {
-        let start = |id| start(NodeId(id), members, BTreeMap::new(), &options);
-        Cluster {
+        let start = |id| start_node(NodeId(id), members, BTreeMap::new(), &options);
+        TestCluster {
             nodes: (1..=members + others).map(start).collect(),
             members,
             options,
@@ -86,7 +86,7 @@ impl Cluster {
         }
     }
 
-    fn node(&mut self, id: u16) -> &mut Node {
+    fn node(&mut self, id: u16) -> &mut TestNode {
         &mut self.nodes[usize::from(id) - 1]
     }
 
@@ -172,13 +172,13 @@ impl Cluster {
     fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
-            self.tick();
+            self.advance_one_millisecond();
             self.run();
         }
     }
 
     /// Advances the clock by one millisecond and fires the timers that are due.
-    fn tick(&mut self) {
+    fn advance_one_millisecond(&mut self) {
         self.now += Duration::from_millis(1);
         for id in 1..=self.nodes.len() as u16 {
             if self.node(id).wake.is_some_and(|at| at <= self.now) {
@@ -192,13 +192,13 @@ impl Cluster {
     fn restart(&mut self, id: u16) {
         let (count, options) = (self.members, self.options.clone());
         let disk = std::mem::take(&mut self.node(id).disk);
-        *self.node(id) = start(NodeId(id), count, disk, &options);
+        *self.node(id) = start_node(NodeId(id), count, disk, &options);
         self.apply_effects(id);
     }
 
-    fn prepares(&self) -> usize {
-        let prepares = |(_, _, it): &&(_, _, Message)| matches!(it.body, Body::Prepare { .. });
-        self.delivered.iter().filter(prepares).count()
+    fn prepare_count(&self) -> usize {
+        let prepare_count = |(_, _, it): &&(_, _, Message)| matches!(it.body, Body::Prepare { .. });
+        self.delivered.iter().filter(prepare_count).count()
     }
 }
 
@@ -207,11 +207,11 @@ fn without_gc() -> Options {
     Options { collect_after: Duration::from_secs(3600), ..Options::default() }
 }
 
-fn value(value: i64) -> Reply {
+fn value_reply(value: i64) -> Reply {
     Ok(Output::Value(Value::Int(value)))
 }
 
-fn applied(current: i64) -> Reply {
+fn cas_success_reply(current: i64) -> Reply {
     Ok(Output::Cas { applied: true, current: current.into() })
 }
 
@@ -234,35 +234,38 @@ fn quorum_sizes_must_intersect_and_fit_the_cluster() {
 
 #[test]
 fn any_node_serves_any_request() {
-    let mut cluster = Cluster::new(5, without_gc());
+    let mut cluster = TestCluster::new(5, without_gc());
     assert_eq!(cluster.call(1, Request::Read(key())), Ok(Output::Value(Value::Null)));
     assert_eq!(cluster.call(2, without_session(put(1))), Ok(Output::Done));
-    assert_eq!(cluster.call(3, without_session(cas(1, 2))), applied(1));
+    assert_eq!(cluster.call(3, without_session(cas(1, 2))), cas_success_reply(1));
     let found = Output::Cas { applied: false, current: 2.into() };
     assert_eq!(cluster.call(4, without_session(cas(1, 3))), Ok(found));
-    assert_eq!(cluster.call(5, Request::Read(key())), value(2));
+    assert_eq!(cluster.call(5, Request::Read(key())), value_reply(2));
     let transfer = crate::replica::Admin::Transfer { to: NodeId(1) };
     assert!(matches!(cluster.call(1, Request::Admin(transfer)), Err(Refusal::Inapplicable { .. })));
 }
 
 #[test]
 fn uncontended_proposer_needs_one_round_trip() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
-    let before = cluster.prepares();
+    let before = cluster.prepare_count();
     assert!(before > 0);
     for number in 1..20 {
-        assert_eq!(cluster.call(1, without_session(cas(number, number + 1))), applied(number));
+        assert_eq!(
+            cluster.call(1, without_session(cas(number, number + 1))),
+            cas_success_reply(number)
+        );
     }
-    assert_eq!(cluster.prepares(), before);
+    assert_eq!(cluster.prepare_count(), before);
     cluster.restart(1);
-    assert_eq!(cluster.call(1, Request::Read(key())), value(20));
-    assert!(cluster.prepares() > before, "the restart clears the cache");
+    assert_eq!(cluster.call(1, Request::Read(key())), value_reply(20));
+    assert!(cluster.prepare_count() > before, "the restart clears the cache");
 }
 
 #[test]
 fn stale_cache_does_not_hide_a_write_by_another_node() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     // n1 misses n2's write, so n1 still considers its cached state current.
     cluster.isolated.insert(NodeId(1));
@@ -270,41 +273,45 @@ fn stale_cache_does_not_hide_a_write_by_another_node() {
     cluster.isolated.clear();
     let found = Output::Cas { applied: false, current: 2.into() };
     assert_eq!(cluster.call(1, with_session("a", 1, cas(1, 3))), Ok(found));
-    assert_eq!(cluster.call(3, Request::Read(key())), value(2));
+    assert_eq!(cluster.call(3, Request::Read(key())), value_reply(2));
 }
 
 #[test]
 fn concurrent_requests_are_batched() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     let first = cluster.submit(1, without_session(put(0)));
     let rest: Vec<_> =
         (0..9).map(|old| cluster.submit(1, without_session(cas(old, old + 1)))).collect();
     cluster.run();
     assert_eq!(cluster.replies.remove(&first), Some(Ok(Output::Done)));
     for (old, id) in (0..).zip(rest) {
-        assert_eq!(cluster.replies.remove(&id), Some(applied(old)));
+        assert_eq!(cluster.replies.remove(&id), Some(cas_success_reply(old)));
     }
     let accepts = |(_, _, it): &&(_, _, Message)| matches!(it.body, Body::Accept { .. });
-    assert_eq!(cluster.delivered.iter().filter(accepts).count(), 2, "one Accept goes to each of the two peers");
+    assert_eq!(
+        cluster.delivered.iter().filter(accepts).count(),
+        2,
+        "one Accept goes to each of the two peers"
+    );
 }
 
 /// Regression test from simulation. Of five acceptors, two reject the proposal, two accept it, and
 /// the fifth never responds, so the proposer must time out and retry.
 #[test]
 fn proposal_stalled_by_rejections_and_a_silent_acceptor_is_retried() {
-    let mut cluster = Cluster::new(5, without_gc());
+    let mut cluster = TestCluster::new(5, without_gc());
     cluster.isolated.extend([NodeId(1), NodeId(2)]);
     assert_eq!(cluster.call(3, without_session(put(1))), Ok(Output::Done));
     for _ in 0..3 {
         assert_eq!(cluster.call(3, without_session(put(2))), Ok(Output::Done));
     }
     cluster.isolated = [NodeId(5)].into();
-    assert_eq!(cluster.call(1, Request::Read(key())), value(2));
+    assert_eq!(cluster.call(1, Request::Read(key())), value_reply(2));
 }
 
 #[test]
 fn competing_proposers_all_finish() {
-    let mut cluster = Cluster::new(5, without_gc());
+    let mut cluster = TestCluster::new(5, without_gc());
     for round in 0..20 {
         let submitted: Vec<_> = (1..=5)
             .map(|node| {
@@ -323,7 +330,8 @@ fn competing_proposers_all_finish() {
 
 #[test]
 fn proposed_write_that_cannot_be_retried_is_indeterminate() {
-    let mut cluster = Cluster::new(3, Options { patience: Duration::from_secs(1), ..without_gc() });
+    let mut cluster =
+        TestCluster::new(3, Options { patience: Duration::from_secs(1), ..without_gc() });
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     cluster.isolated.insert(NodeId(1));
     let written = cluster.submit(1, with_session("a", 1, put(2)));
@@ -348,7 +356,7 @@ fn proposed_write_that_cannot_be_retried_is_indeterminate() {
 
 #[test]
 fn ballots_are_not_reused_after_a_crash() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     let mut used = BTreeSet::new();
     for round in 0..5 {
         cluster.isolated = [NodeId(1)].into();
@@ -367,12 +375,12 @@ fn ballots_are_not_reused_after_a_crash() {
 /// Regression test from simulation. Garbage collection can raise a node's ballot counter beyond the
 /// range reserved on disk. The node must then not propose until the new reservation is durable.
 #[test]
-fn ballot_is_sent_only_after_its_reservation_is_durable() {
+fn ballot_is_sent_only_after_its_counter_bound_is_durable() {
     let tombstone = Ballot { epoch: 0, counter: 5000, node: NodeId(2) };
     let accepted = Record::Accepted(tombstone, std::sync::Arc::default());
     let disk =
         [(promise_slot(&key()), Record::Promised(tombstone)), (state_slot(&key()), accepted)];
-    let mut node = start(NodeId(1), 3, disk.into(), &without_gc());
+    let mut node = start_node(NodeId(1), 3, disk.into(), &without_gc());
     let message = Message { key: key(), body: Body::Retire { tombstone } };
     let input = Input::Message { from: NodeId(2), message };
     node.core.step(Time::ZERO, input, &mut node.effects);
@@ -381,23 +389,23 @@ fn ballot_is_sent_only_after_its_reservation_is_durable() {
     let request = Request::Read("y".into());
     let input = Input::Request { id: RequestId(1), request };
     node.core.step(Time::ZERO, input, &mut node.effects);
-    let mut prepares = 0;
+    let mut prepare_count = 0;
     for effect in node.effects.drain() {
         if let Effect::Send { after, message, .. } = effect
             && let Body::Prepare { ballot, .. } = message.body
         {
             assert!(ballot > tombstone && after >= reserved, "{ballot} is sent after {after:?}");
-            prepares += 1;
+            prepare_count += 1;
         }
     }
-    assert_eq!(prepares, 2);
+    assert_eq!(prepare_count, 2);
 }
 
 /// Regression test from simulation. If a competing proposer keeps sending `Prepare` but never
 /// `Accept`, a node yields to it only once.
 #[test]
 fn competing_prepares_do_not_starve_a_proposer() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     let read = cluster.submit(1, Request::Read(key()));
     cluster.network.clear();
     for counter in 1..200 {
@@ -412,7 +420,7 @@ fn competing_prepares_do_not_starve_a_proposer() {
 
 #[test]
 fn acceptor_state_survives_a_restart() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     assert_eq!(cluster.call(1, with_session("a", 1, put(1))), Ok(Output::Done));
     for id in 1..=3 {
         let before = cluster.node(id).core.acceptor().cell(&key()).cloned();
@@ -420,21 +428,29 @@ fn acceptor_state_survives_a_restart() {
         assert_eq!(cluster.node(id).core.acceptor().cell(&key()), before.as_ref());
         assert!(before.is_some_and(|cell| cell.promised > cell.accepted));
     }
-    assert_eq!(cluster.call(2, with_session("a", 1, put(1))), Ok(Output::Done), "a retry returns the original output");
-    assert_eq!(cluster.call(3, with_session("b", 1, cas(1, 2))), applied(1));
-    assert_eq!(cluster.call(2, with_session("b", 1, cas(1, 2))), applied(1), "a retry returns the original output");
-    assert_eq!(cluster.call(2, Request::Read(key())), value(2));
+    assert_eq!(
+        cluster.call(2, with_session("a", 1, put(1))),
+        Ok(Output::Done),
+        "a retry returns the original output"
+    );
+    assert_eq!(cluster.call(3, with_session("b", 1, cas(1, 2))), cas_success_reply(1));
+    assert_eq!(
+        cluster.call(2, with_session("b", 1, cas(1, 2))),
+        cas_success_reply(1),
+        "a retry returns the original output"
+    );
+    assert_eq!(cluster.call(2, Request::Read(key())), value_reply(2));
 }
 
 #[test]
 fn tombstone_is_erased_and_retries_are_still_deduplicated() {
     let options = Options { collect_after: Duration::from_millis(200), ..Options::default() };
-    let mut cluster = Cluster::new(3, options);
+    let mut cluster = TestCluster::new(3, options);
     assert_eq!(cluster.call(1, with_session("a", 7, put(1))), Ok(Output::Done));
     cluster.isolated.insert(NodeId(3));
     assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
     cluster.advance(Duration::from_secs(3));
-    let stores_key = |node: &Node| {
+    let stores_key = |node: &TestNode| {
         let slots = [promise_slot(&key()), state_slot(&key())];
         slots.iter().any(|slot| node.disk.contains_key(slot))
     };
@@ -454,15 +470,15 @@ fn tombstone_is_erased_and_retries_are_still_deduplicated() {
     }
     assert_eq!(cluster.call(3, Request::Read(key())), Ok(Output::Value(Value::Null)));
     assert_eq!(cluster.call(3, with_session("a", 8, put(8))), Ok(Output::Done));
-    assert_eq!(cluster.call(1, Request::Read(key())), value(8));
+    assert_eq!(cluster.call(1, Request::Read(key())), value_reply(8));
 }
 
 /// A proposal that is sent before a tombstone is garbage-collected, and delivered afterwards,
 /// reaches acceptors that have erased their promises. They must reject it by its outdated `Age`.
 #[test]
-fn proposals_that_predate_a_collection_are_ignored() {
+fn proposals_sent_before_garbage_collection_are_ignored() {
     let options = Options { collect_after: Duration::from_millis(200), ..Options::default() };
-    let mut cluster = Cluster::new(3, options);
+    let mut cluster = TestCluster::new(3, options);
     assert_eq!(cluster.call(1, with_session("a", 1, put(1))), Ok(Output::Done));
     cluster.submit(1, with_session("a", 2, put(2)));
     let late: Vec<_> = cluster.network.drain(..).collect();
@@ -479,7 +495,7 @@ fn proposals_that_predate_a_collection_are_ignored() {
 
 #[test]
 fn invalid_messages_are_ignored() {
-    let mut cluster = Cluster::new(3, without_gc());
+    let mut cluster = TestCluster::new(3, without_gc());
     let too_high = Ballot { epoch: 0, counter: u64::MAX, node: NodeId(2) };
     let low = Ballot { epoch: 0, counter: 1, node: NodeId(2) };
     let state = std::sync::Arc::default;
@@ -503,28 +519,28 @@ fn append(client: &str, sequence: u64, number: i64) -> Request {
 
 #[test]
 fn requests_are_forwarded_to_the_last_proposer() {
-    let mut cluster = Cluster::new(5, without_gc());
+    let mut cluster = TestCluster::new(5, without_gc());
     assert_eq!(cluster.call(1, append("a", 1, 0)), Ok(Output::Done));
-    let before = cluster.prepares();
+    let before = cluster.prepare_count();
     let submitted: Vec<_> = (1..=5)
         .map(|node| cluster.submit(node, append(&node.to_string(), 1, node.into())))
         .collect();
     cluster.run();
     assert!(submitted.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
-    assert_eq!(cluster.prepares(), before, "no other node starts phase 1");
+    assert_eq!(cluster.prepare_count(), before, "no other node starts phase 1");
     let Ok(Output::Value(Value::List(items))) = cluster.call(4, Request::Read(key())) else {
         panic!("expected the key to hold a list")
     };
     assert_eq!(items.len(), 6, "each element is appended exactly once");
-    assert_eq!(cluster.prepares(), before, "reads are forwarded too");
+    assert_eq!(cluster.prepare_count(), before, "reads are forwarded too");
     // A command without a session is not forwarded, because it could take effect twice.
     assert_eq!(cluster.call(3, without_session(put(1))), Ok(Output::Done));
-    assert!(cluster.prepares() > before);
+    assert!(cluster.prepare_count() > before);
 }
 
 #[test]
 fn forwarded_request_is_proposed_locally_after_a_timeout() {
-    let mut cluster = Cluster::new(5, without_gc());
+    let mut cluster = TestCluster::new(5, without_gc());
     assert_eq!(cluster.call(1, append("a", 1, 1)), Ok(Output::Done));
     let submitted = cluster.submit(2, append("b", 1, 2));
     // The request is delivered, but the response is lost.

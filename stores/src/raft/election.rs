@@ -8,7 +8,7 @@ use rand::RngExt;
 use super::log::{HardState, Index, Payload, Term};
 use super::message::Body;
 use super::mutants::Bug;
-use super::{Candidate, Leader, Note, Raft, State, Timer, log};
+use super::{Candidate, Leader, Note, Raft, RoleState, Timer, log};
 use crate::replica::{Effects, NodeId, Time};
 
 impl Raft {
@@ -24,11 +24,11 @@ impl Raft {
     /// partition cannot depose a working leader (§4.2.3). Leases rely on this too (§6.4.1). A
     /// leader itself ignores candidates only if check quorum is enabled.
     pub(super) fn has_recent_leader(&self, now: Time) -> bool {
-        if self.bug(Bug::Disruptable) || self.bug(Bug::LeaseUnprotected) {
+        if self.has_bug(Bug::Disruptable) || self.has_bug(Bug::LeaseUnprotected) {
             return false;
         }
         match self.state {
-            State::Leader(_) => self.options.check_quorum,
+            RoleState::Leader(_) => self.options.check_quorum,
             _ => self
                 .last_leader_contact
                 .is_some_and(|at| now.saturating_sub(at) < self.options.election_min),
@@ -37,7 +37,7 @@ impl Raft {
 
     pub(super) fn on_election_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         match self.state {
-            State::Leader(_) => {}
+            RoleState::Leader(_) => {}
             // Keep the timer running, because this node may become a voter later.
             _ if !self.may_campaign() => self.reset_election_timer(now, out),
             _ if self.options.pre_vote => self.start_pre_election(now, out),
@@ -47,15 +47,15 @@ impl Raft {
 
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         match self.state {
-            State::Leader(_) => self.heartbeat(now, out),
-            State::Candidate(_) => self.request_votes(now, out),
-            State::PreCandidate(_) | State::Follower => {}
+            RoleState::Leader(_) => self.send_heartbeats(now, out),
+            RoleState::Candidate(_) => self.request_votes(now, out),
+            RoleState::PreCandidate(_) | RoleState::Follower => {}
         }
     }
 
     /// Requests pre-votes (§9.6). A pre-vote is not binding and is not persisted.
     fn start_pre_election(&mut self, now: Time, out: &mut Effects<Self>) {
-        self.state = State::PreCandidate([].into());
+        self.state = RoleState::PreCandidate([].into());
         self.leader = None;
         out.note(Note::PreElectionStarted { term: self.hard.term + 1 });
         self.reset_election_timer(now, out);
@@ -85,7 +85,7 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
-        let State::PreCandidate(votes) = &mut self.state else { return };
+        let RoleState::PreCandidate(votes) = &mut self.state else { return };
         if granted && counts {
             votes.insert(from);
         }
@@ -97,13 +97,13 @@ impl Raft {
     /// Starts an election in the next term. `transfer` is set if the election is part of a
     /// leadership transfer (§3.10).
     pub(super) fn start_election(&mut self, now: Time, transfer: bool, out: &mut Effects<Self>) {
-        let term = self.hard.term + if self.bug(Bug::TermsInTens) { 10 } else { 1 };
-        let vote = Some(self.id).filter(|_| !self.bug(Bug::OwnVoteUnrecorded));
+        let term = self.hard.term + if self.has_bug(Bug::TermsInTens) { 10 } else { 1 };
+        let vote = Some(self.id).filter(|_| !self.has_bug(Bug::OwnVoteUnrecorded));
         self.hard = HardState { term, vote };
-        let vote_ticket = out.persist(vec![log::write_hard(self.hard)]);
+        let vote_ticket = out.persist(vec![log::write_hard_state(self.hard)]);
         let unanswered = self.others.clone();
         let candidate = Candidate { votes: [].into(), vote_ticket, unanswered, transfer };
-        self.state = State::Candidate(candidate);
+        self.state = RoleState::Candidate(candidate);
         self.leader = None;
         self.counters.elections_started += 1;
         out.note(Note::ElectionStarted { term });
@@ -115,7 +115,7 @@ impl Raft {
     /// heartbeat interval. Requests and responses may be lost, voters may crash, and duplicate
     /// requests are harmless (§3.4 and the end of §3.7).
     fn request_votes(&mut self, now: Time, out: &mut Effects<Self>) {
-        let State::Candidate(candidate) = &self.state else { return };
+        let RoleState::Candidate(candidate) = &self.state else { return };
         let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
         let transfer = candidate.transfer;
         for to in &candidate.unanswered {
@@ -145,18 +145,18 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let can_vote = self.hard.vote.is_none_or(|vote| vote == candidate);
-        let skip_log_check = transfer && self.bug(Bug::TransferUnchecked);
-        let granted =
-            (can_vote || self.bug(Bug::SecondVote)) && (skip_log_check || self.is_up_to_date(last));
+        let skip_log_check = transfer && self.has_bug(Bug::TransferUnchecked);
+        let granted = (can_vote || self.has_bug(Bug::SecondVote))
+            && (skip_log_check || self.is_up_to_date(last));
         if granted && self.hard.vote.is_none() {
             self.hard.vote = Some(candidate);
-            out.persist(vec![log::write_hard(self.hard)]);
+            out.persist(vec![log::write_hard_state(self.hard)]);
             out.note(Note::VoteGranted { term: self.hard.term, candidate });
         }
         if granted {
             self.reset_election_timer(now, out);
         }
-        if self.bug(Bug::VoteBeforeFsync) {
+        if self.has_bug(Bug::VoteBeforeFsync) {
             return self.send_at_once(candidate, Body::Vote { granted }, out);
         }
         self.send(candidate, Body::Vote { granted }, out);
@@ -170,8 +170,8 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
-        let count_twice = self.bug(Bug::VoteCountedTwice);
-        let State::Candidate(candidate) = &mut self.state else { return };
+        let count_twice = self.has_bug(Bug::VoteCountedTwice);
+        let RoleState::Candidate(candidate) = &mut self.state else { return };
         candidate.unanswered.retain(|node| *node != from);
         if granted && counts {
             // The planted bug `vote-counted-twice` records each vote under a fresh node id, so that
@@ -189,12 +189,12 @@ impl Raft {
     fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
         let (term, last_index) = (self.hard.term, self.log.last_index());
         let mut leader = Leader::new(&self.others, last_index, now);
-        self.restore_leader_state(&mut leader);
-        self.state = State::Leader(Box::new(leader));
+        self.restore_stale_match_indices(&mut leader);
+        self.state = RoleState::Leader(Box::new(leader));
         self.counters.elections_won += 1;
-        self.learn_leader(self.id);
+        self.record_leader(self.id);
         out.note(Note::BecameLeader { term, last_index });
         self.append_as_leader(Payload::Noop, out);
-        self.heartbeat(now, out);
+        self.send_heartbeats(now, out);
     }
 }

@@ -101,20 +101,20 @@ pub(super) struct ReadPhase {
 impl Raft {
     /// Handles a client's transaction. If no isolation level is configured, the whole transaction,
     /// including its reads, executes atomically when its log entry is applied.
-    pub(super) fn transact(
+    pub(super) fn on_transaction_request(
         &mut self,
         id: RequestId,
         mut transaction: Transaction,
         out: &mut Effects<Self>,
     ) {
-        if self.bug(Bug::OwnChangesUnseen) {
+        if self.has_bug(Bug::OwnChangesUnseen) {
             transaction.steps.sort_by_key(|step| !step.is_read());
         }
         let Some(level) = self.options.isolation else {
             return self.propose(id, Payload::Transaction(transaction.into()), out);
         };
         let phase = ReadPhase { transaction, level, view: View::default() };
-        self.read(id, ReadTarget::Transaction(Box::new(phase)), out);
+        self.on_read_request(id, ReadTarget::Transaction(Box::new(phase)), out);
     }
 
     /// Performs the transaction's next reads on the current state. Once all keys have been read,
@@ -126,7 +126,7 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let ReadPhase { transaction, level, view } = &mut *phase;
-        let one_by_one = *level == Isolation::ReadCommitted || self.bug(Bug::TornSnapshot);
+        let one_by_one = *level == Isolation::ReadCommitted || self.has_bug(Bug::TornSnapshot);
         let batch_size = if one_by_one { 1 } else { usize::MAX };
         let missing =
             level.read_phase_keys(transaction).skip(view.values.len()).collect::<Vec<_>>();
@@ -135,16 +135,17 @@ impl Raft {
         view.at = state.changes();
         drop(state);
         if missing.len() > batch_size {
-            return self.read(id, ReadTarget::Transaction(phase), out);
+            return self.on_read_request(id, ReadTarget::Transaction(phase), out);
         }
-        let validated = transaction.steps.iter().filter(|step| self.validates(*level, step));
+        let validated =
+            transaction.steps.iter().filter(|step| self.is_checked_for_conflicts(*level, step));
         view.unchanged = validated.map(|step| step.key().clone()).collect();
         self.finish_read_phase(id, *phase, out);
     }
 
     /// Returns `true` if the key of `step` is checked for conflicts at `level`: the transaction
     /// aborts if the key changes between its reads and its commit.
-    fn validates(&self, level: Isolation, step: &Step) -> bool {
+    fn is_checked_for_conflicts(&self, level: Isolation, step: &Step) -> bool {
         match self.options.bug {
             Some(Bug::FirstCommitterForgotten) => return false,
             Some(Bug::AppendsUnvalidated) => return matches!(step, Step::Write { .. }),
@@ -175,7 +176,7 @@ impl Raft {
             // A read-only transaction is idempotent, so it needs no deduplication.
             transaction.session = None;
         }
-        if only_reads && !self.bug(Bug::ReadsInLog) {
+        if only_reads && !self.has_bug(Bug::ReadsInLog) {
             let output = self.store.transact(&transaction);
             return out.reply_at_once(id, Ok(output));
         }

@@ -219,15 +219,15 @@ pub enum Record {
 pub const HARD: Slot = Slot::Numbered(0, 0);
 /// The storage key of the snapshot.
 pub const SNAPSHOT: Slot = Slot::Numbered(1, 0);
-const LOG_AREA: u8 = 2;
+const LOG_NAMESPACE: u8 = 2;
 
 /// Returns the storage key of the log entry at `index`.
 pub fn entry_slot(index: Index) -> Slot {
-    Slot::Numbered(LOG_AREA, index)
+    Slot::Numbered(LOG_NAMESPACE, index)
 }
 
 /// Returns the write that stores term and vote.
-pub(super) fn write_hard(hard: HardState) -> Write<Record> {
+pub(super) fn write_hard_state(hard: HardState) -> Write<Record> {
     Write::Put(HARD, Record::Hard(hard))
 }
 
@@ -259,7 +259,7 @@ pub(super) fn write_erase_all() -> Vec<Write<Record>> {
 
 /// The persistent state recovered from disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Recovered {
+pub(super) struct RecoveredState {
     pub(super) hard: HardState,
     pub(super) snapshot: Option<Arc<Snapshot>>,
     pub(super) log: Log,
@@ -267,8 +267,8 @@ pub(super) struct Recovered {
 
 /// Rebuilds and validates the persistent state from the stored records, which must be sorted by
 /// storage key.
-pub(super) fn read_disk(disk: Vec<(Slot, Record)>) -> Result<Recovered, RecoverError> {
-    let mut recovered = Recovered::default();
+pub(super) fn read_disk(disk: Vec<(Slot, Record)>) -> Result<RecoveredState, RecoverError> {
+    let mut recovered = RecoveredState::default();
     for (slot, record) in disk {
         match (slot, record) {
             (HARD, Record::Hard(stored)) => recovered.hard = stored,
@@ -276,7 +276,7 @@ pub(super) fn read_disk(disk: Vec<(Slot, Record)>) -> Result<Recovered, RecoverE
                 recovered.log = Log::after_snapshot(snapshot.last);
                 recovered.snapshot = Some(snapshot);
             }
-            (Slot::Numbered(LOG_AREA, at), Record::Entry(entry)) => {
+            (Slot::Numbered(LOG_NAMESPACE, at), Record::Entry(entry)) => {
                 check_entry(at, &entry, &recovered.log, recovered.hard)?;
                 recovered.log.push(entry);
             }
@@ -298,7 +298,9 @@ fn check_entry(at: Index, entry: &Entry, log: &Log, hard: HardState) -> Result<(
     let next = log.last_index() + 1;
     if at != next || entry.index != next {
         let found = entry.index;
-        return Err(RecoverError(format!("log entry {next} is missing; found entry {found} at index {at}")));
+        return Err(RecoverError(format!(
+            "log entry {next} is missing; found entry {found} at index {at}"
+        )));
     }
     if entry.term < log.last_term() || entry.term > hard.term {
         let (term, before, current) = (entry.term, log.last_term(), hard.term);
@@ -392,7 +394,10 @@ mod tests {
         compacted.pop();
         let recovered = read_disk(compacted.clone()).expect("a valid disk");
         assert_eq!((recovered.log.last_index(), recovered.log.last_term()), (2, 1));
-        assert!(read_disk(compacted.split_off(1)).is_err(), "the snapshot's term exceeds the current term");
+        assert!(
+            read_disk(compacted.split_off(1)).is_err(),
+            "the snapshot's term exceeds the current term"
+        );
         let mut overlapping = disk(&[1, 1, 3], hard);
         overlapping.insert(1, (SNAPSHOT, Record::Snapshot(snapshot)));
         assert!(read_disk(overlapping).is_err(), "entries overlap the snapshot");

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use super::log::{Index, Payload};
 use super::mutants::Bug;
 use super::replication::Progress;
-use super::{Note, Raft, State};
+use super::{Note, Raft, RoleState};
 use crate::kv::Output;
 use crate::replica::{Admin, Effects, NodeId, NodeSet, Refusal, RequestId, Time};
 
@@ -58,11 +58,11 @@ impl Membership {
     pub(super) fn size(&self) -> usize {
         const BYTES_PER_MEMBER: usize = 8;
         let addresses: usize = self.addresses.values().map(|address| address.len()).sum();
-        BYTES_PER_MEMBER * self.all().count() + addresses
+        BYTES_PER_MEMBER * self.voters_and_learners().count() + addresses
     }
 
     /// Iterates over voters and learners in id order.
-    fn all(&self) -> impl Iterator<Item = NodeId> {
+    fn voters_and_learners(&self) -> impl Iterator<Item = NodeId> {
         self.voters.iter().chain(self.learners.iter()).copied().collect::<NodeSet>().into_iter()
     }
 
@@ -89,14 +89,14 @@ impl Membership {
 /// A node's history of cluster configurations: the one from its snapshot or initial members,
 /// followed by the configuration entries in its log.
 #[derive(Clone, Debug)]
-pub(super) struct Configurations {
+pub(super) struct ConfigurationHistory {
     base: Arc<Membership>,
     in_log: Vec<(Index, Arc<Membership>)>,
 }
 
-impl Configurations {
+impl ConfigurationHistory {
     pub(super) fn new(base: Arc<Membership>) -> Self {
-        Configurations { base, in_log: Vec::new() }
+        ConfigurationHistory { base, in_log: Vec::new() }
     }
 
     /// Returns the current configuration.
@@ -119,7 +119,7 @@ impl Configurations {
 
     /// Returns the configuration in effect before the first log entry, which comes from the
     /// snapshot or the initial members.
-    pub(super) fn before_log(&self) -> &Arc<Membership> {
+    pub(super) fn base_configuration(&self) -> &Arc<Membership> {
         &self.base
     }
 
@@ -139,14 +139,14 @@ impl Configurations {
 
 /// A membership change in progress on the leader.
 #[derive(Clone, Debug)]
-pub(super) struct Change {
+pub(super) struct MembershipChange {
     /// The admin request to reply to when the change ends.
     pub(super) request: RequestId,
-    stage: Stage,
+    stage: ChangeStage,
 }
 
 #[derive(Clone, Debug)]
-enum Stage {
+enum ChangeStage {
     /// The new server is catching up with the log (§4.2.1).
     CatchUp {
         node: NodeId,
@@ -192,7 +192,7 @@ impl Raft {
         let with = |more: &[NodeId]| Cow::Owned(voters.iter().chain(more).copied().collect());
         match (self.options.bug, &self.state) {
             (Some(Bug::LearnerCounts), _) => with(learners),
-            (Some(Bug::RemovedLeaderLeads), State::Leader(_)) => with(&[self.id]),
+            (Some(Bug::RemovedLeaderLeads), RoleState::Leader(_)) => with(&[self.id]),
             _ => Cow::Borrowed(voters),
         }
     }
@@ -203,15 +203,15 @@ impl Raft {
     /// `own` is the leader's value, and `value_of` extracts a follower's. `minimum` is an
     /// optimisation: most responses do not advance the result, and a single pass over the voters
     /// then suffices.
-    pub(super) fn quorum_value(
+    pub(super) fn majority_value(
         &self,
         minimum: u64,
         own: u64,
         value_of: impl Fn(&Progress) -> u64,
     ) -> Option<u64> {
-        let State::Leader(leader) = &self.state else { return None };
+        let RoleState::Leader(leader) = &self.state else { return None };
         let (quorum_members, quorum) = (self.quorum_members(), self.quorum());
-        let (mut quorum_value, mut minimum) = (None, minimum);
+        let (mut majority_value, mut minimum) = (None, minimum);
         loop {
             let values = quorum_members
                 .iter()
@@ -220,34 +220,39 @@ impl Raft {
                 .filter(|value| *value >= minimum)
                 .fold((0, u64::MAX), |(count, lowest), value| (count + 1, lowest.min(value)));
             if count < quorum.max(1) {
-                return quorum_value;
+                return majority_value;
             }
             if count == quorum || lowest == u64::MAX {
                 return Some(lowest);
             }
-            (quorum_value, minimum) = (Some(lowest), lowest + 1);
+            (majority_value, minimum) = (Some(lowest), lowest + 1);
         }
     }
 
     /// Handles an admin request, or rejects it if this node is not the leader.
-    pub(super) fn administer(&mut self, request: RequestId, admin: Admin, out: &mut Effects<Self>) {
+    pub(super) fn on_admin_request(
+        &mut self,
+        request: RequestId,
+        admin: Admin,
+        out: &mut Effects<Self>,
+    ) {
         match admin {
-            Admin::Transfer { to } => self.transfer(request, to, out),
+            Admin::Transfer { to } => self.start_leadership_transfer(request, to, out),
             Admin::AddServer { node, address } => self.add_server(request, node, address, out),
             Admin::RemoveServer { node } => self.remove_server(request, node, out),
         }
     }
 
     /// Returns `true` if a membership change may start. Otherwise rejects `request`.
-    fn may_change(&self, request: RequestId, out: &mut Effects<Self>) -> bool {
+    fn check_membership_change_allowed(&self, request: RequestId, out: &mut Effects<Self>) -> bool {
         let refusal = match &self.state {
-            State::Leader(leader) => {
+            RoleState::Leader(leader) => {
                 let changing =
                     leader.change.is_some() || self.configurations.latest_index() > self.commit;
                 let busy =
-                    leader.handover.is_some() || changing && !self.bug(Bug::TwoChangesAtOnce);
+                    leader.handover.is_some() || changing && !self.has_bug(Bug::TwoChangesAtOnce);
                 let no_commit_in_term = !self.has_committed_in_term();
-                if !busy && (!no_commit_in_term || self.bug(Bug::EarlyReconfiguration)) {
+                if !busy && (!no_commit_in_term || self.has_bug(Bug::EarlyReconfiguration)) {
                     return true;
                 }
                 Refusal::Busy
@@ -265,7 +270,7 @@ impl Raft {
         address: Option<Arc<str>>,
         out: &mut Effects<Self>,
     ) {
-        if !self.may_change(request, out) {
+        if !self.check_membership_change_allowed(request, out) {
             return;
         }
         if self.members().is_voter(node) {
@@ -276,17 +281,17 @@ impl Raft {
             self.propose_members(members, out);
         }
         let (round_start, target_index) = (self.now, self.log.last_index());
-        self.begin_change(
+        self.begin_membership_change(
             request,
-            Stage::CatchUp { node, rounds_left: CATCH_UP_ROUNDS, round_start, target_index },
+            ChangeStage::CatchUp { node, rounds_left: CATCH_UP_ROUNDS, round_start, target_index },
         );
     }
 
     fn remove_server(&mut self, request: RequestId, node: NodeId, out: &mut Effects<Self>) {
-        if !self.may_change(request, out) {
+        if !self.check_membership_change_allowed(request, out) {
             return;
         }
-        if !self.members().all().any(|member| member == node) {
+        if !self.members().voters_and_learners().any(|member| member == node) {
             return out.reply_at_once(request, Ok(Output::Done));
         }
         let members = self.members().clone().without(node);
@@ -295,15 +300,15 @@ impl Raft {
             return out.reply_at_once(request, Err(Refusal::Inapplicable { why }));
         }
         let index = self.propose_members(members, out);
-        self.begin_change(request, Stage::Commit(index));
+        self.begin_membership_change(request, ChangeStage::Commit(index));
         // With one voter fewer, pending entries may already be stored on a majority, so try to
         // commit them.
         self.advance_commit(out);
     }
 
-    fn begin_change(&mut self, request: RequestId, stage: Stage) {
-        if let State::Leader(leader) = &mut self.state {
-            leader.change = Some(Change { request, stage });
+    fn begin_membership_change(&mut self, request: RequestId, stage: ChangeStage) {
+        if let RoleState::Leader(leader) = &mut self.state {
+            leader.change = Some(MembershipChange { request, stage });
         }
     }
 
@@ -316,21 +321,23 @@ impl Raft {
     /// Tracks a new server that is catching up with the log in rounds (§4.2.1). Promotes it to
     /// voter once a round takes at most the minimum election timeout. Gives up after too many
     /// rounds, or if a round takes too long.
-    pub(super) fn catch_up(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn advance_learner_catch_up(&mut self, out: &mut Effects<Self>) {
         let (now, last_index) = (self.now, self.log.last_index());
         let config_committed = self.configurations.latest_index() <= self.commit;
         let (promote_within, abort_after) =
             (self.options.election_min, CATCH_UP_ROUNDS * self.options.election_max);
-        let State::Leader(leader) = &mut self.state else { return };
-        let Some(Change { request, stage }) = &mut leader.change else { return };
-        let Stage::CatchUp { node, rounds_left, round_start, target_index } = stage else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
+        let Some(MembershipChange { request, stage }) = &mut leader.change else { return };
+        let ChangeStage::CatchUp { node, rounds_left, round_start, target_index } = stage else {
+            return;
+        };
         let (request, node, elapsed) = (*request, *node, now.saturating_sub(*round_start));
         let caught_up = leader.followers.get(node).is_some_and(|p| p.matched >= *target_index);
         if caught_up && elapsed <= promote_within || self.options.bug == Some(Bug::EagerVoter) {
             if config_committed {
                 let members = self.members().clone().with_voter(node);
                 let index = self.propose_members(members, out);
-                self.begin_change(request, Stage::Commit(index));
+                self.begin_membership_change(request, ChangeStage::Commit(index));
             }
         } else if elapsed > abort_after || caught_up && *rounds_left == 0 {
             leader.change = None;
@@ -342,17 +349,17 @@ impl Raft {
     }
 
     /// Completes a committed membership change. A removed leader then steps down (§4.2.2).
-    pub(super) fn finish_change(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn finish_membership_change(&mut self, out: &mut Effects<Self>) {
         let config_committed = self.configurations.latest_index() <= self.commit;
         let removed = config_committed && !self.members().is_voter(self.id);
-        let State::Leader(leader) = &mut self.state else { return };
-        if let Some(Change { request, stage: Stage::Commit(index) }) = leader.change
+        let RoleState::Leader(leader) = &mut self.state else { return };
+        if let Some(MembershipChange { request, stage: ChangeStage::Commit(index) }) = leader.change
             && index <= self.commit
         {
             leader.change = None;
             out.reply_at_once(request, Ok(Output::Done));
         }
-        if removed && !self.bug(Bug::RemovedLeaderLeads) {
+        if removed && !self.has_bug(Bug::RemovedLeaderLeads) {
             self.leader = None;
             self.become_follower(self.now, out);
         }
@@ -391,7 +398,7 @@ impl Raft {
 
     /// Replaces the configurations up to index `base` with a snapshot's `members`. Unless
     /// `keep_rest` is set, later configurations are dropped with their entries.
-    pub(super) fn rebase_members(
+    pub(super) fn compact_configurations(
         &mut self,
         base: Index,
         members: Arc<Membership>,
@@ -411,8 +418,8 @@ impl Raft {
     /// Updates the peer list and the leader's follower progress to match the current configuration.
     fn apply_configuration(&mut self, out: &mut Effects<Self>) {
         let members = self.configurations.latest().clone();
-        self.others = members.all().filter(|node| *node != self.id).collect();
-        if let State::Leader(leader) = &mut self.state {
+        self.others = members.voters_and_learners().filter(|node| *node != self.id).collect();
+        if let RoleState::Leader(leader) = &mut self.state {
             let next = self.log.last_index();
             let progress = |node: &NodeId| {
                 let known = leader.followers.entry(*node).take();

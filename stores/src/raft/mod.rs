@@ -14,7 +14,7 @@
 //! | `isolation` | transactions at a chosen isolation level |
 //! | [`log`] | the in-memory log and the records on disk (§3.8) |
 //! | [`membership`] | cluster membership changes (§4) |
-//! | `transfer` | leadership transfer (§3.10) |
+//! | `leadership_transfer` | leadership transfer (§3.10) |
 //! | [`snapshot`] | log compaction, and sending snapshots to followers (§5) |
 //! | [`message`] | the messages between nodes |
 //! | [`mutants`] | planted bugs |
@@ -24,21 +24,21 @@
 //! (§10.2.1), and counts itself towards a commit only once they are durable. The term in such a
 //! request is already durable, because the leader persisted it before requesting votes.
 
-mod contact;
 mod election;
+mod events;
 mod isolation;
+mod leadership_transfer;
 pub mod log;
 pub mod membership;
 pub mod message;
 pub mod mutants;
-mod note;
+mod quorum_contact;
 pub mod read;
 mod replication;
 mod settings;
 pub mod snapshot;
 #[cfg(test)]
 mod tests;
-mod transfer;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -52,19 +52,19 @@ use crate::replica::{
     Effects, Input, NodeId, NodeMap, RecoverError, Refusal, Replica, Request, RequestId, Role,
     Setup, Slot, Status, Ticket, Time,
 };
-use contact::Contact;
+pub use events::Note;
 pub use isolation::Isolation;
-use log::{EntryId, HardState, Index, Log, Payload, Record, Recovered, Term};
-use membership::{Change, Configurations, Membership};
+use leadership_transfer::LeadershipTransfer;
+use log::{EntryId, HardState, Index, Log, Payload, Record, RecoveredState, Term};
+use membership::{ConfigurationHistory, Membership, MembershipChange};
 use message::{Body, Message};
 use mutants::{Bug, BugState};
-pub use note::Note;
+use quorum_contact::QuorumContact;
 pub use read::ReadMode;
-use read::{ReadTarget, Reads};
+use read::{PendingReads, ReadTarget};
 use replication::Progress;
 pub use settings::{Election, Settings};
 use snapshot::{IncomingSnapshot, Snapshot};
-use transfer::LeadershipTransfer;
 
 /// The settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,7 +154,7 @@ pub struct Raft {
     id: NodeId,
     /// The other members, voters and learners.
     others: Vec<NodeId>,
-    configurations: Configurations,
+    configurations: ConfigurationHistory,
     options: Options,
     rng: ChaCha8Rng,
     hard: HardState,
@@ -174,19 +174,19 @@ pub struct Raft {
     /// The disk writes that are not durable yet: each one's sequence number, and the log's last
     /// index after it.
     unsynced: VecDeque<(Ticket, Index)>,
-    state: State,
+    state: RoleState,
     leader: Option<NodeId>,
     /// Arrival time of the last message from a leader.
     last_leader_contact: Option<Time>,
     /// Local time at which the current input is being handled.
     now: Time,
-    counters: Counters,
+    counters: StatusCounters,
     /// Extra state used only by planted bugs.
     bug_state: BugState,
 }
 
 #[derive(Clone, Debug)]
-enum State {
+enum RoleState {
     Follower,
     /// Collecting pre-votes; holds the nodes that have granted one.
     PreCandidate(BTreeSet<NodeId>),
@@ -211,18 +211,18 @@ struct Leader {
     followers: NodeMap<Progress>,
     /// Pending client writes by log index. All belong to the current term.
     writes: BTreeMap<Index, RequestId>,
-    reads: Reads,
+    reads: PendingReads,
     /// Heartbeat rounds and the time of last contact with a majority.
-    contact: Contact,
+    contact: QuorumContact,
     handover: Option<LeadershipTransfer>,
-    change: Option<Change>,
+    change: Option<MembershipChange>,
     /// The serialized snapshot that was last sent to a follower, with the last entry that it
     /// covers. It is cached for reuse with other followers.
     snapshot_text: Option<(EntryId, Arc<str>)>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Counters {
+struct StatusCounters {
     elections_started: u64,
     elections_won: u64,
     leader_changes: u64,
@@ -253,7 +253,7 @@ impl Replica for Raft {
         let last_leader_contact =
             (protects_lease && options.reads == ReadMode::Lease).then_some(now);
         let recovered = mutants::apply_recovery_bug(options.bug, log::read_disk(disk)?, out);
-        let Recovered { hard, snapshot, log } = recovered;
+        let RecoveredState { hard, snapshot, log } = recovered;
         let store = match &snapshot {
             Some(snapshot) => snapshot.state.clone(),
             None if options.isolation.is_some() => {
@@ -270,7 +270,7 @@ impl Replica for Raft {
         let mut raft = Raft {
             id: setup.id,
             others: Vec::new(),
-            configurations: Configurations::new(members),
+            configurations: ConfigurationHistory::new(members),
             options,
             rng: ChaCha8Rng::seed_from_u64(setup.seed),
             hard,
@@ -284,11 +284,11 @@ impl Replica for Raft {
             applied,
             store,
             unsynced: VecDeque::new(),
-            state: State::Follower,
+            state: RoleState::Follower,
             leader: None,
             last_leader_contact,
             now,
-            counters: Counters::default(),
+            counters: StatusCounters::default(),
             bug_state: BugState::default(),
         };
         raft.load_configurations(out);
@@ -300,30 +300,30 @@ impl Replica for Raft {
         self.now = now;
         // Compact before handling an input rather than right after applying entries, so that the
         // invariant checker can still see each entry after it is applied.
-        self.compact_if_long(out);
+        self.compact_log_if_due(out);
         match input {
             Input::Message { from, message } => self.on_message(now, from, message, out),
             Input::Request { id, request: Request::Read(key) } => {
-                self.read(id, ReadTarget::Key(key), out);
+                self.on_read_request(id, ReadTarget::Key(key), out);
             }
             Input::Request { id, request: Request::Write(command) } => {
                 self.propose(id, Payload::Command(Arc::new(command)), out);
             }
             Input::Request { id, request: Request::Transaction(transaction) } => {
-                self.transact(id, transaction, out);
+                self.on_transaction_request(id, transaction, out);
             }
             Input::Request { id, request: Request::Admin(admin) } => {
-                self.administer(id, admin, out);
+                self.on_admin_request(id, admin, out);
             }
             Input::Request { id, request: Request::Causal { .. } } => {
                 out.reply_at_once(id, Err(Refusal::no_contexts()));
             }
             Input::Timer(Timer::Election) => self.on_election_timer(now, out),
             Input::Timer(Timer::Heartbeat) => self.on_heartbeat_timer(now, out),
-            Input::Stored(ticket) => self.on_stored(now, ticket, out),
+            Input::Stored(ticket) => self.on_writes_durable(now, ticket, out),
         }
-        if self.bug(Bug::DurableAtOnce) {
-            self.on_stored(now, out.last_ticket(), out);
+        if self.has_bug(Bug::DurableAtOnce) {
+            self.on_writes_durable(now, out.last_ticket(), out);
             out.skip_durability_waits();
         }
     }
@@ -372,9 +372,9 @@ impl Raft {
     /// Returns the node's role.
     pub fn role(&self) -> Role {
         match self.state {
-            State::Follower => Role::Follower,
-            State::PreCandidate(_) | State::Candidate(_) => Role::Candidate,
-            State::Leader(_) => Role::Leader,
+            RoleState::Follower => Role::Follower,
+            RoleState::PreCandidate(_) | RoleState::Candidate(_) => Role::Candidate,
+            RoleState::Leader(_) => Role::Leader,
         }
     }
 
@@ -434,27 +434,27 @@ impl Raft {
                 if let Err(why) = message::check_append(term, prev_index, prev_term, &entries) {
                     return out.note(Note::Nonsense { from, why });
                 }
-                if !self.follow(now, from, out) {
+                if !self.accept_leader(now, from, out) {
                     return;
                 }
                 let outcome = self.append_from_leader(prev_index, prev_term, entries, commit, out);
                 let response = Body::Appended { round, outcome };
-                if self.bug(Bug::AckBeforeFsync) {
+                if self.has_bug(Bug::AckBeforeFsync) {
                     return self.send_at_once(from, response, out);
                 }
-                if self.bug(Bug::AnsweredTwice) {
+                if self.has_bug(Bug::AnsweredTwice) {
                     self.send(from, response.clone(), out);
                 }
                 self.send(from, response, out);
             }
-            Body::Appended { round, outcome } => self.on_appended(from, round, outcome, out),
+            Body::Appended { round, outcome } => self.on_append_response(from, round, outcome, out),
             Body::InstallSnapshot { chunk, round } => {
-                if self.follow(now, from, out) {
-                    self.on_chunk(from, chunk, round, out);
+                if self.accept_leader(now, from, out) {
+                    self.on_snapshot_chunk(from, chunk, round, out);
                 }
             }
             Body::ChunkReceived { last, at, wanted, round } => {
-                self.on_chunk_received(from, (last, at, wanted), round, out);
+                self.on_snapshot_chunk_response(from, (last, at, wanted), round, out);
             }
             Body::TimeoutNow => self.on_timeout_now(from, out),
             Body::Stale => {}
@@ -464,8 +464,8 @@ impl Raft {
     /// Enters a later term as a follower that has not voted (§3.3).
     fn enter_term(&mut self, now: Time, term: Term, out: &mut Effects<Self>) {
         self.hard = HardState { term, vote: None };
-        out.persist(vec![log::write_hard(self.hard)]);
-        if self.bug(Bug::TermAdopted) && matches!(self.state, State::Leader(_)) {
+        out.persist(vec![log::write_hard_state(self.hard)]);
+        if self.has_bug(Bug::TermAdopted) && matches!(self.state, RoleState::Leader(_)) {
             return;
         }
         self.leader = None;
@@ -473,10 +473,11 @@ impl Raft {
     }
 
     fn become_follower(&mut self, now: Time, out: &mut Effects<Self>) {
-        let State::Leader(mut leader) = std::mem::replace(&mut self.state, State::Follower) else {
+        let RoleState::Leader(mut leader) = std::mem::replace(&mut self.state, RoleState::Follower)
+        else {
             return;
         };
-        self.save_leader_state(&mut leader);
+        self.save_stale_leader_state(&mut leader);
         let Leader { writes, reads, handover, change, .. } = *leader;
         let reads = reads.into_requests();
         let term = self.hard.term;
@@ -503,26 +504,26 @@ impl Raft {
             out.reply_at_once(id, Err(refusal));
         }
         if let Some(handover) = handover {
-            handover.reply(out);
+            handover.reply_after_step_down(out);
         }
         self.reset_election_timer(now, out);
     }
 
     /// Accepts `leader` as the leader of the current term. Returns `false` if this node is itself
     /// that term's leader.
-    fn follow(&mut self, now: Time, leader: NodeId, out: &mut Effects<Self>) -> bool {
-        if matches!(self.state, State::Leader(_)) {
+    fn accept_leader(&mut self, now: Time, leader: NodeId, out: &mut Effects<Self>) -> bool {
+        if matches!(self.state, RoleState::Leader(_)) {
             let why = "the sender claims to be leader in a term in which this node is the leader";
             out.note(Note::Nonsense { from: leader, why });
             return false;
         }
-        self.state = State::Follower;
+        self.state = RoleState::Follower;
         if self.leader != Some(leader) {
             out.note(Note::Follows { term: self.hard.term, leader });
-            self.learn_leader(leader);
-            if self.bug(Bug::VoteErased) {
+            self.record_leader(leader);
+            if self.has_bug(Bug::VoteErased) {
                 self.hard.vote = None;
-                out.persist(vec![log::write_hard(self.hard)]);
+                out.persist(vec![log::write_hard_state(self.hard)]);
             }
         }
         self.last_leader_contact = Some(now);
@@ -530,14 +531,14 @@ impl Raft {
         true
     }
 
-    fn learn_leader(&mut self, leader: NodeId) {
+    fn record_leader(&mut self, leader: NodeId) {
         self.leader = Some(leader);
         if self.counters.last_leader.replace(leader) != Some(leader) {
             self.counters.leader_changes += 1;
         }
     }
 
-    fn on_stored(&mut self, now: Time, ticket: Ticket, out: &mut Effects<Self>) {
+    fn on_writes_durable(&mut self, now: Time, ticket: Ticket, out: &mut Effects<Self>) {
         while let Some((stored, index)) = self.unsynced.front().copied()
             && stored <= ticket
         {
@@ -545,11 +546,11 @@ impl Raft {
             self.durable = self.durable.max(index);
         }
         match &self.state {
-            State::Candidate(candidate) if candidate.vote_ticket <= ticket => {
+            RoleState::Candidate(candidate) if candidate.vote_ticket <= ticket => {
                 self.on_vote(now, self.id, true, out);
             }
-            State::Leader(_) => self.advance_commit(out),
-            State::Candidate(_) | State::PreCandidate(_) | State::Follower => {}
+            RoleState::Leader(_) => self.advance_commit(out),
+            RoleState::Candidate(_) | RoleState::PreCandidate(_) | RoleState::Follower => {}
         }
     }
 

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::isolation::ReadPhase;
 use super::mutants::Bug;
-use super::{Raft, State};
+use super::{Raft, RoleState};
 use crate::catalogue::UnknownName;
 use crate::kv;
 use crate::replica::{Effects, Refusal, RequestId};
@@ -86,7 +86,7 @@ pub(super) enum ReadTarget {
 
 /// The reads pending on a leader.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reads {
+pub(super) struct PendingReads {
     /// Reads that wait for the next heartbeat round to confirm the leadership.
     waiting: Vec<(RequestId, ReadTarget)>,
     /// Reads that wait for a majority to acknowledge the current heartbeat round; empty if no round
@@ -96,7 +96,7 @@ pub(super) struct Reads {
     round: u64,
 }
 
-impl Reads {
+impl PendingReads {
     fn len(&self) -> usize {
         self.waiting.len() + self.in_flight.len()
     }
@@ -108,18 +108,23 @@ impl Reads {
 }
 
 impl Raft {
-    pub(super) fn read(&mut self, id: RequestId, target: ReadTarget, out: &mut Effects<Self>) {
-        let local = self.options.reads == ReadMode::Local || self.bug(Bug::FollowerRead);
+    pub(super) fn on_read_request(
+        &mut self,
+        id: RequestId,
+        target: ReadTarget,
+        out: &mut Effects<Self>,
+    ) {
+        let local = self.options.reads == ReadMode::Local || self.has_bug(Bug::FollowerRead);
         if local && matches!(target, ReadTarget::Key(_)) {
             return self.serve_read(id, target, out);
         }
         let lease = self.options.reads == ReadMode::Lease && self.has_lease(self.now);
         let committed_in_term = self.has_committed_in_term();
         let skip_quorum = match target {
-            ReadTarget::Key(_) => self.bug(Bug::StaleRead) || self.bug(Bug::DirtyRead),
-            ReadTarget::Transaction(_) => self.bug(Bug::SnapshotUnasked),
+            ReadTarget::Key(_) => self.has_bug(Bug::StaleRead) || self.has_bug(Bug::DirtyRead),
+            ReadTarget::Transaction(_) => self.has_bug(Bug::SnapshotUnasked),
         };
-        let State::Leader(leader) = &mut self.state else {
+        let RoleState::Leader(leader) = &mut self.state else {
             return out.reply_at_once(id, Err(Refusal::NotLeader { leader: self.leader }));
         };
         if skip_quorum {
@@ -141,26 +146,26 @@ impl Raft {
     /// Returns `true` if an entry of the current term is committed, which makes the leader's commit
     /// index up to date (§6.4).
     pub(super) fn has_committed_in_term(&self) -> bool {
-        self.log.term_at(self.commit) == Some(self.hard.term) || self.bug(Bug::ReadBeforeNoop)
+        self.log.term_at(self.commit) == Some(self.hard.term) || self.has_bug(Bug::ReadBeforeNoop)
     }
 
     /// Starts a heartbeat round to confirm the leadership for the waiting reads, unless such a
     /// round is already in flight.
     pub(super) fn start_read_round(&mut self, out: &mut Effects<Self>) {
         let committed_in_term = self.has_committed_in_term();
-        let two_rounds = self.bug(Bug::ReadsAskTwice);
-        let State::Leader(leader) = &mut self.state else { return };
+        let two_rounds = self.has_bug(Bug::ReadsAskTwice);
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let reads = &mut leader.reads;
         if !committed_in_term || !reads.in_flight.is_empty() || reads.waiting.is_empty() {
             return;
         }
         reads.in_flight = std::mem::take(&mut reads.waiting);
         if two_rounds {
-            leader.contact.begin_round(self.now);
+            leader.contact.begin_heartbeat_round(self.now);
         }
-        leader.contact.begin_round(self.now);
+        leader.contact.begin_heartbeat_round(self.now);
         reads.round = leader.contact.round;
-        self.broadcast(out);
+        self.broadcast_append_entries(out);
         self.serve_reads(out);
     }
 
@@ -168,13 +173,13 @@ impl Raft {
     /// heartbeat round.
     pub(super) fn serve_reads(&mut self, out: &mut Effects<Self>) {
         let read_round = match &self.state {
-            State::Leader(leader) if !leader.reads.in_flight.is_empty() => leader.reads.round,
+            RoleState::Leader(leader) if !leader.reads.in_flight.is_empty() => leader.reads.round,
             _ => return,
         };
-        if self.quorum_round(read_round).is_none() {
+        if self.majority_acked_heartbeat_round(read_round).is_none() {
             return;
         }
-        let State::Leader(leader) = &mut self.state else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         for (id, target) in std::mem::take(&mut leader.reads.in_flight) {
             self.serve_read(id, target, out);
         }

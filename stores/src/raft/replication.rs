@@ -4,13 +4,13 @@
 //! The node never blocks on the disk. Writes that accumulate during one fsync become durable
 //! together in the next (group commit).
 
-use super::contact::Contact;
 use super::log::{Entry, Index, Payload, Term};
 use super::message::{Body, Outcome};
 use super::mutants::Bug;
-use super::read::Reads;
-use super::snapshot::Transfer;
-use super::{Leader, Note, Raft, State, Timer, log, mutants};
+use super::quorum_contact::QuorumContact;
+use super::read::PendingReads;
+use super::snapshot::SnapshotTransfer;
+use super::{Leader, Note, Raft, RoleState, Timer, log, mutants};
 use crate::kv;
 use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
 
@@ -27,14 +27,14 @@ pub(super) struct Progress {
     /// escalating number of retransmissions.
     window: u64,
     /// Whether the leader is probing, streaming entries or sending a snapshot.
-    pub(super) mode: Mode,
+    pub(super) mode: ReplicationMode,
     /// Latest heartbeat round that the follower has acknowledged.
     pub(super) round: u64,
 }
 
 /// The leader's replication mode for one follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(super) enum ReplicationMode {
     /// Searching for the point where the logs diverge, one request at a time.
     Probe {
         /// Whether a probing AppendEntries request is in flight. The next one is sent after the
@@ -44,13 +44,13 @@ pub(super) enum Mode {
     /// The logs are known to match, so entries are pipelined without waiting for responses.
     Stream,
     /// The follower needs compacted entries and is receiving a snapshot.
-    Snapshot(Transfer),
+    Snapshot(SnapshotTransfer),
 }
 
 impl Progress {
     /// Creates the progress for a new follower, assuming that its log ends at `last_index`.
     pub(super) fn new(last_index: Index) -> Self {
-        let mode = Mode::Probe { sent: false };
+        let mode = ReplicationMode::Probe { sent: false };
         Progress { matched: 0, next: last_index + 1, window: u64::MAX, mode, round: 0 }
     }
 }
@@ -62,8 +62,8 @@ impl Leader {
         Leader {
             followers: others.iter().map(|id| (*id, Progress::new(last_index))).collect(),
             writes: [].into(),
-            reads: Reads::default(),
-            contact: Contact::new(now),
+            reads: PendingReads::default(),
+            contact: QuorumContact::new(now),
             snapshot_text: None,
             handover: None,
             change: None,
@@ -75,13 +75,13 @@ impl Raft {
     /// Appends and replicates a client's command or transaction. Rejects it if this node is not the
     /// leader or is busy.
     pub(super) fn propose(&mut self, id: RequestId, payload: Payload, out: &mut Effects<Self>) {
-        let State::Leader(leader) = &self.state else {
+        let RoleState::Leader(leader) = &self.state else {
             return out.reply_at_once(id, Err(Refusal::NotLeader { leader: self.leader }));
         };
         // During a leadership transfer the log must not grow, because the target has to catch up
         // completely.
         if leader.writes.len() >= self.options.requests_max || leader.handover.is_some() {
-            if self.bug(Bug::BusyButLogged) {
+            if self.has_bug(Bug::BusyButLogged) {
                 self.append_as_leader(payload, out);
                 self.send_entries(out);
             }
@@ -99,15 +99,15 @@ impl Raft {
         if let Some(rest) = rest {
             self.append_as_leader(rest, out);
         }
-        if self.bug(Bug::ProposedTwice) && mutants::has_session(&payload) {
+        if self.has_bug(Bug::ProposedTwice) && mutants::has_session(&payload) {
             self.append_as_leader(payload, out);
         }
         self.counters.writes_proposed += 1;
-        if self.bug(Bug::AckBeforeCommit) {
+        if self.has_bug(Bug::AckBeforeCommit) {
             out.reply(id, Ok(kv::Output::Done));
             return self.send_entries(out);
         }
-        if let State::Leader(leader) = &mut self.state {
+        if let RoleState::Leader(leader) = &mut self.state {
             leader.writes.insert(index, id);
         }
         self.send_entries(out);
@@ -119,24 +119,24 @@ impl Raft {
         let entry = Entry { index, term: self.hard.term, payload };
         let ticket = out.persist(vec![log::write_entry(&entry)]);
         self.unsynced.push_back((ticket, index));
-        self.push(entry, out);
+        self.append_in_memory(entry, out);
         index
     }
 
     /// Appends an entry to the in-memory log. A configuration entry takes effect immediately.
-    fn push(&mut self, entry: Entry, out: &mut Effects<Self>) {
+    fn append_in_memory(&mut self, entry: Entry, out: &mut Effects<Self>) {
         let (index, payload) = (entry.index, entry.payload.clone());
         self.log.push(entry);
         self.adopt_configuration(index, &payload, out);
     }
 
     /// Sends a heartbeat to every follower, with the entries that it has not acknowledged.
-    pub(super) fn heartbeat(&mut self, now: Time, out: &mut Effects<Self>) {
-        if let State::Leader(leader) = &mut self.state {
-            leader.contact.begin_round(now);
+    pub(super) fn send_heartbeats(&mut self, now: Time, out: &mut Effects<Self>) {
+        if let RoleState::Leader(leader) = &mut self.state {
+            leader.contact.begin_heartbeat_round(now);
             // A leader that is the only voter is always in contact with a majority, however late
             // the timer fires.
-            self.renew_contact();
+            self.update_quorum_contact();
         }
         if self.step_down_if_quorum_lost(now, out) {
             return;
@@ -145,16 +145,16 @@ impl Raft {
             Some(Bug::SlowHeartbeats) => self.options.election_min * 4 / 5,
             _ => self.options.heartbeat,
         };
-        if matches!(self.state, State::Leader(_)) {
+        if matches!(self.state, RoleState::Leader(_)) {
             out.set_timer(Timer::Heartbeat, now + interval);
             self.advance_transfer(out);
-            self.catch_up(out);
-            self.broadcast(out);
+            self.advance_learner_catch_up(out);
+            self.broadcast_append_entries(out);
         }
     }
 
     /// Sends an AppendEntries request to every follower, including any entries that are due.
-    pub(super) fn broadcast(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn broadcast_append_entries(&mut self, out: &mut Effects<Self>) {
         for position in 0..self.others.len() {
             self.send_append(self.others[position], out);
         }
@@ -170,13 +170,15 @@ impl Raft {
     fn send_entries_to(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let last_index = self.log.last_index();
         let window_max = self.options.append_window;
-        while let State::Leader(leader) = &self.state
+        while let RoleState::Leader(leader) = &self.state
             && let Some(progress) = leader.followers.get(to)
             && progress.next <= last_index
             && match &progress.mode {
-                Mode::Probe { sent } => !sent,
-                Mode::Stream => progress.next <= progress.matched + window_max.min(progress.window),
-                Mode::Snapshot(transfer) => !transfer.sent,
+                ReplicationMode::Probe { sent } => !sent,
+                ReplicationMode::Stream => {
+                    progress.next <= progress.matched + window_max.min(progress.window)
+                }
+                ReplicationMode::Snapshot(transfer) => !transfer.sent,
             }
         {
             self.send_append(to, out);
@@ -185,32 +187,32 @@ impl Raft {
 
     fn send_append(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let (one_entry, wait_for_disk) =
-            (self.bug(Bug::OneByOne), self.bug(Bug::LeaderWaitsForDisk));
-        let State::Leader(leader) = &mut self.state else { return };
+            (self.has_bug(Bug::OneByOne), self.has_bug(Bug::LeaderWaitsForDisk));
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(to) else { return };
         let prev_index = progress.next - 1;
         let lacks_last = prev_index + 1 == self.log.base().index;
         let withheld = lacks_last && self.options.bug == Some(Bug::SnapshotWithheld);
-        if matches!(progress.mode, Mode::Snapshot(_))
+        if matches!(progress.mode, ReplicationMode::Snapshot(_))
             || prev_index < self.log.base().index && !withheld
         {
-            return self.send_chunk(to, out);
+            return self.send_snapshot_chunk(to, out);
         }
         // While probing, only this one request is in flight, so the follower's flow-control window
         // does not apply.
         let count_max = match &mut progress.mode {
-            Mode::Probe { sent } => {
+            ReplicationMode::Probe { sent } => {
                 *sent = true;
                 if self.options.bare_probes { 0 } else { self.options.append_window }
             }
-            Mode::Stream | Mode::Snapshot(_) => {
+            ReplicationMode::Stream | ReplicationMode::Snapshot(_) => {
                 let window = self.options.append_window.min(progress.window);
                 (progress.matched + window).saturating_sub(prev_index)
             }
         };
         let bytes_max = if one_entry { 0 } else { self.options.append_bytes_max };
         let entries = self.log.batch_from(progress.next, count_max, bytes_max);
-        if progress.mode == Mode::Stream {
+        if progress.mode == ReplicationMode::Stream {
             progress.next += entries.len() as Index;
         }
         let body = Body::Append {
@@ -246,11 +248,11 @@ impl Raft {
             (prev_index, prev_term) = (base.index, base.term);
         }
         let term = self.log.term_at(prev_index);
-        let unchecked = self.bug(Bug::PrevTermUnchecked) && term.is_some();
+        let unchecked = self.has_bug(Bug::PrevTermUnchecked) && term.is_some();
         if term != Some(prev_term) && !unchecked {
             // Report the first index of the conflicting term, so that the leader skips a whole term
             // per round trip instead of one entry (end of §3.5).
-            if self.bug(Bug::SlowBackup) {
+            if self.has_bug(Bug::SlowBackup) {
                 return Outcome::Conflict { prev_index, term: None, index: prev_index };
             }
             let index = match term {
@@ -264,12 +266,12 @@ impl Raft {
         // Cap the commit index at the last entry sent: later local entries may conflict with the
         // leader's log.
         let safe_commit =
-            if self.bug(Bug::CommitBeyondSent) { commit } else { commit.min(last_sent) };
-        if self.bug(Bug::CommitGoesBack) {
+            if self.has_bug(Bug::CommitBeyondSent) { commit } else { commit.min(last_sent) };
+        if self.has_bug(Bug::CommitGoesBack) {
             self.commit = self.commit.min(safe_commit.max(base.index));
         }
         self.commit_up_to(safe_commit, out);
-        let own_length = self.bug(Bug::OwnLengthMatched);
+        let own_length = self.has_bug(Bug::OwnLengthMatched);
         Outcome::Match { index: if own_length { self.log.last_index() } else { last_sent } }
     }
 
@@ -277,26 +279,28 @@ impl Raft {
     /// including any after the last entry sent, because the request may be a delayed one.
     fn store_entries(&mut self, after: Index, entries: Vec<Entry>, out: &mut Effects<Self>) {
         let mut writes = Vec::new();
-        if self.bug(Bug::TruncateAlways) && self.log.last_index() > after {
+        if self.has_bug(Bug::TruncateAlways) && self.log.last_index() > after {
             writes.push(log::write_truncation(after + 1));
-            self.truncate(after + 1, out);
+            self.truncate_log(after + 1, out);
         }
         for entry in entries {
             match self.log.term_at(entry.index) {
-                Some(term) if term == entry.term || self.bug(Bug::ConflictKept) => continue,
-                Some(_) if self.bug(Bug::LastEntryKept) && entry.index == self.log.last_index() => {
+                Some(term) if term == entry.term || self.has_bug(Bug::ConflictKept) => continue,
+                Some(_)
+                    if self.has_bug(Bug::LastEntryKept) && entry.index == self.log.last_index() =>
+                {
                     continue;
                 }
                 Some(_) => {
                     let (from, to) = (entry.index, self.log.last_index());
                     out.note(Note::Truncated { from, to });
                     writes.push(log::write_truncation(from));
-                    self.truncate(from, out);
+                    self.truncate_log(from, out);
                 }
                 None => {}
             }
             writes.push(log::write_entry(&entry));
-            self.push(entry, out);
+            self.append_in_memory(entry, out);
         }
         if !writes.is_empty() {
             let ticket = out.persist(writes);
@@ -306,7 +310,7 @@ impl Raft {
 
     /// Truncates the log at `from`, and rolls back the configuration and the durable index to
     /// match.
-    fn truncate(&mut self, from: Index, out: &mut Effects<Self>) {
+    fn truncate_log(&mut self, from: Index, out: &mut Effects<Self>) {
         self.log.truncate(from);
         self.revert_configuration(from, out);
         self.durable = self.durable.min(from - 1);
@@ -315,15 +319,16 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_appended(
+    pub(super) fn on_append_response(
         &mut self,
         from: NodeId,
         round: u64,
         outcome: Outcome,
         out: &mut Effects<Self>,
     ) {
-        let (optimistic, any_round) = (self.bug(Bug::OptimisticMatch), self.bug(Bug::OldRoundRead));
-        let State::Leader(leader) = &mut self.state else { return };
+        let (optimistic, any_round) =
+            (self.has_bug(Bug::OptimisticMatch), self.has_bug(Bug::OldRoundRead));
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(from) else { return };
         progress.round = progress.round.max(if any_round { leader.contact.round } else { round });
         match outcome {
@@ -336,8 +341,11 @@ impl Raft {
                 progress.next = progress.next.max(progress.matched + 1);
                 // Switch to pipelining, unless a snapshot transfer is still needed: a delayed
                 // response to an earlier request must not abort it.
-                if !matches!(&progress.mode, Mode::Snapshot(transfer) if !transfer.ends_at(index)) {
-                    progress.mode = Mode::Stream;
+                if !matches!(
+                    &progress.mode,
+                    ReplicationMode::Snapshot(transfer) if !transfer.is_obsolete_at(index)
+                ) {
+                    progress.mode = ReplicationMode::Stream;
                 }
                 self.advance_commit(out);
             }
@@ -345,35 +353,35 @@ impl Raft {
                 // Responses may be delayed or duplicated. Ignore a rejection at or below the match
                 // index, or one that does not belong to the current probe.
                 let stale = match progress.mode {
-                    Mode::Probe { .. } => prev_index != progress.next - 1,
-                    Mode::Stream => false,
-                    Mode::Snapshot(_) => true,
+                    ReplicationMode::Probe { .. } => prev_index != progress.next - 1,
+                    ReplicationMode::Stream => false,
+                    ReplicationMode::Snapshot(_) => true,
                 };
                 if !stale && prev_index > progress.matched {
                     let last_in_term = term.and_then(|term| self.log.last_of_term(term));
                     let hint = match progress.mode {
                         // A pipelined request was lost or reordered: resume after the match index.
-                        Mode::Stream => progress.matched + 1,
+                        ReplicationMode::Stream => progress.matched + 1,
                         _ => last_in_term.map_or(index, |last| last + 1),
                     };
                     progress.next = hint.min(prev_index).max(progress.matched + 1);
-                    progress.mode = Mode::Probe { sent: false };
+                    progress.mode = ReplicationMode::Probe { sent: false };
                     progress.window = 1;
                 }
             }
         }
         self.send_entries_to(from, out);
-        self.renew_contact();
+        self.update_quorum_contact();
         self.serve_reads(out);
         self.advance_transfer(out);
-        self.catch_up(out);
+        self.advance_learner_catch_up(out);
     }
 
     /// Commits the highest entry that is durable on a majority, if it is from the current term.
     /// Entries from earlier terms are committed only indirectly, never by counting replicas
     /// (§3.6.2).
     pub(super) fn advance_commit(&mut self, out: &mut Effects<Self>) {
-        let State::Leader(leader) = &self.state else { return };
+        let RoleState::Leader(leader) = &self.state else { return };
         let own = match self.options.bug {
             Some(Bug::LeaderCountsUnsynced) => self.log.last_index(),
             _ => self.durable,
@@ -382,14 +390,14 @@ impl Raft {
         // of voters may differ, so compute the majority's index even if it is not higher.
         let is_stable = leader.change.is_none() && self.members().is_voter(self.id);
         let minimum = if is_stable { self.commit + 1 } else { 0 };
-        let Some(index) = self.quorum_value(minimum, own, |progress| progress.matched) else {
+        let Some(index) = self.majority_value(minimum, own, |progress| progress.matched) else {
             return;
         };
         let own_term = self.log.term_at(index) == Some(self.hard.term);
-        if own_term || self.bug(Bug::OldTermCommitted) {
+        if own_term || self.has_bug(Bug::OldTermCommitted) {
             self.commit_up_to(index, out);
             self.start_read_round(out);
-            self.finish_change(out);
+            self.finish_membership_change(out);
         }
     }
 
@@ -403,24 +411,24 @@ impl Raft {
             self.applied = entry.index;
             let payload = self.payload_to_apply(entry);
             let sessions =
-                self.bug(Bug::NewestSessionDropped).then(|| self.store.sessions().clone());
+                self.has_bug(Bug::NewestSessionDropped).then(|| self.store.sessions().clone());
             let Some(output) = payload.execute(&mut self.store) else { continue };
             if let Some(before) = sessions {
                 self.store.drop_new_session(before);
             }
-            if self.bug(Bug::SessionlessTwice) && !mutants::has_session(&payload) {
+            if self.has_bug(Bug::SessionlessTwice) && !mutants::has_session(&payload) {
                 payload.execute(&mut self.store);
             }
-            if self.bug(Bug::ConflictWritten) {
+            if self.has_bug(Bug::ConflictWritten) {
                 mutants::apply_aborted_writes(&payload, &output, &mut self.store);
             }
-            if let State::Leader(leader) = &mut self.state
+            if let RoleState::Leader(leader) = &mut self.state
                 && let Some(id) = leader.writes.remove(&self.applied)
             {
                 // The entry is durable on a majority, so the reply does not wait for the disk.
                 out.reply_at_once(id, Ok(output));
-            } else if self.bug(Bug::AnsweredByIndex) {
-                self.reply_by_index(self.applied, &output, out);
+            } else if self.has_bug(Bug::AnsweredByIndex) {
+                self.reply_to_stale_client_by_index(self.applied, &output, out);
             }
         }
     }

@@ -92,7 +92,7 @@ impl FromStr for Election {
 
     fn from_str(text: &str) -> Result<Self, UnknownName> {
         let range = text.split_once("..").and_then(|(min, max)| {
-            let (min_ms, max_ms) = (milliseconds(min)?, milliseconds(max)?);
+            let (min_ms, max_ms) = (parse_milliseconds(min)?, parse_milliseconds(max)?);
             let fits =
                 min_ms <= max_ms && [min_ms, max_ms].iter().all(|ms| Self::BOUNDS_MS.contains(ms));
             fits.then_some(Election { min_ms, max_ms })
@@ -103,7 +103,7 @@ impl FromStr for Election {
 }
 
 /// Parses a duration such as `2s`, `2.2s` or `150ms` into milliseconds.
-fn milliseconds(text: &str) -> Option<u64> {
+fn parse_milliseconds(text: &str) -> Option<u64> {
     let (number, unit) = match text.strip_suffix("ms") {
         Some(number) => (number, 0.001),
         None => (text.strip_suffix('s')?, 1.0),

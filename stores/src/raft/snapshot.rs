@@ -19,8 +19,8 @@ use super::log::{self, EntryId, Index, Log};
 use super::membership::Membership;
 use super::message::{Body, Chunk, Outcome};
 use super::mutants::Bug;
-use super::replication::Mode;
-use super::{Note, Raft, State};
+use super::replication::ReplicationMode;
+use super::{Note, Raft, RoleState};
 use crate::kv;
 use crate::replica::{Effects, NodeId};
 
@@ -45,7 +45,7 @@ impl Snapshot {
 
 /// A snapshot transfer to a follower, on the leader's side.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Transfer {
+pub(super) struct SnapshotTransfer {
     /// The last entry that the snapshot covers.
     last: EntryId,
     text: Arc<str>,
@@ -55,16 +55,16 @@ pub(super) struct Transfer {
     pub(super) sent: bool,
 }
 
-impl Transfer {
+impl SnapshotTransfer {
     /// Returns `true` if a follower whose log matches the leader's up to `index` does not need this
     /// snapshot.
-    pub(super) fn ends_at(&self, index: Index) -> bool {
+    pub(super) fn is_obsolete_at(&self, index: Index) -> bool {
         index >= self.last.index
     }
 
     /// Returns the next chunk: about `bytes_max` bytes, extended to a character boundary and to at
     /// least one character.
-    fn chunk(&self, bytes_max: usize) -> Chunk {
+    fn next_chunk(&self, bytes_max: usize) -> Chunk {
         let mut end = (self.offset + bytes_max.max(1)).min(self.text.len());
         while !self.text.is_char_boundary(end) {
             end += 1;
@@ -87,9 +87,9 @@ pub(super) struct IncomingSnapshot {
 
 impl Raft {
     /// Compacts the applied entries into a snapshot if enough have accumulated (§5.1).
-    pub(super) fn compact_if_long(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn compact_log_if_due(&mut self, out: &mut Effects<Self>) {
         let index = self.applied;
-        let every = if self.bug(Bug::EagerSnapshots) { 1 } else { self.options.snapshot_every };
+        let every = if self.has_bug(Bug::EagerSnapshots) { 1 } else { self.options.snapshot_every };
         if index - self.log.base().index < every.max(self.snapshot_distance).max(1) {
             return;
         }
@@ -100,25 +100,25 @@ impl Raft {
         self.snapshot_distance = (bytes / self.options.snapshot_bytes_per_entry.max(1)) as u64;
         let state = self.store.clone();
         let mut snapshot = Snapshot { last, members: members.clone(), state };
-        if self.bug(Bug::ConfigNotInSnapshot) {
+        if self.has_bug(Bug::ConfigNotInSnapshot) {
             let first = self.snapshot.as_ref().map(|earlier| &earlier.members);
-            snapshot.members = first.unwrap_or(self.configurations.before_log()).clone();
+            snapshot.members = first.unwrap_or(self.configurations.base_configuration()).clone();
         }
-        if self.bug(Bug::SnapshotLacksLast) {
+        if self.has_bug(Bug::SnapshotLacksLast) {
             snapshot.state = self.state_before(index);
         }
-        if self.bug(Bug::SessionsNotInSnapshot) {
+        if self.has_bug(Bug::SessionsNotInSnapshot) {
             snapshot.state.forget_sessions();
         }
-        if self.bug(Bug::VersionsNotInSnapshot) {
+        if self.has_bug(Bug::VersionsNotInSnapshot) {
             snapshot.state.forget_versions();
         }
-        if self.bug(Bug::SnapshotInTwoSteps) {
+        if self.has_bug(Bug::SnapshotInTwoSteps) {
             let empty = Snapshot { state: kv::Store::default(), ..snapshot.clone() };
             out.persist(log::write_snapshot(&Arc::new(empty), true));
         }
         let snapshot = Arc::new(snapshot);
-        let keep_rest = !self.bug(Bug::SnapshotDropsLog);
+        let keep_rest = !self.has_bug(Bug::SnapshotDropsLog);
         out.persist(log::write_snapshot(&snapshot, keep_rest));
         out.note(Note::Compacted { last });
         if keep_rest {
@@ -126,27 +126,28 @@ impl Raft {
         } else {
             self.log = Log::after_snapshot(last);
         }
-        self.rebase_members(index, members, true, out);
+        self.compact_configurations(index, members, true, out);
         self.snapshot = Some(snapshot);
     }
 
     /// Sends the next snapshot chunk to a follower, starting a transfer of the latest snapshot if
     /// none is in progress.
-    pub(super) fn send_chunk(&mut self, to: NodeId, out: &mut Effects<Self>) {
-        let State::Leader(leader) = &mut self.state else { return };
+    pub(super) fn send_snapshot_chunk(&mut self, to: NodeId, out: &mut Effects<Self>) {
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(to) else { return };
-        if !matches!(progress.mode, Mode::Snapshot(_)) {
+        if !matches!(progress.mode, ReplicationMode::Snapshot(_)) {
             let Some(snapshot) = &self.snapshot else { return };
             let last = snapshot.last;
             let cached = leader.snapshot_text.as_ref().filter(|(covers, _)| *covers == last);
             let text = cached.map_or_else(|| Arc::from(snapshot.text()), |(_, text)| text.clone());
             leader.snapshot_text = Some((last, text.clone()));
-            progress.mode = Mode::Snapshot(Transfer { last, text, offset: 0, sent: false });
+            progress.mode =
+                ReplicationMode::Snapshot(SnapshotTransfer { last, text, offset: 0, sent: false });
             out.note(Note::SnapshotSent { to, last });
         }
-        let Mode::Snapshot(transfer) = &mut progress.mode else { return };
+        let ReplicationMode::Snapshot(transfer) = &mut progress.mode else { return };
         transfer.sent = true;
-        let mut chunk = transfer.chunk(self.options.snapshot_chunk_bytes);
+        let mut chunk = transfer.next_chunk(self.options.snapshot_chunk_bytes);
         if self.options.bug == Some(Bug::CutInCharacter)
             && chunk.text.len() > self.options.snapshot_chunk_bytes
         {
@@ -162,31 +163,31 @@ impl Raft {
     }
 
     /// Handles a follower's response to a chunk by sending the chunk at the requested offset.
-    pub(super) fn on_chunk_received(
+    pub(super) fn on_snapshot_chunk_response(
         &mut self,
         from: NodeId,
         (last, at, wanted): (EntryId, usize, usize),
         round: u64,
         out: &mut Effects<Self>,
     ) {
-        let State::Leader(leader) = &mut self.state else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(from) else { return };
         progress.round = progress.round.max(round);
         // Responses may be delayed or duplicated; only the response to the chunk in flight counts.
-        if let Mode::Snapshot(transfer) = &mut progress.mode
+        if let ReplicationMode::Snapshot(transfer) = &mut progress.mode
             && (transfer.last, transfer.offset) == (last, at)
             && transfer.text.is_char_boundary(wanted)
         {
             transfer.offset = wanted;
             transfer.sent = false;
-            self.send_chunk(from, out);
+            self.send_snapshot_chunk(from, out);
         }
-        self.renew_contact();
+        self.update_quorum_contact();
         self.serve_reads(out);
     }
 
     /// Buffers a chunk of the leader's snapshot, and installs the snapshot after the final chunk.
-    pub(super) fn on_chunk(
+    pub(super) fn on_snapshot_chunk(
         &mut self,
         from: NodeId,
         chunk: Chunk,
@@ -195,7 +196,7 @@ impl Raft {
     ) {
         let Chunk { last, offset, text, done } = chunk;
         let outcome = Outcome::Match { index: last.index };
-        if last.index <= self.commit && !self.bug(Bug::StaleSnapshot) {
+        if last.index <= self.commit && !self.has_bug(Bug::StaleSnapshot) {
             // This node has already committed the entries that the snapshot covers, so just
             // acknowledge them. The response waits until they are durable.
             self.incoming = None;
@@ -215,7 +216,7 @@ impl Raft {
         }
         match serde_json::from_str::<Snapshot>(&incoming.text) {
             Ok(snapshot) if snapshot.last == last => {
-                self.install(Arc::new(snapshot), out);
+                self.install_snapshot(Arc::new(snapshot), out);
                 self.send(from, Body::Appended { round, outcome }, out);
             }
             _ => out.note(Note::Nonsense { from, why: "the snapshot that it sent is malformed" }),
@@ -224,7 +225,7 @@ impl Raft {
 
     /// Installs `snapshot`, replacing the log up to its last entry, or the whole log if that entry
     /// is not in it (§5.3).
-    fn install(&mut self, snapshot: Arc<Snapshot>, out: &mut Effects<Self>) {
+    fn install_snapshot(&mut self, snapshot: Arc<Snapshot>, out: &mut Effects<Self>) {
         let last = snapshot.last;
         let keep_rest = self.log.term_at(last.index) == Some(last.term);
         let ticket = out.persist(log::write_snapshot(&snapshot, keep_rest));
@@ -237,10 +238,10 @@ impl Raft {
             self.unsynced.push_back((ticket, last.index));
         }
         self.log.compact(last);
-        self.rebase_members(last.index, snapshot.members.clone(), keep_rest, out);
+        self.compact_configurations(last.index, snapshot.members.clone(), keep_rest, out);
         self.commit = last.index;
         self.applied = last.index;
-        if !self.bug(Bug::SnapshotWithoutState) {
+        if !self.has_bug(Bug::SnapshotWithoutState) {
             self.store = snapshot.state.clone();
         }
         self.snapshot = Some(snapshot);

@@ -11,20 +11,20 @@ use super::{Effect, NodeId, Replica, Reply, RequestId, Ticket, Time, Write};
 pub struct Effects<R: Replica> {
     list: Vec<Effect<R>>,
     last_ticket: Ticket,
-    /// Total size in bytes of the effects after the first [`UNMEASURED_EFFECTS`].
+    /// Total size in bytes of the effects after the first [`EFFECTS_BEFORE_SIZE_CHECK`].
     bytes: usize,
     endless: bool,
 }
 
 /// Maximum number of effects for one input; reaching it is treated as an infinite loop. A correct
 /// protocol produces at most a few thousand.
-const EFFECTS_MAX: usize = 100_000;
+const EFFECTS_PER_INPUT_MAX: usize = 100_000;
 /// Maximum total size in bytes of the effects for one input; reaching it is treated as an infinite
 /// loop.
-const BYTES_MAX: usize = 64 << 20;
+const EFFECT_BYTES_PER_INPUT_MAX: usize = 64 << 20;
 /// Number of effects that one input may produce before their sizes are measured. Measuring is slow,
 /// and few inputs produce more.
-const UNMEASURED_EFFECTS: usize = 1_000;
+const EFFECTS_BEFORE_SIZE_CHECK: usize = 1_000;
 
 impl<R: Replica> Default for Effects<R> {
     fn default() -> Self {
@@ -125,7 +125,7 @@ impl<R: Replica> Effects<R> {
     #[inline(always)]
     fn push(&mut self, effect: Effect<R>) {
         self.list.push(effect);
-        if self.list.len() > UNMEASURED_EFFECTS {
+        if self.list.len() > EFFECTS_BEFORE_SIZE_CHECK {
             self.check_limits();
         }
     }
@@ -140,7 +140,7 @@ impl<R: Replica> Effects<R> {
     fn check_limits(&mut self) {
         self.bytes += self.list.last().map_or(0, Effect::size);
         let (count, megabytes) = (self.list.len(), self.bytes >> 20);
-        self.endless = count >= EFFECTS_MAX || self.bytes >= BYTES_MAX;
+        self.endless = count >= EFFECTS_PER_INPUT_MAX || self.bytes >= EFFECT_BYTES_PER_INPUT_MAX;
         assert!(!self.endless, "{count} effects of {megabytes} MB in one step: an endless loop");
     }
 }
@@ -202,7 +202,7 @@ mod tests {
     }
 
     /// Returns `true` if `count` replies of `bytes` bytes each trigger the infinite-loop guard.
-    fn is_endless(count: u64, bytes: usize) -> bool {
+    fn triggers_loop_guard(count: u64, bytes: usize) -> bool {
         let mut out = Effects::<Raft>::default();
         let value = Output::Value(Value::text(&"x".repeat(bytes)));
         let replies = || (0..count).for_each(|id| out.reply(RequestId(id), Ok(value.clone())));
@@ -213,14 +213,14 @@ mod tests {
 
     #[test]
     fn infinite_loop_panics_before_memory_runs_out() {
-        assert!(!is_endless(50_000, 1), "many small replies are allowed");
-        assert!(is_endless(u64::MAX, 1));
-        assert!(!is_endless(1_000, 1 << 20), "a few large replies are allowed");
-        assert!(is_endless(2_000, 1 << 20));
+        assert!(!triggers_loop_guard(50_000, 1), "many small replies are allowed");
+        assert!(triggers_loop_guard(u64::MAX, 1));
+        assert!(!triggers_loop_guard(1_000, 1 << 20), "a few large replies are allowed");
+        assert!(triggers_loop_guard(2_000, 1 << 20));
     }
 
     #[test]
-    fn drained_effects_do_not_count_towards_the_limit() {
+    fn drained_effects_do_not_count_towards_the_infinite_loop_limit() {
         let mut out = Effects::<Raft>::default();
         for _ in 0..3 {
             (0..60_000).for_each(|id| out.reply(RequestId(id), Err(Refusal::Busy)));

@@ -1,12 +1,12 @@
 //! Planted bugs in causality tracking and conflict resolution.
 
-use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
+use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS, WITH_SIBLINGS};
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (
         Bug::WallClock,
-        SESSIONS,
+        WITH_SESSIONS,
         Mutant {
             name: "wall-clock",
             area: Area::Causality,
@@ -19,7 +19,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::TiesByArrival,
-        LWW,
+        LAST_WRITER_WINS,
         Mutant {
             name: "ties-by-arrival",
             area: Area::Causality,
@@ -32,7 +32,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::SiblingDropped,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "sibling-dropped",
             area: Area::Causality,
@@ -50,7 +50,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::NodeReplaces,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "node-replaces",
             area: Area::Causality,
@@ -64,7 +64,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::NothingReplaced,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "nothing-replaced",
             area: Area::Causality,
@@ -78,7 +78,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::CountForgotten,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "count-forgotten",
             area: Area::Durability,
@@ -91,7 +91,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::LargerSetWins,
-        LWW,
+        LAST_WRITER_WINS,
         Mutant {
             name: "larger-set-wins",
             area: Area::Causality,
@@ -104,7 +104,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::LargerSumWins,
-        LWW,
+        LAST_WRITER_WINS,
         Mutant {
             name: "larger-sum-wins",
             area: Area::Causality,
@@ -118,7 +118,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::ClockForgotten,
-        LWW,
+        LAST_WRITER_WINS,
         Mutant {
             name: "clock-forgotten",
             area: Area::Causality,
@@ -131,7 +131,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::VectorPruned,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "vector-pruned",
             area: Area::Causality,

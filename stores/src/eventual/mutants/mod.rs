@@ -11,7 +11,7 @@
 //! - deleted keys stay deleted.
 
 mod causality;
-mod controls;
+mod harmless_changes;
 mod repair;
 mod replies;
 
@@ -82,18 +82,23 @@ pub enum Bug {
 }
 
 /// A planted bug, the store settings needed to expose it, and its description.
-type Entry = (Bug, Settings, Mutant);
+type BugEntry = (Bug, Settings, Mutant);
 
-const LWW: Settings = Settings::DEFAULT;
-const SIBLINGS: Settings = Settings { conflicts: Conflicts::Siblings, ..LWW };
-const SESSIONS: Settings = Settings { sessions: true, ..LWW };
+const LAST_WRITER_WINS: Settings = Settings::DEFAULT;
+const WITH_SIBLINGS: Settings = Settings { conflicts: Conflicts::Siblings, ..LAST_WRITER_WINS };
+const WITH_SESSIONS: Settings = Settings { sessions: true, ..LAST_WRITER_WINS };
 /// Read and write quorums that overlap in a three-node cluster.
-const QUORUMS: Settings = Settings { reads: 2, writes: 2, ..SIBLINGS };
+const OVERLAPPING_QUORUMS: Settings = Settings { reads: 2, writes: 2, ..WITH_SIBLINGS };
 
-const AREAS: &[&[Entry]] = &[causality::TABLE, repair::TABLE, replies::TABLE, controls::TABLE];
+const TABLES_BY_AREA: &[&[BugEntry]] = &[
+    causality::CATALOGUE_ENTRIES,
+    repair::CATALOGUE_ENTRIES,
+    replies::CATALOGUE_ENTRIES,
+    harmless_changes::CATALOGUE_ENTRIES,
+];
 
-fn entries() -> impl Iterator<Item = &'static Entry> {
-    AREAS.iter().copied().flatten()
+fn entries() -> impl Iterator<Item = &'static BugEntry> {
+    TABLES_BY_AREA.iter().copied().flatten()
 }
 
 /// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
@@ -122,7 +127,7 @@ impl FromStr for Bug {
 
 impl Eventual {
     /// Returns `true` if the planted bug `bug` is enabled.
-    pub(super) fn bug(&self, bug: Bug) -> bool {
+    pub(super) fn has_bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 }
@@ -130,19 +135,19 @@ impl Eventual {
 impl Eventual {
     /// Implements the planted bug [`Bug::OlderRepaired`]: compares the local and the peer's latest
     /// version of `key`, and remembers the older value for read repair to write back.
-    pub(super) fn remember_older(&mut self, key: &Key, theirs: &Object) {
+    pub(super) fn remember_older_value(&mut self, key: &Key, theirs: &Object) {
         let own = self.object(key);
         if let (Some(own), Some(theirs)) = (own.latest(), theirs.latest())
             && own.dot != theirs.dot
         {
-            let older = if own.order() < theirs.order() { own } else { theirs };
+            let older = if own.last_writer_key() < theirs.last_writer_key() { own } else { theirs };
             self.older_values.insert(key.clone(), older.value.clone());
         }
     }
 
     /// Implements the planted bug [`Bug::OlderRepaired`]: writes the value saved by
-    /// `remember_older`, if any, as a new version. Returns the key's resulting state.
-    pub(super) fn write_back_older(
+    /// `remember_older_value`, if any, as a new version. Returns the key's resulting state.
+    pub(super) fn write_back_older_value(
         &mut self,
         key: &Key,
         object: Object,
@@ -153,7 +158,7 @@ impl Eventual {
             let seen = object.seen.clone();
             object.write(Version { dot, at, value }, Replaced::Seen(&seen), rule);
         };
-        self.update(key, write, out).object
+        self.apply_local_update(key, write, out).object
     }
 }
 
@@ -162,9 +167,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalogue_is_sound() {
+    fn bug_names_are_unique_and_descriptions_complete() {
         let all = entries().map(|(bug, _, mutant)| (*bug, *mutant));
-        crate::catalogue::checks::catalogue_is_sound(all, (10, 2));
+        crate::catalogue::checks::assert_catalogue_is_valid(all, (10, 2));
         for (_, settings, mutant) in entries() {
             assert!(settings.check(usize::from(mutant.hunt.nodes)).is_ok(), "{}", mutant.name);
         }

@@ -1,12 +1,12 @@
 //! Planted bugs in deletion, hinted handoff, read repair and anti-entropy.
 
-use super::{Bug, Entry, LWW, SESSIONS};
+use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS};
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (
         Bug::NoTombstones,
-        SESSIONS,
+        WITH_SESSIONS,
         Mutant {
             name: "no-tombstones",
             area: Area::Deletion,
@@ -19,7 +19,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::HastyGrave,
-        SESSIONS,
+        WITH_SESSIONS,
         Mutant {
             name: "hasty-grave",
             area: Area::Deletion,
@@ -33,7 +33,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::LeafSkipped,
-        super::Settings { handoff: false, ..LWW },
+        super::Settings { handoff: false, ..LAST_WRITER_WINS },
         Mutant {
             name: "leaf-skipped",
             area: Area::Repair,
@@ -51,7 +51,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::HintRestamped,
-        SESSIONS,
+        WITH_SESSIONS,
         Mutant {
             name: "hint-restamped",
             area: Area::Repair,
@@ -69,7 +69,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::OlderRepaired,
-        super::Settings { reads: 2, writes: 2, ..LWW },
+        super::Settings { reads: 2, writes: 2, ..LAST_WRITER_WINS },
         Mutant {
             name: "older-repaired",
             area: Area::Repair,
@@ -82,7 +82,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::CollectedAnyway,
-        LWW,
+        LAST_WRITER_WINS,
         Mutant {
             name: "collected-anyway",
             area: Area::Deletion,

@@ -1,12 +1,12 @@
 //! Planted bugs in the content and timing of replies to clients.
 
-use super::{Bug, Entry, QUORUMS, SESSIONS, SIBLINGS};
+use super::{Bug, BugEntry, OVERLAPPING_QUORUMS, WITH_SESSIONS, WITH_SIBLINGS};
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (
         Bug::AckBeforeDisk,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "ack-before-disk",
             area: Area::Durability,
@@ -19,7 +19,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::SentIsStored,
-        QUORUMS,
+        OVERLAPPING_QUORUMS,
         Mutant {
             name: "sent-is-stored",
             area: Area::Replication,
@@ -37,7 +37,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::OwnCopyRead,
-        QUORUMS,
+        OVERLAPPING_QUORUMS,
         Mutant {
             name: "own-copy-read",
             area: Area::Reads,
@@ -55,7 +55,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::TokenIgnored,
-        SESSIONS,
+        WITH_SESSIONS,
         Mutant {
             name: "token-ignored",
             area: Area::Sessions,

@@ -34,7 +34,7 @@ impl ChosenQuorum {
 
     /// Checks that each node in `accepted` has accepted `ballot` or a later one. The proposer's own
     /// acceptor is exempt, because its responses bypass the network.
-    pub(super) fn chosen(
+    pub(super) fn check_counted_acceptors(
         &self,
         proposer: NodeId,
         key: &Key,
@@ -75,13 +75,20 @@ mod tests {
             to: proposer,
             message: Message { key: key.clone(), body: Body::Accepted { ballot: ballot(counter) } },
         };
-        assert_eq!(quorum.chosen(proposer, &key, ballot(3), &[proposer]), Ok(()));
-        assert!(quorum.chosen(proposer, &key, ballot(3), &[proposer, other]).is_err());
+        assert_eq!(quorum.check_counted_acceptors(proposer, &key, ballot(3), &[proposer]), Ok(()));
+        assert!(
+            quorum.check_counted_acceptors(proposer, &key, ballot(3), &[proposer, other]).is_err()
+        );
         quorum.record_sent(&accepts(3));
-        assert_eq!(quorum.chosen(proposer, &key, ballot(3), &[proposer, other]), Ok(()));
-        assert!(quorum.chosen(proposer, &key, ballot(4), &[proposer, other]).is_err());
+        assert_eq!(
+            quorum.check_counted_acceptors(proposer, &key, ballot(3), &[proposer, other]),
+            Ok(())
+        );
+        assert!(
+            quorum.check_counted_acceptors(proposer, &key, ballot(4), &[proposer, other]).is_err()
+        );
         quorum.record_sent(&accepts(4));
         quorum.record_sent(&accepts(3));
-        assert_eq!(quorum.chosen(proposer, &key, ballot(4), &[other]), Ok(()));
+        assert_eq!(quorum.check_counted_acceptors(proposer, &key, ballot(4), &[other]), Ok(()));
     }
 }

@@ -17,9 +17,9 @@ use crate::witness::InvariantViolation;
 
 /// The configurations that nodes have adopted, by epoch.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Configurations(BTreeMap<Epoch, Arc<Configuration>>);
+pub(super) struct AdoptedConfigurations(BTreeMap<Epoch, Arc<Configuration>>);
 
-impl Configurations {
+impl AdoptedConfigurations {
     /// Returns the configuration of `epoch`, if any node has adopted it.
     pub(super) fn get(&self, epoch: Epoch) -> Option<&Configuration> {
         self.0.get(&epoch).map(|configuration| &**configuration)
@@ -27,7 +27,7 @@ impl Configurations {
 
     /// Checks and records a configuration that `node` has adopted. `chosen` yields the last chosen
     /// ballot of each key that has not been garbage-collected.
-    pub(super) fn adopted<'a>(
+    pub(super) fn on_config_adopted<'a>(
         &mut self,
         node: NodeId,
         configuration: &Arc<Configuration>,
@@ -38,8 +38,9 @@ impl Configurations {
             if known == configuration {
                 return Ok(());
             }
-            let what =
-                format!("{node} adopts {configuration:?}, but epoch {epoch} was already used for {known:?}");
+            let what = format!(
+                "{node} adopts {configuration:?}, but epoch {epoch} was already used for {known:?}"
+            );
             return Err(InvariantViolation::new("one configuration", what));
         }
         self.0.insert(epoch, configuration.clone());
@@ -158,10 +159,10 @@ mod tests {
     fn detects_a_chosen_state_that_a_quorum_may_miss() {
         let (three, key): (&[u16], Key) = (&[1, 2, 3], "x".into());
         let at = |epoch| Ballot { epoch, counter: 1, node: NodeId(1) };
-        let adopt = |known: &mut Configurations, it: &Arc<Configuration>, chosen: Epoch| {
-            known.adopted(NodeId(1), it, [(&key, at(chosen))].into_iter()).is_ok()
+        let adopt = |known: &mut AdoptedConfigurations, it: &Arc<Configuration>, chosen: Epoch| {
+            known.on_config_adopted(NodeId(1), it, [(&key, at(chosen))].into_iter()).is_ok()
         };
-        let mut known = Configurations::default();
+        let mut known = AdoptedConfigurations::default();
         assert!(adopt(&mut known, &configuration(0, three, None), 0));
         assert!(adopt(&mut known, &configuration(1, three, Some(&[1, 2, 3, 4])), 0));
         assert!(
@@ -176,11 +177,13 @@ mod tests {
 
     #[test]
     fn detects_two_configurations_in_one_epoch() {
-        let mut known = Configurations::default();
+        let mut known = AdoptedConfigurations::default();
         let first = configuration(1, &[1, 2, 3], None);
         let none = || std::iter::empty::<(&Key, Ballot)>();
-        assert_eq!(known.adopted(NodeId(1), &first, none()), Ok(()));
-        assert_eq!(known.adopted(NodeId(2), &first, none()), Ok(()));
-        assert!(known.adopted(NodeId(3), &configuration(1, &[1, 2], None), none()).is_err());
+        assert_eq!(known.on_config_adopted(NodeId(1), &first, none()), Ok(()));
+        assert_eq!(known.on_config_adopted(NodeId(2), &first, none()), Ok(()));
+        assert!(
+            known.on_config_adopted(NodeId(3), &configuration(1, &[1, 2], None), none()).is_err()
+        );
     }
 }

@@ -18,11 +18,11 @@ use crate::replica::NodeId;
 
 use crate::witness::{InvariantViolation, Occasion, Records};
 
-const NAME: &str = "kept promises";
+const INVARIANT_NAME: &str = "kept promises";
 
 /// The highest ballots that a node has reported as promised and accepted for a key.
 #[derive(Clone, Copy, Debug, Default)]
-struct Ballots {
+struct ReportedBallots {
     promised: Ballot,
     accepted: Ballot,
 }
@@ -30,7 +30,7 @@ struct Ballots {
 /// The promises that each node has made.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeptPromises {
-    nodes: BTreeMap<NodeId, FxHashMap<Key, Ballots>>,
+    nodes: BTreeMap<NodeId, FxHashMap<Key, ReportedBallots>>,
     /// The configuration epoch in which each node last joined the cluster. A joining node discards
     /// its earlier promises.
     joined_in: BTreeMap<NodeId, Epoch>,
@@ -53,13 +53,13 @@ pub(super) fn is_promise(message: &Message) -> bool {
 impl KeptPromises {
     /// Records that acceptors have started to garbage-collect the tombstone of `key` at ballot
     /// `tombstone`.
-    pub(super) fn collecting(&mut self, key: &Key, tombstone: Ballot) {
+    pub(super) fn on_tombstone_gc(&mut self, key: &Key, tombstone: Ballot) {
         let known = self.collected.entry(key.clone()).or_default();
         *known = (*known).max(tombstone);
     }
 
     /// Records that `node` joined in `epoch` and discarded its earlier promises.
-    pub(super) fn joined(&mut self, node: NodeId, epoch: Epoch) {
+    pub(super) fn on_node_joined(&mut self, node: NodeId, epoch: Epoch) {
         self.nodes.remove(&node);
         self.joined_in.insert(node, epoch);
     }
@@ -79,9 +79,9 @@ impl KeptPromises {
         let (ballot, accepted) = match message.body {
             Body::Promise { ballot, accepted, .. } => (ballot, accepted),
             Body::Accepted { ballot } => (ballot, ballot),
-            Body::Prepare { ballot, .. } => return check_reserved(node, ballot, disk),
+            Body::Prepare { ballot, .. } => return check_ballot_is_reserved(node, ballot, disk),
             Body::Accept { ballot, next, .. } => {
-                return check_reserved(node, next.unwrap_or(ballot), disk);
+                return check_ballot_is_reserved(node, next.unwrap_or(ballot), disk);
             }
             _ => return Ok(()),
         };
@@ -95,8 +95,9 @@ impl KeptPromises {
         let epoch = self.epochs.entry(node).or_default();
         *epoch = (*epoch).max(ballot.epoch);
         let known = self.nodes.entry(node).or_default().entry(key.clone()).or_default();
-        let violation =
-            |what: String| Err(InvariantViolation::new(NAME, format!("{node}, key {key}: {what}")));
+        let violation = |what: String| {
+            Err(InvariantViolation::new(INVARIANT_NAME, format!("{node}, key {key}: {what}")))
+        };
         if adopted < ballot.epoch {
             return violation(format!(
                 "ballot {ballot} is promised before its configuration is durable; the disk has \
@@ -136,7 +137,11 @@ impl KeptPromises {
 
     /// Checks that a restarted node still has the ballots that it had promised and accepted.
     /// Returns the number of keys checked.
-    pub(super) fn recovered(&self, node: NodeId, core: &Paxos) -> Result<u64, InvariantViolation> {
+    pub(super) fn check_after_restart(
+        &self,
+        node: NodeId,
+        core: &Paxos,
+    ) -> Result<u64, InvariantViolation> {
         let mut kept = 0;
         let (acceptor, epoch) = (core.acceptor(), core.configuration().epoch);
         if let Some(known) = self.epochs.get(&node).filter(|known| epoch < **known) {
@@ -144,7 +149,7 @@ impl KeptPromises {
                 "{node} made promises in configuration {known}, but restarts in configuration \
                  {epoch}"
             );
-            return Err(InvariantViolation::new(NAME, what));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         let sorted: BTreeMap<_, _> = self.nodes.get(&node).into_iter().flatten().collect();
         for (key, known) in sorted {
@@ -157,7 +162,7 @@ impl KeptPromises {
                      with {} and {}",
                     known.promised, known.accepted, cell.promised, cell.accepted
                 );
-                return Err(InvariantViolation::new(NAME, what).at(Occasion::Restart));
+                return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
             }
             kept += 1;
         }
@@ -167,7 +172,7 @@ impl KeptPromises {
 
 /// Checks that the proposer has persisted a counter bound above `ballot`, so that it cannot reuse
 /// the ballot after a crash.
-fn check_reserved(
+fn check_ballot_is_reserved(
     node: NodeId,
     ballot: Ballot,
     disk: &Records<Paxos>,
@@ -178,7 +183,7 @@ fn check_reserved(
             let what = format!(
                 "{node} uses ballot {ballot} before it is durably reserved; the disk has {found:?}"
             );
-            Err(InvariantViolation::new(NAME, what))
+            Err(InvariantViolation::new(INVARIANT_NAME, what))
         }
     }
 }
@@ -223,7 +228,7 @@ mod tests {
         disk
     }
 
-    fn core(disk: Records<Paxos>) -> Paxos {
+    fn recover_node(disk: Records<Paxos>) -> Paxos {
         let setup = Setup { id: NODE, members: vec![NODE], seed: 1 };
         let mut out = Effects::default();
         let disk = BTreeMap::from_iter(disk).into_iter().collect();
@@ -243,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn detects_an_unreserved_ballot() {
+    fn detects_a_ballot_used_before_its_counter_is_persisted() {
         let prepare = |counter| Message {
             key: "x".into(),
             body: Body::Prepare { ballot: ballot(counter), age: 0 },
@@ -270,13 +275,13 @@ mod tests {
     }
 
     #[test]
-    fn detects_state_lost_in_a_restart_unless_it_was_collected() {
+    fn detects_state_lost_in_a_restart_unless_garbage_collected() {
         let mut known = KeptPromises::default();
         assert_eq!(known.check_sent(NODE, &accepted(3), &disk(3, 3)), Ok(()));
-        assert_eq!(known.recovered(NODE, &core(disk(3, 3))), Ok(1));
-        assert!(known.recovered(NODE, &core(disk(3, 2))).is_err());
-        assert!(known.recovered(NODE, &core(disk(0, 0))).is_err());
-        known.collecting(&"x".into(), ballot(3));
-        assert_eq!(known.recovered(NODE, &core(disk(0, 0))), Ok(1));
+        assert_eq!(known.check_after_restart(NODE, &recover_node(disk(3, 3))), Ok(1));
+        assert!(known.check_after_restart(NODE, &recover_node(disk(3, 2))).is_err());
+        assert!(known.check_after_restart(NODE, &recover_node(disk(0, 0))).is_err());
+        known.on_tombstone_gc(&"x".into(), ballot(3));
+        assert_eq!(known.check_after_restart(NODE, &recover_node(disk(0, 0))), Ok(1));
     }
 }

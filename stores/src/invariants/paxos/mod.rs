@@ -2,10 +2,10 @@
 //! cites the literature.
 
 mod chosen_quorum;
-mod chosen_stays;
+mod chosen_state_lineage;
 mod configurations;
 mod kept_promises;
-mod one_proposal;
+mod one_proposal_per_ballot;
 mod quorums;
 mod read_safety;
 
@@ -16,27 +16,27 @@ use crate::replica::{NodeId, RequestId};
 
 use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
 use chosen_quorum::ChosenQuorum;
-use chosen_stays::ChosenStays;
-use configurations::Configurations;
+use chosen_state_lineage::ChosenStateLineage;
+use configurations::AdoptedConfigurations;
 use kept_promises::KeptPromises;
-use one_proposal::OneProposal;
+use one_proposal_per_ballot::OneProposalPerBallot;
 use read_safety::ReadSafety;
 
 /// The invariant checker for CASPaxos.
 #[derive(Clone, Debug, Default)]
 pub struct PaxosInvariants {
-    one_proposal: OneProposal,
-    chosen_stays: ChosenStays,
-    configurations: Configurations,
+    one_proposal_per_ballot: OneProposalPerBallot,
+    chosen_state_lineage: ChosenStateLineage,
+    configurations: AdoptedConfigurations,
     kept_promises: KeptPromises,
     chosen_quorum: ChosenQuorum,
     read_safety: ReadSafety,
-    coverage: Coverage,
+    coverage: CoverageCounters,
 }
 
 /// Counts of rare situations that occurred, which show how much of the protocol a run exercised.
 #[derive(Clone, Debug, Default)]
-struct Coverage {
+struct CoverageCounters {
     prepared: u64,
     skipped_prepare: u64,
     batches: u64,
@@ -63,29 +63,37 @@ impl InvariantChecker<Paxos> for PaxosInvariants {
                 counters.skipped_prepare += u64::from(*at_once);
                 counters.batches += u64::from(*requests > 1);
                 if !at_once {
-                    quorums::promised(&self.configurations, (node, key, *ballot), promised)?;
+                    quorums::check_prepare_quorum(
+                        &self.configurations,
+                        (node, key, *ballot),
+                        promised,
+                    )?;
                 }
-                self.one_proposal.proposed(node, key, *ballot)?;
-                self.chosen_stays.proposed(key, *ballot, *parent)?;
+                self.one_proposal_per_ballot.on_proposal(node, key, *ballot)?;
+                self.chosen_state_lineage.on_proposal(key, *ballot, *parent)?;
             }
             Note::Chosen { key, ballot, accepted } => {
                 counters.chosen += 1;
-                self.read_safety.chosen(node, key, *ballot);
-                quorums::accepted(&self.configurations, (node, key, *ballot), accepted)?;
-                self.chosen_quorum.chosen(node, key, *ballot, accepted)?;
-                self.chosen_stays.chosen(key, *ballot)?;
+                self.read_safety.on_chosen(node, key, *ballot);
+                quorums::check_accept_quorum(&self.configurations, (node, key, *ballot), accepted)?;
+                self.chosen_quorum.check_counted_acceptors(node, key, *ballot, accepted)?;
+                self.chosen_state_lineage.on_chosen(key, *ballot)?;
             }
             Note::Entrusted { requests, .. } => counters.forwarded += *requests as u64,
-            Note::Answered { key, by } => self.read_safety.forward_completed(node, key, *by),
+            Note::Answered { key, by } => self.read_safety.on_forwarded_reply(node, key, *by),
             Note::Overtaken { times, .. } => {
                 counters.preempted += 1;
                 counters.repeatedly_preempted += u64::from(*times > 3);
             }
             Note::GaveUp { requests, .. } => counters.timed_out += *requests as u64,
             Note::Collecting { key, tombstone, retired } => {
-                quorums::retired(&self.configurations, (node, key, *tombstone), retired)?;
-                self.chosen_stays.collecting(key, *tombstone);
-                self.kept_promises.collecting(key, *tombstone);
+                quorums::check_all_members_dropped_key(
+                    &self.configurations,
+                    (node, key, *tombstone),
+                    retired,
+                )?;
+                self.chosen_state_lineage.on_tombstone_gc(key, *tombstone);
+                self.kept_promises.on_tombstone_gc(key, *tombstone);
             }
             Note::Collected { .. } => counters.collected += 1,
             Note::NotCollected { .. } => counters.not_collected += 1,
@@ -94,9 +102,13 @@ impl InvariantChecker<Paxos> for PaxosInvariants {
                 counters.configurations = counters.configurations.max(configuration.epoch);
                 if *anew {
                     counters.joined += 1;
-                    self.kept_promises.joined(node, configuration.epoch);
+                    self.kept_promises.on_node_joined(node, configuration.epoch);
                 }
-                self.configurations.adopted(node, configuration, self.chosen_stays.last())?;
+                self.configurations.on_config_adopted(
+                    node,
+                    configuration,
+                    self.chosen_state_lineage.latest_chosen_ballots(),
+                )?;
             }
             Note::Rescans { keys } => counters.rescanned += *keys as u64,
             Note::Nonsense { from, why } => {
@@ -126,7 +138,7 @@ impl InvariantChecker<Paxos> for PaxosInvariants {
     }
 
     fn asked(&mut self, _: NodeId, read: RequestId, key: &Key) {
-        self.read_safety.read_arrived(read, key);
+        self.read_safety.on_read_arrived(read, key);
     }
 
     fn answered(
@@ -148,10 +160,10 @@ impl InvariantChecker<Paxos> for PaxosInvariants {
     }
 
     fn recovered(&mut self, node: NodeId, core: &Paxos) -> Result<(), InvariantViolation> {
-        self.coverage.promises_kept += self.kept_promises.recovered(node, core)?;
+        self.coverage.promises_kept += self.kept_promises.check_after_restart(node, core)?;
         // Nodes emit no event for the initial configuration, so record it here. No state can have
         // been chosen before it, hence the empty iterator.
-        self.configurations.adopted(node, core.configuration(), std::iter::empty())
+        self.configurations.on_config_adopted(node, core.configuration(), std::iter::empty())
     }
 
     fn crashed(&mut self, _: NodeId) {}

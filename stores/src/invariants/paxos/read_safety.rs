@@ -24,7 +24,7 @@ pub(super) struct ReadSafety {
 
 impl ReadSafety {
     /// Records that `node` knows `ballot` to be chosen.
-    pub(super) fn chosen(&mut self, node: NodeId, key: &Key, ballot: Ballot) {
+    pub(super) fn on_chosen(&mut self, node: NodeId, key: &Key, ballot: Ballot) {
         if !self.chosen.contains_key(key) {
             self.chosen.insert(key.clone(), BTreeMap::new());
         }
@@ -36,16 +36,16 @@ impl ReadSafety {
 
     /// Records that `node` received the result of a request that it had forwarded to `by`. From
     /// then on, `node` counts as knowing the highest chosen ballot that `by` knows.
-    pub(super) fn forward_completed(&mut self, node: NodeId, key: &Key, by: NodeId) {
+    pub(super) fn on_forwarded_reply(&mut self, node: NodeId, key: &Key, by: NodeId) {
         let known = self.chosen.get(key).and_then(|nodes| nodes.get(&by)).copied();
         if let Some(ballot) = known {
-            self.chosen(node, key, ballot);
+            self.on_chosen(node, key, ballot);
         }
     }
 
     /// Records the highest ballot chosen for `key` when `read` arrives. The read must not return an
     /// older state.
-    pub(super) fn read_arrived(&mut self, read: RequestId, key: &Key) {
+    pub(super) fn on_read_arrived(&mut self, read: RequestId, key: &Key) {
         let last = self.chosen.get(key).and_then(|nodes| nodes.values().max());
         if let Some(last) = last {
             self.reads.insert(read, (key.clone(), *last));
@@ -87,25 +87,25 @@ mod tests {
         let (one, two) = (NodeId(1), NodeId(2));
         let (x, y): (Key, Key) = ("x".into(), "y".into());
         let mut reads = ReadSafety::default();
-        reads.read_arrived(RequestId(1), &x);
+        reads.on_read_arrived(RequestId(1), &x);
         assert_eq!(
             reads.check_read(one, RequestId(1)),
             Ok(()),
             "nothing was chosen before the read"
         );
-        reads.chosen(one, &x, ballot(3, 1));
-        reads.chosen(two, &x, ballot(5, 2));
-        reads.chosen(one, &y, ballot(9, 1));
-        reads.read_arrived(RequestId(2), &x);
-        reads.read_arrived(RequestId(3), &x);
+        reads.on_chosen(one, &x, ballot(3, 1));
+        reads.on_chosen(two, &x, ballot(5, 2));
+        reads.on_chosen(one, &y, ballot(9, 1));
+        reads.on_read_arrived(RequestId(2), &x);
+        reads.on_read_arrived(RequestId(3), &x);
         assert!(
             reads.check_read(one, RequestId(2)).is_err(),
             "ballot 5 is newer, and 9 is for another key"
         );
-        reads.chosen(one, &x, ballot(6, 1));
+        reads.on_chosen(one, &x, ballot(6, 1));
         assert_eq!(reads.check_read(one, RequestId(3)), Ok(()));
-        reads.read_arrived(RequestId(4), &x);
-        reads.forward_completed(two, &x, one);
+        reads.on_read_arrived(RequestId(4), &x);
+        reads.on_forwarded_reply(two, &x, one);
         assert_eq!(reads.check_read(two, RequestId(4)), Ok(()), "n1 served the forwarded read");
     }
 }

@@ -3,16 +3,16 @@
 //!
 //! Each is implemented in the protocol code, behind a check of the `bug` option.
 
-mod accepting;
-mod collecting;
-mod controls;
-mod joining;
-mod proposing;
+mod acceptor_bugs;
+mod garbage_collection_bugs;
+mod harmless_changes;
+mod membership_bugs;
+mod proposer_bugs;
 
 use std::mem;
 use std::str::FromStr;
 
-use super::key_state::Phase;
+use super::key_state::RoundPhase;
 use super::message::KeyOperation;
 use super::{Options, Paxos, QuorumError, Quorums, Settings};
 use crate::catalogue::{Mutant, Store, UnknownName};
@@ -87,11 +87,16 @@ pub enum Bug {
     OneAtATime,
 }
 
-const AREAS: &[&[(Bug, Mutant)]] =
-    &[accepting::TABLE, proposing::TABLE, collecting::TABLE, joining::TABLE, controls::TABLE];
+const TABLES_BY_AREA: &[&[(Bug, Mutant)]] = &[
+    acceptor_bugs::CATALOGUE_ENTRIES,
+    proposer_bugs::CATALOGUE_ENTRIES,
+    garbage_collection_bugs::CATALOGUE_ENTRIES,
+    membership_bugs::CATALOGUE_ENTRIES,
+    harmless_changes::CATALOGUE_ENTRIES,
+];
 
 fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
-    AREAS.iter().copied().flatten()
+    TABLES_BY_AREA.iter().copied().flatten()
 }
 
 /// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
@@ -122,7 +127,7 @@ pub(super) fn quorums(nodes: usize, options: &Options) -> Result<Quorums, Quorum
 
 impl Options {
     /// Applies the enabled harmless change, if it consists only of different option values.
-    pub(super) fn with_controls(self) -> Self {
+    pub(super) fn with_harmless_change(self) -> Self {
         match self.bug {
             Some(Bug::TwoRoundsAlways) => Options { one_round: false, ..self },
             Some(Bug::OneAtATime) => Options { batch_max: 1, ..self },
@@ -133,13 +138,13 @@ impl Options {
 
 impl Paxos {
     /// Returns `true` if the planted bug `bug` is enabled.
-    pub(super) fn bug(&self, bug: Bug) -> bool {
+    pub(super) fn has_bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 
     /// Applies a command to `register`, bypassing deduplication under [`Bug::AppliedAgain`].
-    pub(super) fn apply(&self, command: &Command, register: &mut Register) -> Output {
-        if !self.bug(Bug::AppliedAgain) {
+    pub(super) fn apply_command(&self, command: &Command, register: &mut Register) -> Output {
+        if !self.has_bug(Bug::AppliedAgain) {
             return register.apply_with_full_session_table(command, self.options.sessions_max);
         }
         register.apply(&Command { session: None, op: command.op.clone() })
@@ -147,9 +152,9 @@ impl Paxos {
 
     /// Implements the planted bug [`Bug::ChangedWhenResent`]: recomputes the current proposal with
     /// its requests in reverse order.
-    pub(super) fn reapply_reversed(&mut self, key: &Key) {
+    pub(super) fn recompute_proposal_in_reverse(&mut self, key: &Key) {
         let key_state = self.key_states.get_mut(key);
-        let Some(Phase::Accept(proposal)) =
+        let Some(RoundPhase::Accept(proposal)) =
             key_state.and_then(|key_state| key_state.round.as_mut()).map(|round| &mut round.phase)
         else {
             return;
@@ -160,10 +165,10 @@ impl Paxos {
         let (mut batch, mut state) = (mem::take(&mut proposal.batch), proposal.before.clone());
         batch.reverse();
         for (pending, output) in &mut batch {
-            *output = self.execute(&pending.want, &mut state);
+            *output = self.execute_request(&pending.want, &mut state);
         }
         let key_state = self.key_states.get_mut(key);
-        if let Some(Phase::Accept(proposal)) =
+        if let Some(RoundPhase::Accept(proposal)) =
             key_state.and_then(|key_state| key_state.round.as_mut()).map(|round| &mut round.phase)
         {
             (proposal.batch, proposal.state) = (batch, state);
@@ -185,7 +190,7 @@ impl Paxos {
             .partition(|pending| matches!(pending.want, KeyOperation::Read));
         key_state.queue = writes;
         for read in reads {
-            self.reply(read.origin, key, Ok(Output::Value(state.value().clone())), out);
+            self.reply_to_origin(read.origin, key, Ok(Output::Value(state.value().clone())), out);
         }
     }
 }
@@ -195,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalogue_is_sound() {
-        crate::catalogue::checks::catalogue_is_sound(entries().copied(), (8, 2));
+    fn bug_names_are_unique_and_descriptions_complete() {
+        crate::catalogue::checks::assert_catalogue_is_valid(entries().copied(), (8, 2));
     }
 }

@@ -16,7 +16,7 @@ fn options() -> Options {
     Options { change_limit: Duration::from_millis(600), ..without_gc() }
 }
 
-impl Cluster {
+impl TestCluster {
     fn isolate(&mut self, nodes: &[u16]) {
         self.isolated = nodes.iter().map(|node| NodeId(*node)).collect();
     }
@@ -43,7 +43,7 @@ impl Cluster {
 
 #[test]
 fn value_accepted_by_a_bare_majority_survives_membership_changes() {
-    let mut cluster = Cluster::with_spare_nodes(3, 2, options());
+    let mut cluster = TestCluster::with_spare_nodes(3, 2, options());
     cluster.isolate(&[3]);
     assert_eq!(cluster.call(1, without_session(put(7))), Ok(Output::Done));
     cluster.isolate(&[]);
@@ -53,24 +53,24 @@ fn value_accepted_by_a_bare_majority_survives_membership_changes() {
     assert_eq!(cluster.members_at(5), (vec![1, 2, 3, 4, 5], vec![]));
     // None of the three remaining nodes had the value before the membership changes.
     cluster.isolate(&[1, 2]);
-    assert_eq!(cluster.call(5, Request::Read(key())), value(7));
-    assert_eq!(cluster.call(4, without_session(cas(7, 8))), applied(7));
+    assert_eq!(cluster.call(5, Request::Read(key())), value_reply(7));
+    assert_eq!(cluster.call(4, without_session(cas(7, 8))), cas_success_reply(7));
     cluster.isolate(&[]);
     for node in [4, 1, 2] {
         assert_eq!(cluster.call(3, remove(node)), Ok(Output::Done));
     }
-    assert_eq!(cluster.call(5, Request::Read(key())), value(8));
+    assert_eq!(cluster.call(5, Request::Read(key())), value_reply(8));
     assert_eq!(cluster.members_at(3), (vec![3, 5], vec![]));
     for id in [3, 5] {
         cluster.restart(id);
         assert_eq!(cluster.members_at(id), (vec![3, 5], vec![]), "the configuration is durable");
     }
-    assert_eq!(cluster.call(3, Request::Read(key())), value(8));
+    assert_eq!(cluster.call(3, Request::Read(key())), value_reply(8));
 }
 
 #[test]
 fn node_unaware_of_its_removal_cannot_write() {
-    let mut cluster = Cluster::new(3, options());
+    let mut cluster = TestCluster::new(3, options());
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     cluster.isolate(&[1]);
     assert_eq!(cluster.call(2, remove(1)), Ok(Output::Done));
@@ -83,17 +83,17 @@ fn node_unaware_of_its_removal_cannot_write() {
     assert_eq!(cluster.call(1, with_session("a", 1, put(3))), not_chosen);
     let refusal = cluster.call(1, with_session("a", 2, put(3)));
     assert!(matches!(refusal, Err(Refusal::NotMember { member: Some(_) })), "{refusal:?}");
-    assert_eq!(cluster.call(3, Request::Read(key())), value(2));
+    assert_eq!(cluster.call(3, Request::Read(key())), value_reply(2));
     assert!(matches!(cluster.call(1, add(1)), Err(Refusal::NotMember { .. })));
 }
 
 #[test]
 fn removal_is_rejected_if_too_few_members_would_remain() {
-    let mut cluster = Cluster::new(1, options());
+    let mut cluster = TestCluster::new(1, options());
     assert!(matches!(cluster.call(1, remove(1)), Err(Refusal::Inapplicable { .. })));
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     let uneven = Options { accept_quorum: Some(3), ..options() };
-    let mut cluster = Cluster::new(3, uneven);
+    let mut cluster = TestCluster::new(3, uneven);
     assert!(
         matches!(cluster.call(1, remove(2)), Err(Refusal::Inapplicable { .. })),
         "an accept quorum of three needs three members"
@@ -104,7 +104,7 @@ fn removal_is_rejected_if_too_few_members_would_remain() {
 #[test]
 fn another_node_finishes_or_reverts_an_interrupted_change() {
     for reverse in [false, true] {
-        let mut cluster = Cluster::with_spare_nodes(3, 2, options());
+        let mut cluster = TestCluster::with_spare_nodes(3, 2, options());
         assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
         cluster.begin_change(1, add(4));
         cluster.isolate(&[1]);
@@ -116,13 +116,13 @@ fn another_node_finishes_or_reverts_an_interrupted_change() {
         cluster.run();
         assert_eq!(cluster.members_at(3), (members, vec![]));
         cluster.isolate(&[]);
-        assert_eq!(cluster.call(1, Request::Read(key())), value(1), "n1 catches up");
+        assert_eq!(cluster.call(1, Request::Read(key())), value_reply(1), "n1 catches up");
     }
 }
 
 #[test]
 fn unreachable_new_node_does_not_block_later_changes() {
-    let mut cluster = Cluster::with_spare_nodes(3, 2, options());
+    let mut cluster = TestCluster::with_spare_nodes(3, 2, options());
     cluster.isolate(&[4]);
     assert!(matches!(cluster.call(1, add(4)), Err(Refusal::Unfinished { .. })));
     assert_eq!(cluster.call(2, add(5)), Ok(Output::Done));
@@ -132,7 +132,7 @@ fn unreachable_new_node_does_not_block_later_changes() {
 
 #[test]
 fn concurrent_changes_are_atomic() {
-    let mut cluster = Cluster::with_spare_nodes(3, 2, options());
+    let mut cluster = TestCluster::with_spare_nodes(3, 2, options());
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     let requests = [(1, add(4)), (2, add(5)), (3, remove(1))];
     let submitted = requests.map(|(at, request)| cluster.submit(at, request));
@@ -145,14 +145,14 @@ fn concurrent_changes_are_atomic() {
     for (reply, done) in replies.iter().zip(expected) {
         assert!(!matches!(reply, Ok(Output::Done)) || done, "{replies:?} {members:?}");
     }
-    assert_eq!(cluster.call(2, Request::Read(key())), value(1));
+    assert_eq!(cluster.call(2, Request::Read(key())), value_reply(1));
 }
 
 /// A membership change is a compare-and-set on the configuration that it read. Any change in
 /// between, even one that keeps the same members, therefore makes it fail.
 #[test]
 fn delayed_change_does_not_undo_a_later_one() {
-    let mut cluster = Cluster::new(3, options());
+    let mut cluster = TestCluster::new(3, options());
     let late = cluster.submit(1, remove(3));
     // Run until n1 has read the configuration and its proposal is in flight.
     while !cluster.network.iter().any(|(_, _, it)| matches!(&it.body, Body::Accept { state, .. } if *state.value() != Value::Null)) {
@@ -174,7 +174,7 @@ fn delayed_change_does_not_undo_a_later_one() {
 #[test]
 fn rejoining_node_starts_empty() {
     let collecting = Options { collect_after: Duration::from_millis(200), ..options() };
-    let mut cluster = Cluster::new(4, collecting);
+    let mut cluster = TestCluster::new(4, collecting);
     assert_eq!(cluster.call(1, with_session("a", 1, put(1))), Ok(Output::Done));
     cluster.run();
     cluster.isolate(&[4]);
@@ -182,7 +182,11 @@ fn rejoining_node_starts_empty() {
     assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
     cluster.advance(Duration::from_secs(10));
     for id in 1..=3 {
-        assert_eq!(cluster.node(id).core.acceptor().cell(&key()), None, "n{id} has garbage-collected the key");
+        assert_eq!(
+            cluster.node(id).core.acceptor().cell(&key()),
+            None,
+            "n{id} has garbage-collected the key"
+        );
     }
     assert!(cluster.node(4).core.acceptor().cell(&key()).is_some());
     cluster.isolate(&[]);
@@ -191,21 +195,25 @@ fn rejoining_node_starts_empty() {
     assert_eq!(cluster.node(4).core.acceptor().cell(&key()), None);
     assert_eq!(cluster.call(4, Request::Read(key())), Ok(Output::Value(Value::Null)));
     // The rejoined node has also received the client sessions of the garbage-collected key.
-    assert_eq!(cluster.call(4, with_session("a", 1, put(1))), Ok(Output::Done), "a retry is deduplicated");
+    assert_eq!(
+        cluster.call(4, with_session("a", 1, put(1))),
+        Ok(Output::Done),
+        "a retry is deduplicated"
+    );
     assert_eq!(cluster.call(4, Request::Read(key())), Ok(Output::Value(Value::Null)));
 }
 
 #[test]
 fn clients_cannot_access_the_configuration_register() {
-    let mut cluster = Cluster::new(3, options());
+    let mut cluster = TestCluster::new(3, options());
     let read = Request::Read(crate::paxos::membership::REGISTER.into());
     assert!(matches!(cluster.call(1, read), Err(Refusal::Inapplicable { .. })));
 }
 
 #[test]
 fn clients_cannot_use_the_timer_key_of_membership_changes() {
-    let mut cluster = Cluster::new(3, options());
-    let key = || crate::paxos::change::TIMER_KEY.into();
+    let mut cluster = TestCluster::new(3, options());
+    let key = || crate::paxos::reconfiguration::MEMBERSHIP_TIMER_KEY.into();
     let write = without_session(Op::Put { key: key(), value: Value::Int(1) });
     for request in [Request::Read(key()), write] {
         assert!(matches!(cluster.call(1, request), Err(Refusal::Inapplicable { .. })));
@@ -214,9 +222,9 @@ fn clients_cannot_use_the_timer_key_of_membership_changes() {
 
 /// Returns a cluster of four nodes that all hold the value 1, from which n4 was removed while
 /// isolated. n4 is unaware of its removal and keeps the value.
-fn with_removed_node() -> Cluster {
+fn cluster_with_removed_node() -> TestCluster {
     let collecting = Options { collect_after: Duration::from_millis(200), ..options() };
-    let mut cluster = Cluster::new(4, collecting);
+    let mut cluster = TestCluster::new(4, collecting);
     assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     cluster.run();
     cluster.isolate(&[4]);
@@ -229,7 +237,7 @@ fn with_removed_node() -> Cluster {
 /// `Prepare` too. It responds with a value that has since been deleted, which must be ignored.
 #[test]
 fn removed_node_does_not_resurrect_a_deleted_value() {
-    let mut cluster = with_removed_node();
+    let mut cluster = cluster_with_removed_node();
     assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
     cluster.advance(Duration::from_secs(10));
     assert_eq!(cluster.node(1).core.acceptor().cell(&key()), None, "the key is garbage-collected");
@@ -247,7 +255,7 @@ fn removed_node_does_not_resurrect_a_deleted_value() {
 
 /// Returns the response that a removed node would give to `body` if it acknowledged every request
 /// and still held the state `old`.
-fn acknowledgement(body: &Body, old: &std::sync::Arc<kv::Register>) -> Option<Body> {
+fn removed_node_response(body: &Body, old: &std::sync::Arc<kv::Register>) -> Option<Body> {
     Some(match body {
         Body::Prepare { ballot, .. } => {
             let accepted = Ballot { counter: ballot.counter - 1, ..*ballot };
@@ -265,17 +273,17 @@ fn acknowledgement(body: &Body, old: &std::sync::Arc<kv::Register>) -> Option<Bo
 /// it.
 #[test]
 fn responses_from_a_removed_node_are_ignored() {
-    let mut cluster = with_removed_node();
+    let mut cluster = cluster_with_removed_node();
     let old = cluster.node(4).core.acceptor().cell(&key()).expect("n4 has the value").state.clone();
     let mut responses = 0;
-    let mut run = |cluster: &mut Cluster, isolated: &[u16], time: Duration| {
+    let mut run = |cluster: &mut TestCluster, isolated: &[u16], time: Duration| {
         let end = cluster.now + time;
         while cluster.now < end {
-            cluster.tick();
+            cluster.advance_one_millisecond();
             while let Some((from, to, message)) = cluster.network.pop_front() {
                 if !isolated.contains(&to.0) && !isolated.contains(&from.0) {
                     cluster.step(to.0, Input::Message { from, message });
-                } else if let Some(body) = acknowledgement(&message.body, &old) {
+                } else if let Some(body) = removed_node_response(&message.body, &old) {
                     responses += 1;
                     let message = Message { body, ..message };
                     cluster.step(from.0, Input::Message { from: NodeId(4), message });

@@ -24,11 +24,11 @@ pub(in crate::raft) struct BugState {
 impl Raft {
     /// Called when a leader steps down. Saves its pending writes or its followers' match indices,
     /// if the enabled planted bug wrongly keeps them.
-    pub(in crate::raft) fn save_leader_state(&mut self, leader: &mut Leader) {
-        if self.bug(Bug::AnsweredByIndex) {
+    pub(in crate::raft) fn save_stale_leader_state(&mut self, leader: &mut Leader) {
+        if self.has_bug(Bug::AnsweredByIndex) {
             self.bug_state.stale_writes.append(&mut mem::take(&mut leader.writes));
         }
-        if self.bug(Bug::MatchRemembered) {
+        if self.has_bug(Bug::MatchRemembered) {
             self.bug_state.matched =
                 leader.followers.iter_mut().map(|(id, progress)| (id, progress.matched)).collect();
         }
@@ -36,7 +36,7 @@ impl Raft {
 
     /// Gives a new leader the match indices from its previous leadership. They are all 0 unless the
     /// planted bug `match-remembered` saved them.
-    pub(in crate::raft) fn restore_leader_state(&self, leader: &mut Leader) {
+    pub(in crate::raft) fn restore_stale_match_indices(&self, leader: &mut Leader) {
         for (id, progress) in leader.followers.iter_mut() {
             progress.matched = self.bug_state.matched.get(&id).copied().unwrap_or(0);
         }
@@ -44,7 +44,7 @@ impl Raft {
 
     /// Implements the planted bug `answered-by-index`: sends `output` to the client whose write had
     /// log index `index` in an earlier term, even if a different entry was applied there.
-    pub(in crate::raft) fn reply_by_index(
+    pub(in crate::raft) fn reply_to_stale_client_by_index(
         &mut self,
         index: Index,
         output: &kv::Output,
@@ -62,7 +62,7 @@ impl Raft {
     }
 
     /// Returns the time at which the leader last checked its contact with a majority.
-    pub(in crate::raft) fn last_check(&self) -> Time {
+    pub(in crate::raft) fn last_quorum_check_time(&self) -> Time {
         self.bug_state.last_quorum_check
     }
 

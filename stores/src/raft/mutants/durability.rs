@@ -3,7 +3,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::AckBeforeFsync,
         Mutant {
@@ -34,7 +34,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "leader-counts-unsynced",
             area: Area::Durability,
             broken: "a leader counts itself towards a commit before its own write is durable",
-            wild: "Ongaro §10.2.1: the leader may write to disk while replicating, but \
+            wild: "Raft thesis §10.2.1: the leader may write to disk while replicating, but \
                    counts itself only after the write",
             shows: BugSymptom::Anomaly("acknowledged writes are lost"),
             fault: "slow disks, then crash the leader and another node",
@@ -47,7 +47,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "vote-before-fsync",
             area: Area::Durability,
             broken: "a vote is sent before it is durable",
-            wild: "Ongaro, figure 3.1: the vote must be persisted before responding; \
+            wild: "Raft thesis, figure 3.1: the vote must be persisted before responding; \
                    nodedb#161",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "slow disks, and crashes during elections",
@@ -60,7 +60,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "vote-forgotten",
             area: Area::Durability,
             broken: "a restarted node forgets its vote",
-            wild: "nodedb#161; Ongaro §3.8",
+            wild: "nodedb#161; Raft thesis §3.8",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "crash and restart nodes during elections",
             hunt: Hunt { workload: "append", nemesis: "kill,link", nodes: 3, reads: "read-index" },
@@ -72,7 +72,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "term-forgotten",
             area: Area::Durability,
             broken: "a restarted node takes its term from its last log entry and forgets its vote",
-            wild: "nodedb#161; Ongaro §3.8",
+            wild: "nodedb#161; Raft thesis §3.8",
             shows: BugSymptom::Anomaly("a term is used twice: acknowledged writes are lost"),
             fault: "crash all nodes and partition the network",
             hunt: Hunt {

@@ -3,14 +3,14 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::SecondVote,
         Mutant {
             name: "second-vote",
             area: Area::Elections,
             broken: "a node votes for more than one candidate in a term",
-            wild: "Ongaro §3.4, figure 3.1: votedFor; MIT 6.824, lab 2A",
+            wild: "Raft thesis §3.4, figure 3.1: votedFor; MIT 6.824, lab 2A",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "concurrent candidates, caused by leader crashes and delayed messages",
             hunt: Hunt {
@@ -27,7 +27,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "vote-unchecked",
             area: Area::Elections,
             broken: "a node grants its vote without comparing logs",
-            wild: "Ongaro §3.6.1, the election restriction; MIT 6.824, lab 2C",
+            wild: "Raft thesis §3.6.1, the election restriction; MIT 6.824, lab 2C",
             shows: BugSymptom::Anomaly(
                 "a new leader lacks committed entries: acknowledged writes are lost",
             ),
@@ -40,9 +40,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "length-first",
             area: Area::Elections,
-            broken: "a voter compares logs by length first, instead of by the term of the last entry",
-            wild: "Ongaro §3.6.1; MIT 6.824 lab 2B, TestBackup",
-            shows: BugSymptom::Anomaly("a candidate with a long but stale log wins: acknowledged writes are lost"),
+            broken: "a voter compares logs by length first, instead of by the term of the last \
+                     entry",
+            wild: "Raft thesis §3.6.1; MIT 6.824 lab 2B, TestBackup",
+            shows: BugSymptom::Anomaly(
+                "a candidate with a long but stale log wins: acknowledged writes are lost",
+            ),
             fault: "isolate a leader with pending writes, heal, then crash the next leader",
             hunt: Hunt {
                 workload: "append",
@@ -58,7 +61,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "half-is-enough",
             area: Area::Elections,
             broken: "half of an even number of nodes counts as a majority",
-            wild: "Ongaro §3.4 requires a majority; rounding n/2 up works only for odd n",
+            wild: "Raft thesis §3.4 requires a majority; rounding n/2 up works only for odd n",
             shows: BugSymptom::Anomaly("split brain: two halves accept writes"),
             fault: "partition four nodes into two halves",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 4, reads: "read-index" },
@@ -70,7 +73,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "vote-counted-twice",
             area: Area::Elections,
             broken: "a duplicated vote is counted twice",
-            wild: "Ongaro §3.4: votes must come from a majority of distinct nodes; MIT \
+            wild: "Raft thesis §3.4: votes must come from a majority of distinct nodes; MIT \
                    6.824, students' guide",
             shows: BugSymptom::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "duplicated messages while several candidates compete",
@@ -114,7 +117,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-leader-heard",
             area: Area::Elections,
             broken: "a follower accepts entries from a leader of an earlier term",
-            wild: "Ongaro §3.3 and figure 3.1: reply false if term < currentTerm",
+            wild: "Raft thesis §3.3 and figure 3.1: reply false if term < currentTerm",
             shows: BugSymptom::Anomaly(
                 "committed entries are overwritten: acknowledged writes are lost",
             ),

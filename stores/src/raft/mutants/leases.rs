@@ -18,7 +18,7 @@ pub(super) const LEASE_FORGOTTEN_SCHEDULE: &str = "\
     at 7.8s cut leader | random 1; at 8.2s cut leader | rest; at 8.2s kill random 1; \
     at 8.21s restart; at 9.2s heal";
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::LeaseWithoutMargin,
         Mutant {
@@ -26,7 +26,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a lease lasts the full minimum election timeout, with no margin for clock \
                      drift",
-            wild: "Ongaro §6.4.1: the lease must allow for clock drift; etcd#6005",
+            wild: "Raft thesis §6.4.1: the lease must allow for clock drift; etcd#6005",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -45,7 +45,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "lease-too-long",
             area: Area::Leases,
             broken: "a lease lasts longer than the election timeout",
-            wild: "etcd#6005; Ongaro §6.4.1",
+            wild: "etcd#6005; Raft thesis §6.4.1",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -65,7 +65,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "a lease starts when heartbeat responses arrive, not when the heartbeats were \
                      sent",
-            wild: "Ongaro §6.4.1: a lease counts from when the heartbeats were sent",
+            wild: "Raft thesis §6.4.1: a lease counts from when the heartbeats were sent",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -103,7 +103,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "lease-unprotected",
             area: Area::Leases,
             broken: "followers grant votes while their leader may hold a lease",
-            wild: "Ongaro §6.4.1: leases rely on followers ignoring candidates (§4.2.3)",
+            wild: "Raft thesis §6.4.1: leases rely on followers ignoring candidates (§4.2.3)",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -117,7 +117,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "lease-forgotten",
             area: Area::Leases,
             broken: "a restarted node votes immediately, although its leader may hold a lease",
-            wild: "Ongaro §6.4.1: the promise not to vote must survive a crash",
+            wild: "Raft thesis §6.4.1: the promise not to vote must survive a crash",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),

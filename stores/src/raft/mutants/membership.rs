@@ -3,7 +3,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::EarlyReconfiguration,
         Mutant {
@@ -28,7 +28,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "two-changes-at-once",
             area: Area::Membership,
             broken: "a leader starts a membership change while an earlier one is uncommitted",
-            wild: "Ongaro §4.1: one change at a time; figure 4.3",
+            wild: "Raft thesis §4.1: one change at a time; figure 4.3",
             shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
             fault: "request several removals from a leader on the minority side",
             hunt: Hunt {
@@ -45,7 +45,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "removed-leader-leads",
             area: Area::Membership,
             broken: "a removed leader stays leader and counts itself towards majorities",
-            wild: "Ongaro §4.2.2: a removed leader must not count itself, and must step \
+            wild: "Raft thesis §4.2.2: a removed leader must not count itself, and must step \
                    down",
             shows: BugSymptom::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "remove the leader, then isolate it with another node",
@@ -63,7 +63,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "learner-counts",
             area: Area::Membership,
             broken: "a learner's votes and acknowledgements count towards a quorum of the voters",
-            wild: "Ongaro §4.2.1: learners must not count towards majorities",
+            wild: "Raft thesis §4.2.1: learners must not count towards majorities",
             shows: BugSymptom::Anomaly(
                 "a quorum without a majority of voters: acknowledged writes are lost",
             ),
@@ -82,7 +82,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "config-not-in-snapshot",
             area: Area::Membership,
             broken: "a snapshot stores the initial configuration instead of the current one",
-            wild: "Ongaro §4.1 and §5.1: a snapshot must include the latest configuration",
+            wild: "Raft thesis §4.1 and §5.1: a snapshot must include the latest configuration",
             shows: BugSymptom::Anomaly("disjoint majorities: acknowledged writes are lost"),
             fault: "membership changes, then crashes",
             hunt: Hunt {
@@ -99,7 +99,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "transfer-unchecked",
             area: Area::Membership,
             broken: "voters skip the log comparison for the target of a leadership transfer",
-            wild: "openraft's fix that rejects a stale transfer target (2026); Ongaro §3.10",
+            wild: "openraft's fix that rejects a stale transfer target (2026); Raft thesis §3.10",
             shows: BugSymptom::Anomaly(
                 "a new leader lacks committed entries: acknowledged writes are lost",
             ),
@@ -118,7 +118,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "transfer-keeps-lease",
             area: Area::Membership,
             broken: "a leader keeps serving lease reads after sending TimeoutNow",
-            wild: "Ongaro §6.4.1: leases rely on followers ignoring candidates, but they do \
+            wild: "Raft thesis §6.4.1: leases rely on followers ignoring candidates, but they do \
                    not ignore the target of a leadership transfer (§3.10)",
             shows: BugSymptom::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",

@@ -6,9 +6,9 @@
 //! that expose the bugs.
 
 mod bug_state;
-mod controls;
 mod durability;
 mod elections;
+mod harmless_changes;
 mod leases;
 mod membership;
 mod reads;
@@ -21,9 +21,9 @@ use std::borrow::Cow;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use super::log::{Entry, HardState, Payload, Recovered};
+use super::log::{Entry, HardState, Payload, RecoveredState};
 use super::message::Body;
-use super::{Raft, State, log};
+use super::{Raft, RoleState, log};
 use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{self, Command, Op, Session};
 use crate::replica::Effects;
@@ -245,21 +245,21 @@ pub enum Bug {
     EagerTransfer,
 }
 
-const AREAS: &[&[(Bug, Mutant)]] = &[
-    elections::TABLE,
-    replication::TABLE,
-    durability::TABLE,
-    sessions::TABLE,
-    reads::TABLE,
-    snapshots::TABLE,
-    leases::TABLE,
-    membership::TABLE,
-    transactions::TABLE,
-    controls::TABLE,
+const TABLES_BY_AREA: &[&[(Bug, Mutant)]] = &[
+    elections::CATALOGUE_ENTRIES,
+    replication::CATALOGUE_ENTRIES,
+    durability::CATALOGUE_ENTRIES,
+    sessions::CATALOGUE_ENTRIES,
+    reads::CATALOGUE_ENTRIES,
+    snapshots::CATALOGUE_ENTRIES,
+    leases::CATALOGUE_ENTRIES,
+    membership::CATALOGUE_ENTRIES,
+    transactions::CATALOGUE_ENTRIES,
+    harmless_changes::CATALOGUE_ENTRIES,
 ];
 
 fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
-    AREAS.iter().copied().flatten()
+    TABLES_BY_AREA.iter().copied().flatten()
 }
 
 /// Returns a fault schedule that exposes the named bug, if random schedules trigger it too rarely.
@@ -291,10 +291,10 @@ impl FromStr for Bug {
 /// Applies a planted recovery bug to the state that a restarted node read from disk.
 pub(super) fn apply_recovery_bug(
     bug: Option<Bug>,
-    mut recovered: Recovered,
+    mut recovered: RecoveredState,
     out: &mut Effects<Raft>,
-) -> Recovered {
-    let Recovered { hard, log, .. } = &mut recovered;
+) -> RecoveredState {
+    let RecoveredState { hard, log, .. } = &mut recovered;
     match bug {
         Some(Bug::VoteForgotten) => hard.vote = None,
         Some(Bug::TermForgotten) => *hard = HardState { term: log.last_term(), vote: None },
@@ -303,7 +303,7 @@ pub(super) fn apply_recovery_bug(
         }
         Some(Bug::Amnesia) => {
             out.persist(log::write_erase_all());
-            return Recovered::default();
+            return RecoveredState::default();
         }
         _ => {}
     }
@@ -322,7 +322,7 @@ pub(super) fn has_session(payload: &Payload) -> bool {
 
 impl Raft {
     /// Returns `true` if `bug` is enabled.
-    pub(super) fn bug(&self, bug: Bug) -> bool {
+    pub(super) fn has_bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 
@@ -349,7 +349,9 @@ impl Raft {
         };
         let session = match (self.options.bug, &command.session) {
             (Some(Bug::NoSessions), _) => None,
-            (Some(Bug::LeaderOnlySessions), _) if !matches!(self.state, State::Leader(_)) => None,
+            (Some(Bug::LeaderOnlySessions), _) if !matches!(self.state, RoleState::Leader(_)) => {
+                None
+            }
             (Some(Bug::SessionWithoutSequence), Some(session)) => {
                 Some(Session { client: session.client.clone(), sequence: 1 })
             }
@@ -389,7 +391,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalogue_is_sound() {
-        crate::catalogue::checks::catalogue_is_sound(entries().copied(), (28, 8));
+    fn bug_names_are_unique_and_descriptions_complete() {
+        crate::catalogue::checks::assert_catalogue_is_valid(entries().copied(), (28, 8));
     }
 }

@@ -3,7 +3,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::StaleRead,
         Mutant {
@@ -68,7 +68,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "read-before-noop",
             area: Area::Reads,
             broken: "a new leader serves reads before an entry of its own term is committed",
-            wild: "etcd#7331; tikv#6340; Ongaro §6.4, step 1",
+            wild: "etcd#7331; tikv#6340; Raft thesis §6.4, step 1",
             shows: BugSymptom::Anomaly("stale read right after a failover"),
             fault: "crash or isolate the leader under load",
             hunt: Hunt {
@@ -86,7 +86,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a heartbeat response sent before a read arrived counts as confirmation for \
                      that read",
-            wild: "Ongaro §6.4, step 3: the heartbeat must be sent after the read arrives",
+            wild: "Raft thesis §6.4, step 3: the heartbeat must be sent after the read arrives",
             shows: BugSymptom::Anomaly(
                 "stale read: the leader may have been deposed since the follower responded",
             ),
@@ -106,7 +106,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a leader confirms its leadership for a read with a heartbeat round that \
                      started before the read arrived",
-            wild: "etcd#20418 and related issues; Ongaro §6.4, step 3",
+            wild: "etcd#20418 and related issues; Raft thesis §6.4, step 3",
             shows: BugSymptom::Invariant(
                 "a read can be stale, but only if a new leader commits a write while the \
                  heartbeats are in flight",

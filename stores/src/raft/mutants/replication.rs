@@ -3,7 +3,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::OldAnswerCounted,
         Mutant {
@@ -27,7 +27,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "old-term-committed",
             area: Area::Replication,
             broken: "entries of earlier terms are committed by counting replicas",
-            wild: "Ongaro §3.6.2, figure 3.7 (figure 8 of the paper); logcabin#44",
+            wild: "Raft thesis §3.6.2, figure 3.7 (figure 8 of the paper); logcabin#44",
             shows: BugSymptom::Anomaly(
                 "a committed entry is overwritten: acknowledged writes are lost",
             ),
@@ -46,7 +46,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "prev-term-unchecked",
             area: Area::Replication,
             broken: "a follower skips the prevLogTerm comparison in AppendEntries",
-            wild: "Ongaro §3.5, the consistency check",
+            wild: "Raft thesis §3.5, the consistency check",
             shows: BugSymptom::Anomaly("logs diverge: different replicas have different values"),
             fault: "isolate a leader with writes pending, then heal the partition",
             hunt: Hunt {
@@ -78,7 +78,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "conflict-kept",
             area: Area::Replication,
             broken: "a follower keeps entries that conflict with the leader's",
-            wild: "Ongaro §3.5: delete the existing entry and all that follow it",
+            wild: "Raft thesis §3.5: delete the existing entry and all that follow it",
             shows: BugSymptom::Anomaly(
                 "replicas apply different commands: values differ after a failover",
             ),
@@ -98,7 +98,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Replication,
             broken: "a follower adopts the leader's commit index even beyond the entries it \
                      received",
-            wild: "Ongaro, figure 3.1: commitIndex = min(leaderCommit, index of last new \
+            wild: "Raft thesis, figure 3.1: commitIndex = min(leaderCommit, index of last new \
                    entry); MIT 6.824, students' guide",
             shows: BugSymptom::Anomaly(
                 "an uncommitted entry is applied: replicas differ after a failover",
@@ -166,7 +166,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "commit-goes-back",
             area: Area::Replication,
             broken: "a delayed message can lower a follower's commit index",
-            wild: "Ongaro §3.5: the commit index increases monotonically",
+            wild: "Raft thesis §3.5: the commit index increases monotonically",
             shows: BugSymptom::Invariant(
                 "the commit index decreases, but no entry is applied twice",
             ),
@@ -194,8 +194,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "match-remembered",
             area: Area::Replication,
             broken: "a re-elected leader keeps its followers' old match indices",
-            wild: "Ongaro, figure 3.1: matchIndex is reinitialized after election",
-            shows: BugSymptom::Invariant("an entry is committed although no majority has stored it"),
+            wild: "Raft thesis, figure 3.1: matchIndex is reinitialized after election",
+            shows: BugSymptom::Invariant(
+                "an entry is committed although no majority has stored it",
+            ),
             fault: "re-elect a former leader after its log was truncated",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

@@ -3,14 +3,14 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::NoSessions,
         Mutant {
             name: "no-sessions",
             area: Area::Sessions,
             broken: "a retried command is executed again",
-            wild: "redisraft#52; Ongaro §6.3; MIT 6.824, lab 3A",
+            wild: "redisraft#52; Raft thesis §6.3; MIT 6.824, lab 3A",
             shows: BugSymptom::Anomaly("an append takes effect twice"),
             fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
@@ -27,7 +27,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "leader-only-sessions",
             area: Area::Sessions,
             broken: "only the leader records which commands were executed",
-            wild: "Ongaro §6.3: the session table must be part of the replicated state",
+            wild: "Raft thesis §6.3: the session table must be part of the replicated state",
             shows: BugSymptom::Anomaly("after a failover an append takes effect twice"),
             fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
@@ -75,7 +75,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Sessions,
             broken: "a leader evaluates a compare-and-set against its own state and replicates \
                      only the result",
-            wild: "a check-then-act race; Ongaro §6.3: commands execute only when applied \
+            wild: "a check-then-act race; Raft thesis §6.3: commands execute only when applied \
                    from the log",
             shows: BugSymptom::Anomaly(
                 "lost update: two compare-and-sets of the same value succeed",
@@ -133,7 +133,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "newest-session-dropped",
             area: Area::Sessions,
             broken: "a full session table evicts the newest session, not the least recently used",
-            wild: "Ongaro §6.3: the least recently used sessions expire",
+            wild: "Raft thesis §6.3: the least recently used sessions expire",
             shows: BugSymptom::Anomaly("a retried write takes effect twice"),
             fault: "fill the session table, then crash the leader with writes pending",
             hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },

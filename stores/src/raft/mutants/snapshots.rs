@@ -3,14 +3,14 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::SessionsNotInSnapshot,
         Mutant {
             name: "sessions-not-in-snapshot",
             area: Area::Snapshots,
             broken: "a snapshot omits the session table",
-            wild: "Ongaro §6.3; MIT 6.824, lab 3B",
+            wild: "Raft thesis §6.3; MIT 6.824, lab 3B",
             shows: BugSymptom::Anomaly("after a restart an append takes effect twice"),
             fault: "crash nodes while the leader has writes pending",
             hunt: Hunt {
@@ -41,7 +41,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "stale-snapshot",
             area: Area::Snapshots,
             broken: "a node installs a snapshot that is older than its commit index",
-            wild: "Ongaro §5.3 and §7.1; etcd has a test for this case",
+            wild: "Raft thesis §5.3 and §7.1; etcd has a test for this case",
             shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
             fault: "duplicated or delayed snapshot chunks, then elections",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 3, reads: "read-index" },
@@ -53,7 +53,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "snapshot-drops-log",
             area: Area::Snapshots,
             broken: "compaction discards the whole log, including the entries after the snapshot",
-            wild: "Ongaro §5.1 and §5.3: entries after the snapshot are retained",
+            wild: "Raft thesis §5.1 and §5.3: entries after the snapshot are retained",
             shows: BugSymptom::Anomaly("acknowledged entries are dropped: writes are lost"),
             fault: "crash the leader while entries are in flight",
             hunt: Hunt {

@@ -6,9 +6,9 @@ use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 use crate::kv::{Output, Rejection, Step, Store, Transaction};
 use crate::raft::log::{Payload, Term};
-use crate::raft::{Isolation, Raft, State};
+use crate::raft::{Isolation, Raft, RoleState};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::TransactionTwice,
         Mutant {
@@ -94,7 +94,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Transactions,
             broken: "the keys that a transaction appends to are missing from its write set",
             wild: "a write set that tracks only plain writes",
-            shows: BugSymptom::Anomaly("lost update, if the second of two concurrent writers uses append"),
+            shows: BugSymptom::Anomaly(
+                "lost update, if the second of two concurrent writers uses append",
+            ),
             fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
@@ -104,7 +106,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "reads-unvalidated",
             area: Area::Transactions,
-            broken: "a serializable transaction checks only its writes for conflicts, not its reads",
+            broken: "a serializable transaction checks only its writes for conflicts, not its \
+                     reads",
             wild: "PostgreSQL 12.3 (Jepsen, 2020): conflicts over updated rows went unnoticed",
             shows: BugSymptom::Anomaly("write skew"),
             fault: "none needed; slow disks widen the race window",
@@ -136,7 +139,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "versions-not-in-snapshot",
             area: Area::Transactions,
             broken: "a Raft snapshot omits the key versions used to detect transaction conflicts",
-            wild: "analogous to omitting client sessions from a snapshot (Ongaro §6.3)",
+            wild: "analogous to omitting client sessions from a snapshot (Raft thesis §6.3)",
             shows: BugSymptom::Anomaly(
                 "a restarted node accepts transactions that the others reject",
             ),
@@ -283,7 +286,7 @@ impl Raft {
     /// Returns the transaction `original`, from a log entry of `term`, as altered by the enabled
     /// planted bug.
     pub(super) fn altered_transaction(&self, term: Term, original: &Transaction) -> Payload {
-        let is_leader = matches!(self.state, State::Leader(_));
+        let is_leader = matches!(self.state, RoleState::Leader(_));
         let mut transaction = original.clone();
         match (self.options.bug, &mut transaction.view) {
             (Some(Bug::TransactionTwice), _) => transaction.session = None,
@@ -303,7 +306,7 @@ impl Raft {
         payload: Payload,
     ) -> (Payload, Option<Payload>) {
         let Payload::Transaction(whole) = &payload else { return (payload, None) };
-        if !self.bug(Bug::SplitTransaction) {
+        if !self.has_bug(Bug::SplitTransaction) {
             return (payload, None);
         }
         let mut first = Transaction::clone(whole);

@@ -17,13 +17,13 @@ fn options(isolation: Option<Isolation>) -> Options {
     Options { isolation, ..Options::default() }
 }
 
-impl Node {
+impl TestNode {
     /// Returns the leader of a single-node cluster.
-    fn sole_leader(options: Options) -> Node {
-        let mut node = Node::of(&[N1], options, BTreeMap::new());
+    fn sole_leader(options: Options) -> TestNode {
+        let mut node = TestNode::with_members(&[N1], options, BTreeMap::new());
         node.step(Input::Timer(Timer::Election));
-        node.stored();
-        node.stored();
+        node.sync_disk();
+        node.sync_disk();
         assert_eq!(node.raft.commit, 1);
         node
     }
@@ -36,21 +36,21 @@ impl Node {
     /// Syncs the leader's disk, and delivers node 2's acknowledgement of the log up to `index` and
     /// of the latest heartbeat round.
     fn acknowledge_up_to(&mut self, index: Index) {
-        self.stored();
-        let State::Leader(leader) = &self.raft.state else { panic!("not the leader") };
+        self.sync_disk();
+        let RoleState::Leader(leader) = &self.raft.state else { panic!("not the leader") };
         let round = leader.contact.round;
-        self.acknowledged(N2, index, round);
+        self.receive_ack(N2, index, round);
     }
 }
 
 /// Returns `true` if two concurrent transactions both commit.
 fn both_commit(isolation: Option<Isolation>, transactions: [&[Step]; 2]) -> bool {
-    let mut node = Node::sole_leader(options(isolation));
+    let mut node = TestNode::sole_leader(options(isolation));
     for (steps, id) in transactions.into_iter().zip(1..) {
         node.transact(id, steps);
     }
     assert!(node.replies.is_empty(), "neither transaction is durable yet");
-    node.stored();
+    node.sync_disk();
     let [(1, Ok(Output::Reads(_))), (2, second)] = &node.replies[..] else {
         panic!("expected the first transaction to commit: {:?}", node.replies)
     };
@@ -83,10 +83,10 @@ fn each_level_allows_exactly_its_anomalies() {
 #[test]
 fn read_phase_sees_the_state_before_pending_transactions() {
     for (isolation, seen) in [(None, Value::Int(1)), (Some(ReadCommitted), Value::Null)] {
-        let mut node = Node::sole_leader(options(isolation));
+        let mut node = TestNode::sole_leader(options(isolation));
         node.transact(1, &[write("x", 1)]);
         node.transact(2, &[read("x"), write("x", 2), read("x")]);
-        node.stored();
+        node.sync_disk();
         let reads = Output::Reads(vec![seen, 2.into()]);
         assert_eq!(node.replies[1], (2, Ok(reads)), "{isolation:?}");
     }
@@ -97,10 +97,10 @@ fn read_phase_sees_the_state_before_pending_transactions() {
 #[test]
 fn reads_within_a_transaction_are_monotonic() {
     for (isolation, last) in [(ReadCommitted, Value::Int(1)), (Snapshot, Value::Null)] {
-        let mut node = Node::sole_leader(options(Some(isolation)));
+        let mut node = TestNode::sole_leader(options(Some(isolation)));
         node.transact(1, &[write("x", 1)]);
         node.transact(2, &[read("x"), write("y", 2), read("y"), read("x")]);
-        node.stored();
+        node.sync_disk();
         let reads = Output::Reads(vec![Value::Null, 2.into(), last]);
         assert_eq!(node.replies[1], (2, Ok(reads)), "{isolation}");
     }
@@ -109,11 +109,11 @@ fn reads_within_a_transaction_are_monotonic() {
 /// A read-only transaction is not logged. At read committed, each key is read at a separate point
 /// in time.
 #[test]
-fn only_read_committed_reads_from_several_states() {
+fn only_read_committed_allows_read_skew() {
     for (isolation, last) in
         [(ReadCommitted, Value::Int(7)), (Snapshot, Value::Null), (Serializable, Value::Null)]
     {
-        let mut node = Node::leader(options(Some(isolation)));
+        let mut node = TestNode::leader(options(Some(isolation)));
         node.acknowledge_up_to(1);
         node.transact(1, &[read("y"), read("x")]);
         node.acknowledge_up_to(1);
@@ -131,13 +131,13 @@ fn only_read_committed_reads_from_several_states() {
 /// may have taken effect.
 #[test]
 fn oversized_read_set_is_rejected_and_truncated_in_the_log() {
-    let mut node = Node::sole_leader(options(Some(Serializable)));
+    let mut node = TestNode::sole_leader(options(Some(Serializable)));
     let large = Value::text(&"x".repeat(kv::APPENDED_MAX / 3));
     node.transact(1, &[Step::Write { key: "x".into(), value: large }]);
-    node.stored();
+    node.sync_disk();
     let steps: Vec<Step> = (0..9).map(|_| read("x")).chain([write("y", 1)]).collect();
     node.transact(2, &steps);
-    node.stored();
+    node.sync_disk();
     assert_eq!(node.replies[1], (2, Ok(Output::Rejected(Rejection::ReadsTooMuch))));
     assert!(node.raft.log.get(3).expect("the transaction is logged").size() < 2 * kv::APPENDED_MAX);
     assert_eq!(node.raft.store.get("y"), Value::Null);
@@ -147,7 +147,7 @@ fn oversized_read_set_is_rejected_and_truncated_in_the_log() {
 /// definitely fails.
 #[test]
 fn unproposed_transaction_fails_when_the_leader_is_deposed() {
-    let mut node = Node::leader(options(Some(Snapshot)));
+    let mut node = TestNode::leader(options(Some(Snapshot)));
     node.acknowledge_up_to(1);
     node.transact(1, &[read("x"), write("x", 1)]);
     node.receive(N2, 9, Body::Stale);

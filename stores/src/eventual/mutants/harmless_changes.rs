@@ -1,13 +1,13 @@
 //! Harmless changes to the eventual store that look like bugs. They serve as negative controls: a
 //! violation reported for one is a false positive.
 
-use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
+use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS, WITH_SIBLINGS};
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (
         Bug::SaidTwice,
-        SIBLINGS,
+        WITH_SIBLINGS,
         Mutant {
             name: "said-twice",
             area: Area::Replication,
@@ -25,7 +25,7 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::SeldomExchange,
-        LWW,
+        LAST_WRITER_WINS,
         Mutant {
             name: "seldom-exchange",
             area: Area::Repair,
@@ -43,13 +43,15 @@ pub(super) const TABLE: &[Entry] = &[
     ),
     (
         Bug::RepairsAll,
-        SESSIONS,
+        WITH_SESSIONS,
         Mutant {
             name: "repairs-all",
             area: Area::Reads,
             broken: "every read sends its result to all replicas",
             wild: "read repair that is configured to run on every read",
-            shows: BugSymptom::Nothing("the extra read repairs only spread versions that clients really wrote"),
+            shows: BugSymptom::Nothing(
+                "the extra read repairs only spread versions that clients really wrote",
+            ),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",

@@ -13,13 +13,13 @@ const RETAINED_CHANGES: u64 = 1 << 16;
 
 /// The sequence number of each key's last modification, for recently modified keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Versions {
+pub(super) struct KeyVersions {
     /// Sequence number of the latest modification to any key.
     latest: u64,
     keys: BTreeMap<Key, u64>,
 }
 
-impl Versions {
+impl KeyVersions {
     /// Returns the sequence number of the latest modification.
     pub(super) fn latest(&self) -> u64 {
         self.latest
@@ -51,7 +51,7 @@ mod tests {
     /// need a pruned version is always aborted.
     #[test]
     fn conflict_is_detected_after_old_versions_are_pruned() {
-        let mut versions = Versions::default();
+        let mut versions = KeyVersions::default();
         let (first, other) = (Key::from("first"), Key::from("other"));
         versions.record_change(&first);
         assert!(versions.has_changed(&first, 0) && !versions.has_changed(&first, 1));

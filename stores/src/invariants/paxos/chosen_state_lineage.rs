@@ -15,11 +15,11 @@ use crate::witness::InvariantViolation;
 
 /// The proposal history of every key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ChosenStays(BTreeMap<Key, History>);
+pub(super) struct ChosenStateLineage(BTreeMap<Key, ProposalHistory>);
 
 /// The proposals for a key.
 #[derive(Clone, Debug, Default)]
-struct History {
+struct ProposalHistory {
     /// For each proposed ballot, the ballot of the accepted state from which the proposal was
     /// computed.
     parents: BTreeMap<Ballot, Ballot>,
@@ -29,10 +29,10 @@ struct History {
     collected: Ballot,
 }
 
-impl ChosenStays {
+impl ChosenStateLineage {
     /// Records a proposal at `ballot` that was computed from the state accepted at `parent`. Fails
     /// if that skips a state chosen at a ballot between the two.
-    pub(super) fn proposed(
+    pub(super) fn on_proposal(
         &mut self,
         key: &Key,
         ballot: Ballot,
@@ -42,34 +42,41 @@ impl ChosenStays {
         let parent = if parent == Ballot::NONE { known.collected } else { parent };
         known.parents.insert(ballot, parent);
         let before = known.chosen.range(..ballot).next_back();
-        before.map_or(Ok(()), |chosen| check_descends(key, ballot, parent, *chosen))
+        before.map_or(Ok(()), |chosen| check_builds_on_chosen_state(key, ballot, parent, *chosen))
     }
 
     /// Records that `ballot` was chosen. Fails if a proposal at a higher ballot was computed from
     /// an older state.
-    pub(super) fn chosen(&mut self, key: &Key, ballot: Ballot) -> Result<(), InvariantViolation> {
+    pub(super) fn on_chosen(
+        &mut self,
+        key: &Key,
+        ballot: Ballot,
+    ) -> Result<(), InvariantViolation> {
         let known = self.0.entry(key.clone()).or_default();
         known.chosen.insert(ballot);
         let mut later = known.parents.range((Bound::Excluded(ballot), Bound::Unbounded));
-        later.try_for_each(|(later, parent)| check_descends(key, *later, *parent, ballot))
+        later.try_for_each(|(later, parent)| {
+            check_builds_on_chosen_state(key, *later, *parent, ballot)
+        })
     }
 
     /// Iterates over the highest chosen ballot of each key, except for garbage-collected keys.
-    pub(super) fn last(&self) -> impl Iterator<Item = (&Key, Ballot)> {
-        let last =
-            |known: &History| known.chosen.last().copied().filter(|it| *it > known.collected);
+    pub(super) fn latest_chosen_ballots(&self) -> impl Iterator<Item = (&Key, Ballot)> {
+        let last = |known: &ProposalHistory| {
+            known.chosen.last().copied().filter(|it| *it > known.collected)
+        };
         self.0.iter().filter_map(move |(key, known)| Some((key, last(known)?)))
     }
 
     /// Records that acceptors have started to garbage-collect the tombstone of `key` at ballot
     /// `tombstone`.
-    pub(super) fn collecting(&mut self, key: &Key, tombstone: Ballot) {
+    pub(super) fn on_tombstone_gc(&mut self, key: &Key, tombstone: Ballot) {
         let known = self.0.entry(key.clone()).or_default();
         known.collected = known.collected.max(tombstone);
     }
 }
 
-fn check_descends(
+fn check_builds_on_chosen_state(
     key: &Key,
     ballot: Ballot,
     parent: Ballot,
@@ -98,31 +105,31 @@ mod tests {
     #[test]
     fn detects_a_proposal_that_ignores_a_chosen_state_in_either_order() {
         let key: Key = "x".into();
-        let mut history = ChosenStays::default();
-        assert_eq!(history.proposed(&key, ballot(2), Ballot::NONE), Ok(()));
-        assert_eq!(history.proposed(&key, ballot(5), Ballot::NONE), Ok(()));
-        assert!(history.chosen(&key, ballot(2)).is_err(), "ballot 5 does not build on ballot 2");
-        let mut history = ChosenStays::default();
-        assert_eq!(history.proposed(&key, ballot(2), Ballot::NONE), Ok(()));
-        assert_eq!(history.chosen(&key, ballot(2)), Ok(()));
+        let mut history = ChosenStateLineage::default();
+        assert_eq!(history.on_proposal(&key, ballot(2), Ballot::NONE), Ok(()));
+        assert_eq!(history.on_proposal(&key, ballot(5), Ballot::NONE), Ok(()));
+        assert!(history.on_chosen(&key, ballot(2)).is_err(), "ballot 5 does not build on ballot 2");
+        let mut history = ChosenStateLineage::default();
+        assert_eq!(history.on_proposal(&key, ballot(2), Ballot::NONE), Ok(()));
+        assert_eq!(history.on_chosen(&key, ballot(2)), Ok(()));
         assert_eq!(
-            history.proposed(&key, ballot(1), Ballot::NONE),
+            history.on_proposal(&key, ballot(1), Ballot::NONE),
             Ok(()),
             "a ballot below the chosen one may build on any state"
         );
-        assert_eq!(history.proposed(&key, ballot(3), ballot(2)), Ok(()));
-        assert!(history.proposed(&key, ballot(4), Ballot::NONE).is_err());
+        assert_eq!(history.on_proposal(&key, ballot(3), ballot(2)), Ok(()));
+        assert!(history.on_proposal(&key, ballot(4), Ballot::NONE).is_err());
     }
 
     #[test]
-    fn collected_key_may_start_from_the_empty_state() {
+    fn garbage_collected_key_may_start_from_the_empty_state() {
         let key: Key = "x".into();
-        let mut history = ChosenStays::default();
-        assert_eq!(history.proposed(&key, ballot(2), Ballot::NONE), Ok(()));
-        assert_eq!(history.chosen(&key, ballot(2)), Ok(()));
-        history.collecting(&key, ballot(2));
-        assert_eq!(history.proposed(&key, ballot(3), Ballot::NONE), Ok(()));
-        assert_eq!(history.chosen(&key, ballot(3)), Ok(()));
-        assert!(history.proposed(&key, ballot(4), Ballot::NONE).is_err());
+        let mut history = ChosenStateLineage::default();
+        assert_eq!(history.on_proposal(&key, ballot(2), Ballot::NONE), Ok(()));
+        assert_eq!(history.on_chosen(&key, ballot(2)), Ok(()));
+        history.on_tombstone_gc(&key, ballot(2));
+        assert_eq!(history.on_proposal(&key, ballot(3), Ballot::NONE), Ok(()));
+        assert_eq!(history.on_chosen(&key, ballot(3)), Ok(()));
+        assert!(history.on_proposal(&key, ballot(4), Ballot::NONE).is_err());
     }
 }

@@ -5,7 +5,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use super::object::Fnv;
+use super::object::FnvHasher;
 
 /// A Merkle tree, stored as the digests of its leaves.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,16 +18,16 @@ impl MerkleTree {
     }
 
     /// Returns the index of the leaf that covers `key`.
-    pub(super) fn leaf(&self, key: &str) -> usize {
-        let mut hasher = Fnv::default();
+    pub(super) fn leaf_index(&self, key: &str) -> usize {
+        let mut hasher = FnvHasher::default();
         key.hash(&mut hasher);
         (hasher.finish() % self.0.len() as u64) as usize
     }
 
     /// XORs `digest` into the hash of the leaf that covers `key`. Calling this again with the same
     /// digest undoes it.
-    pub(super) fn toggle(&mut self, key: &str, digest: u64) {
-        let leaf = self.leaf(key);
+    pub(super) fn xor_digest(&mut self, key: &str, digest: u64) {
+        let leaf = self.leaf_index(key);
         self.0[leaf] ^= digest;
     }
 
@@ -38,7 +38,7 @@ impl MerkleTree {
 
     /// Returns the root digest, which covers all data.
     pub(super) fn root(&self) -> u64 {
-        let mut hasher = Fnv::default();
+        let mut hasher = FnvHasher::default();
         self.0.hash(&mut hasher);
         hasher.finish()
     }

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
 
-use super::faults::Disk;
+use super::faults::DiskFaults;
 
 /// Number of fsyncs in one two-phase commit.
 const SYNCS_PER_COMMIT: u32 = 2;
@@ -30,14 +30,14 @@ const SYNCS_PER_COMMIT: u32 = 2;
 #[derive(Debug)]
 pub(super) struct VolatileFile {
     file: FileBackend,
-    unsynced: Mutex<Unsynced>,
+    unsynced: Mutex<UnsyncedWrites>,
     /// The injected disk faults.
-    disk: Arc<Disk>,
+    disk: Arc<DiskFaults>,
 }
 
 /// The unsynced writes.
 #[derive(Debug, Default)]
-struct Unsynced {
+struct UnsyncedWrites {
     /// Offset and old contents of each range overwritten since the last fsync, oldest first.
     undo_log: Vec<(u64, Vec<u8>)>,
     /// Whether a power loss or failed fsync has made the file unusable.
@@ -46,7 +46,7 @@ struct Unsynced {
 
 /// Statistics on the writes lost in a power loss or failed fsync.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Loss {
+pub(super) struct LostWrites {
     /// The number of unsynced writes.
     pub(super) unsynced: usize,
     /// The number of unsynced writes that were lost.
@@ -55,7 +55,7 @@ pub(super) struct Loss {
 
 impl VolatileFile {
     /// Opens the file at `path`, creating it if necessary.
-    pub(super) fn open(path: &Path, disk: Arc<Disk>) -> Result<Arc<Self>, DatabaseError> {
+    pub(super) fn open(path: &Path, disk: Arc<DiskFaults>) -> Result<Arc<Self>, DatabaseError> {
         let mut options = fs::OpenOptions::new();
         let file = options.read(true).write(true).create(true).truncate(false).open(path);
         let file = FileBackend::new(file.map_err(redb::StorageError::from)?)?;
@@ -67,19 +67,19 @@ impl VolatileFile {
     ///
     /// # Errors
     /// Fails if the file is already unusable or the old contents cannot be restored.
-    pub(super) fn lose_power(&self, seed: u64) -> io::Result<Loss> {
+    pub(super) fn lose_power(&self, seed: u64) -> io::Result<LostWrites> {
         let mut unsynced = self.lock()?;
         self.drop_unsynced(&mut unsynced, seed)
     }
 
-    fn drop_unsynced(&self, unsynced: &mut Unsynced, seed: u64) -> io::Result<Loss> {
+    fn drop_unsynced(&self, unsynced: &mut UnsyncedWrites, seed: u64) -> io::Result<LostWrites> {
         unsynced.is_failed = true;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         // In a third of the cases, no unsynced write survives.
         let keep_probability =
             if rng.random_range(0..3) == 0 { 0.0 } else { rng.random_range(0.0..1.0) };
         let undo_log = std::mem::take(&mut unsynced.undo_log);
-        let mut loss = Loss { unsynced: undo_log.len(), lost: undo_log.len() };
+        let mut loss = LostWrites { unsynced: undo_log.len(), lost: undo_log.len() };
         // Undo the writes newest first, so that overlapping ranges are restored correctly.
         let mut kept = Vec::new();
         for (offset, old) in undo_log.into_iter().rev() {
@@ -98,7 +98,7 @@ impl VolatileFile {
     }
 
     /// Locks the undo log, or fails if the file is unusable.
-    fn lock(&self) -> io::Result<MutexGuard<'_, Unsynced>> {
+    fn lock(&self) -> io::Result<MutexGuard<'_, UnsyncedWrites>> {
         let unsynced = self.unsynced.lock().map_err(|_| disk_error())?;
         if unsynced.is_failed { Err(disk_error()) } else { Ok(unsynced) }
     }
@@ -114,9 +114,9 @@ const EIO: i32 = 5;
 
 /// Adapter that lets redb use a shared [`VolatileFile`] as its storage backend.
 #[derive(Debug)]
-pub(super) struct Backend(pub(super) Arc<VolatileFile>);
+pub(super) struct VolatileBackend(pub(super) Arc<VolatileFile>);
 
-impl StorageBackend for Backend {
+impl StorageBackend for VolatileBackend {
     fn len(&self) -> io::Result<u64> {
         self.0.file.len()
     }
@@ -196,8 +196,8 @@ mod tests {
 
     use super::*;
 
-    fn file(directory: &tempfile::TempDir) -> (Arc<VolatileFile>, Arc<Disk>) {
-        let disk = Arc::<Disk>::default();
+    fn file(directory: &tempfile::TempDir) -> (Arc<VolatileFile>, Arc<DiskFaults>) {
+        let disk = Arc::<DiskFaults>::default();
         let file = VolatileFile::open(&directory.path().join("file"), disk.clone());
         (file.expect("the file opens"), disk)
     }
@@ -219,7 +219,7 @@ mod tests {
         ) {
             let directory = tempfile::tempdir().expect("a directory");
             let (file, _) = file(&directory);
-            let backend = Backend(file.clone());
+            let backend = VolatileBackend(file.clone());
             backend.set_len(256).expect("set_len");
             let mut expected = vec![0; 256];
             let put = |expected: &mut [u8], (at, data): &(u64, Vec<u8>)| {
@@ -251,7 +251,7 @@ mod tests {
     fn failed_fsync_can_lose_unsynced_writes() {
         let directory = tempfile::tempdir().expect("a directory");
         let (file, disk) = file(&directory);
-        let backend = Backend(file);
+        let backend = VolatileBackend(file);
         backend.set_len(8).expect("set_len");
         backend.write(0, b"synced!!").expect("write");
         backend.sync_data().expect("fsync");
@@ -262,7 +262,7 @@ mod tests {
         let mut seen = BTreeSet::new();
         for seed in 0..20 {
             let (file, disk) = self::file(&directory);
-            let backend = Backend(file);
+            let backend = VolatileBackend(file);
             backend.write(0, b"synced!!").expect("write");
             backend.sync_data().expect("fsync");
             backend.write(2, b"new").expect("write");

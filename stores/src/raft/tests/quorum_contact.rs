@@ -5,10 +5,10 @@ use super::*;
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 /// Returns a leader that has sent its first heartbeat round and committed its no-op entry.
-fn established_leader(options: Options) -> Node {
-    let mut node = Node::leader(options);
-    node.stored();
-    node.acknowledged(N2, 1, 0);
+fn established_leader(options: Options) -> TestNode {
+    let mut node = TestNode::leader(options);
+    node.sync_disk();
+    node.receive_ack(N2, 1, 0);
     node
 }
 
@@ -18,7 +18,7 @@ fn lease_options() -> Options {
 
 #[test]
 fn node_without_pre_votes_starts_no_election() {
-    let mut node = Node::new(Options::default());
+    let mut node = TestNode::new(Options::default());
     for _ in 0..5 {
         node.step(Input::Timer(Timer::Election));
         node.receive(N2, 0, Body::PreVote { granted: false });
@@ -34,21 +34,25 @@ fn node_without_pre_votes_starts_no_election() {
 
 #[test]
 fn pre_vote_checks_the_log_and_is_not_binding() {
-    let mut node = Node::new(Options::default());
+    let mut node = TestNode::new(Options::default());
     node.receive(N2, 2, append((0, 0), entries(1, &[1, 2]), 0));
     let request = |last_index, last_term| Body::RequestPreVote { last_index, last_term };
     let sent = node.sent.len();
     node.receive(N3, 2, request(9, 2));
-    assert_eq!(node.sent.len(), sent, "a node that recently heard from a leader ignores pre-vote requests");
+    assert_eq!(
+        node.sent.len(),
+        sent,
+        "a node that recently heard from a leader ignores pre-vote requests"
+    );
     node.now += Duration::from_secs(1);
     for (last, granted) in [((2, 2), true), ((1, 2), false), ((9, 1), false), ((1, 3), true)] {
         node.receive(N3, 2, request(last.0, last.1));
         let response = Message { term: 2, body: Body::PreVote { granted } };
-        assert_eq!(node.last_to(N3), &response, "{last:?}");
+        assert_eq!(node.last_message_to(N3), &response, "{last:?}");
     }
     assert_eq!(node.raft.hard, HardState { term: 2, vote: None });
     node.receive(N3, 1, request(9, 9));
-    assert_eq!(node.last_to(N3), &Message { term: 2, body: Body::Stale });
+    assert_eq!(node.last_message_to(N3), &Message { term: 2, body: Body::Stale });
 }
 
 #[test]
@@ -59,7 +63,7 @@ fn a_leader_without_a_majority_steps_down_after_an_election_timeout() {
     node.now += options.election_max;
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!(node.raft.role(), Role::Leader, "the timeout has not been exceeded yet");
-    node.acknowledged(N3, 1, 2);
+    node.receive_ack(N3, 1, 2);
     node.now += options.election_max;
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!(node.raft.role(), Role::Leader, "a majority acknowledged the last heartbeat");
@@ -79,9 +83,9 @@ fn a_leader_without_a_majority_steps_down_after_an_election_timeout() {
 
 #[test]
 fn sole_voter_stays_leader_despite_late_heartbeats() {
-    let mut node = Node::of(&[N1], Options::default(), BTreeMap::new());
+    let mut node = TestNode::with_members(&[N1], Options::default(), BTreeMap::new());
     node.step(Input::Timer(Timer::Election));
-    node.stored();
+    node.sync_disk();
     for _ in 0..3 {
         assert_eq!(node.raft.role(), Role::Leader);
         node.now += node.raft.options.election_max * 5;
@@ -103,8 +107,8 @@ fn lease_serves_reads_until_another_leader_could_be_elected() {
     let mut node = established_leader(lease_options());
     node.read(1);
     assert!(node.replies.is_empty(), "no lease until a majority acknowledges a heartbeat");
-    node.acknowledged(N2, 1, 1);
-    node.acknowledged(N2, 1, 2);
+    node.receive_ack(N2, 1, 1);
+    node.receive_ack(N2, 1, 2);
     assert_eq!(node.replies, [(1, Ok(Output::Value(Value::Null)))]);
     let lease_end = lease_options().election_min * 95 / 105;
     node.now = lease_end - MILLISECOND;
@@ -113,7 +117,7 @@ fn lease_serves_reads_until_another_leader_could_be_elected() {
     node.now = lease_end;
     node.read(3);
     assert_eq!(node.replies.len(), 2, "the lease has ended");
-    node.acknowledged(N3, 1, 3);
+    node.receive_ack(N3, 1, 3);
     assert_eq!(node.replies.len(), 3, "the read is served after a heartbeat round");
     node.read(4);
     assert_eq!(node.replies.len(), 4, "the heartbeat round renewed the lease");
@@ -121,7 +125,7 @@ fn lease_serves_reads_until_another_leader_could_be_elected() {
 
 #[test]
 fn lease_serves_no_reads_before_the_first_commit_of_the_term() {
-    let mut node = Node::leader(lease_options());
+    let mut node = TestNode::leader(lease_options());
     node.receive(N2, 1, Body::Appended { round: 1, outcome: Outcome::Match { index: 0 } });
     assert!(node.raft.has_lease(node.now));
     node.read(1);
@@ -129,16 +133,16 @@ fn lease_serves_no_reads_before_the_first_commit_of_the_term() {
 }
 
 #[test]
-fn follower_protects_a_lease_across_term_changes_and_restarts() {
+fn follower_withholds_votes_during_a_lease_even_after_a_restart() {
     let request = Body::RequestVote { last_index: 9, last_term: 9, transfer: false };
-    let mut node = Node::new(lease_options());
+    let mut node = TestNode::new(lease_options());
     node.receive(N2, 1, append((0, 0), entries(1, &[1]), 0));
     // A response to one of this node's old requests arrives with a later term.
     node.receive(N3, 4, Body::Stale);
     node.receive(N3, 4, request.clone());
     assert_eq!(node.raft.hard, HardState { term: 4, vote: None });
 
-    let mut restarted = Node::recovered(lease_options(), node.disk);
+    let mut restarted = TestNode::recovered(lease_options(), node.disk);
     restarted.receive(N3, 4, request.clone());
     assert_eq!(restarted.raft.hard.vote, None, "a leader may still hold a lease");
     restarted.now += lease_options().election_min;
@@ -148,7 +152,7 @@ fn follower_protects_a_lease_across_term_changes_and_restarts() {
 
 #[test]
 fn local_reads_need_no_quorum() {
-    let mut node = Node::new(Options { reads: ReadMode::Local, ..Options::default() });
+    let mut node = TestNode::new(Options { reads: ReadMode::Local, ..Options::default() });
     node.read(1);
     assert_eq!(node.replies, [(1, Ok(Output::Value(Value::Null)))]);
 }

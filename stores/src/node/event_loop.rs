@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::faults::{AddedPeers, Clock};
+use super::faults::{AddedPeers, NodeClock};
 use super::snapshot::{self, PartBody};
-use super::storage::{Reports, Storage, StorageError};
+use super::storage::{CommitReports, Storage, StorageError};
 use super::trace_file::{TraceError, TraceFile};
-use super::transport::{Delivery, Enveloped, LinkItem, Links};
+use super::transport::{DecodedFrame, LinkItem, MessageWithEnvelope, PeerLinks};
 use crate::observe::Observer;
 use crate::observe::snapshot::View;
 use crate::replica::{
@@ -21,16 +21,16 @@ use crate::replica::{
 };
 
 /// Capacity of the event loop's input queue; senders wait when it is full.
-pub(super) const INBOX_MAX: usize = 1024;
+pub(super) const INPUT_QUEUE_CAPACITY: usize = 1024;
 
 /// Maximum number of inputs handled between timer checks.
-const BATCH_MAX: usize = 64;
+const INPUT_BATCH_MAX: usize = 64;
 
 /// A message from an HTTP handler to the node's event loop.
 #[derive(Debug)]
-pub(super) enum Call {
+pub(super) enum EventLoopCall {
     /// Messages from a peer, in order.
-    Messages(NodeId, Delivery),
+    Messages(NodeId, DecodedFrame),
     /// A client's request.
     Request(Request, oneshot::Sender<Reply>),
     /// Asks for the node's status.
@@ -44,7 +44,7 @@ pub(super) enum Call {
 
 /// An error that stops the node's event loop.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum HostError {
+pub(super) enum EventLoopError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error("the storage thread ended unexpectedly")]
@@ -54,15 +54,15 @@ pub(super) enum HostError {
 }
 
 #[derive(Debug)]
-pub(super) struct Host<R: Replica> {
+pub(super) struct EventLoop<R: Replica> {
     id: NodeId,
     core: R,
     effects: Effects<R>,
     gate: Gate<R>,
     timers: BTreeMap<R::Timer, Time>,
-    clock: Clock,
+    clock: NodeClock,
     storage: Storage,
-    links: Links,
+    links: PeerLinks,
     /// Addresses of new peers that this node received on its standard input, rather than from the
     /// replicated cluster configuration.
     added_peers: AddedPeers,
@@ -72,18 +72,18 @@ pub(super) struct Host<R: Replica> {
     trace: Option<TraceFile>,
 }
 
-impl<R: Replica> Host<R> {
+impl<R: Replica> EventLoop<R> {
     /// Creates the event loop for a protocol core that has just recovered from disk. `effects`
     /// holds the actions that recovery requested.
     pub(super) fn new(
         id: NodeId,
         (core, effects): (R, Effects<R>),
-        clock: Clock,
+        clock: NodeClock,
         storage: Storage,
-        (links, added_peers): (Links, AddedPeers),
+        (links, added_peers): (PeerLinks, AddedPeers),
         (observer, trace): (Observer<R>, Option<TraceFile>),
     ) -> Self {
-        Host {
+        EventLoop {
             id,
             core,
             effects,
@@ -103,29 +103,29 @@ impl<R: Replica> Host<R> {
     /// Runs the event loop until a disk write fails or all senders of `calls` are dropped.
     pub(super) async fn run(
         mut self,
-        mut calls: mpsc::Receiver<Call>,
-        mut reports: Reports,
-    ) -> Result<(), HostError> {
+        mut calls: mpsc::Receiver<EventLoopCall>,
+        mut reports: CommitReports,
+    ) -> Result<(), EventLoopError> {
         self.execute_effects()?;
-        let mut batch = Vec::with_capacity(BATCH_MAX);
+        let mut batch = Vec::with_capacity(INPUT_BATCH_MAX);
         loop {
             let due = self.timers.values().copied().chain(self.observer.deadline()).min();
-            let deadline = due.map(|at| self.clock.instant(at));
+            let deadline = due.map(|at| self.clock.real_instant_of(at));
             tokio::select! {
                 biased;
                 report = reports.recv() => {
-                    let mut ticket = report.ok_or(HostError::StorageGone)??;
+                    let mut ticket = report.ok_or(EventLoopError::StorageGone)??;
                     while let Ok(report) = reports.try_recv() {
                         ticket = report?;
                     }
-                    self.stored(ticket)?;
+                    self.on_writes_durable(ticket)?;
                 }
-                count = calls.recv_many(&mut batch, BATCH_MAX) => {
+                count = calls.recv_many(&mut batch, INPUT_BATCH_MAX) => {
                     if count == 0 {
                         return Ok(());
                     }
                     for call in batch.drain(..) {
-                        self.handle_call(call)?;
+                        self.on_call(call)?;
                     }
                 }
                 // A fault changed the clock, so recompute the deadline.
@@ -133,7 +133,7 @@ impl<R: Replica> Host<R> {
                 () = sleep_until(deadline) => {}
             }
             self.fire_timers()?;
-            self.observe_with_view(|observer, now, view| observer.tick(now, view))?;
+            self.record_event_with_state(|observer, now, view| observer.tick(now, view))?;
         }
     }
 
@@ -141,59 +141,65 @@ impl<R: Replica> Host<R> {
         self.clock.now()
     }
 
-    fn handle_call(&mut self, call: Call) -> Result<(), HostError> {
+    fn on_call(&mut self, call: EventLoopCall) -> Result<(), EventLoopError> {
         match call {
-            Call::Messages(from, delivery) => {
+            EventLoopCall::Messages(from, delivery) => {
                 let items = delivery.downcast::<Vec<LinkItem<R::Message>>>();
                 for item in *items.expect("the HTTP server decodes this protocol's message type") {
-                    self.handle_item(from, item)?;
+                    self.on_peer_item(from, item)?;
                 }
             }
-            Call::Request(request, reply) => {
+            EventLoopCall::Request(request, reply) => {
                 self.requests += 1;
                 let id = RequestId(self.requests);
                 self.replies.insert(id, reply);
-                self.observe(|observer, now| observer.request_received(now, id, &request))?;
-                self.step(Input::Request { id, request })?;
+                self.record_event(|observer, now| observer.request_received(now, id, &request))?;
+                self.handle_input(Input::Request { id, request })?;
             }
             // The caller may have timed out, in which case the response is dropped.
-            Call::Status(reply) => drop(reply.send(self.core.status())),
-            Call::Snapshot(begin, reply) => {
+            EventLoopCall::Status(reply) => drop(reply.send(self.core.status())),
+            EventLoopCall::Snapshot(begin, reply) => {
                 if let Some(number) = begin {
-                    self.observe_with_view(|observer, now, view| {
+                    self.record_event_with_state(|observer, now, view| {
                         observer.begin(now, number, view);
                     })?;
                 }
                 let _ = reply.send(self.observer.snapshot());
             }
-            Call::Part(reply) => drop(reply.send(self.observer.part().map(snapshot::body))),
+            EventLoopCall::Part(reply) => {
+                drop(reply.send(self.observer.part().map(snapshot::to_response_body)))
+            }
         }
         Ok(())
     }
 
-    fn handle_item(&mut self, from: NodeId, item: LinkItem<R::Message>) -> Result<(), HostError> {
+    fn on_peer_item(
+        &mut self,
+        from: NodeId,
+        item: LinkItem<R::Message>,
+    ) -> Result<(), EventLoopError> {
         match item {
-            LinkItem::Message(Enveloped { envelope, message }) => {
-                self.observe_with_view(|observer, now, view| {
+            LinkItem::Message(MessageWithEnvelope { envelope, message }) => {
+                self.record_event_with_state(|observer, now, view| {
                     observer.received(now, from, Some(&envelope), &message, view);
                 })?;
-                self.step(Input::Message { from, message })
+                self.handle_input(Input::Message { from, message })
             }
-            LinkItem::Marker(marker) => self.observe_with_view(|observer, now, view| {
+            LinkItem::Marker(marker) => self.record_event_with_state(|observer, now, view| {
                 observer.marker_received(now, from, marker, view);
             }),
         }
     }
 
-    fn stored(&mut self, ticket: Ticket) -> Result<(), HostError> {
-        self.observe(|observer, now| observer.persisted(now, ticket))?;
+    fn on_writes_durable(&mut self, ticket: Ticket) -> Result<(), EventLoopError> {
+        self.record_event(|observer, now| observer.persisted(now, ticket))?;
         for effect in self.gate.stored(ticket).collect::<Vec<_>>() {
             self.execute_effect(effect)?;
         }
-        self.step(Input::Stored(ticket))
+        self.handle_input(Input::Stored(ticket))
     }
 
-    fn fire_timers(&mut self) -> Result<(), HostError> {
+    fn fire_timers(&mut self) -> Result<(), EventLoopError> {
         let now = self.now();
         let due: Vec<R::Timer> =
             self.timers.iter().filter(|(_, at)| **at <= now).map(|(timer, _)| *timer).collect();
@@ -201,18 +207,18 @@ impl<R: Replica> Host<R> {
             // A timer that fired earlier in this loop may have rescheduled this one.
             if self.timers.get(&timer).is_some_and(|at| *at <= now) {
                 self.timers.remove(&timer);
-                self.step(Input::Timer(timer))?;
+                self.handle_input(Input::Timer(timer))?;
             }
         }
         Ok(())
     }
 
-    fn step(&mut self, input: Input<R>) -> Result<(), HostError> {
+    fn handle_input(&mut self, input: Input<R>) -> Result<(), EventLoopError> {
         self.core.step(self.now(), input, &mut self.effects);
         self.execute_effects()
     }
 
-    fn execute_effects(&mut self) -> Result<(), HostError> {
+    fn execute_effects(&mut self) -> Result<(), EventLoopError> {
         let effects: Vec<Effect<R>> = self.effects.drain().collect();
         for effect in effects {
             if let Some(effect) = self.gate.admit(effect) {
@@ -222,17 +228,18 @@ impl<R: Replica> Host<R> {
         Ok(())
     }
 
-    fn execute_effect(&mut self, effect: Effect<R>) -> Result<(), HostError> {
+    fn execute_effect(&mut self, effect: Effect<R>) -> Result<(), EventLoopError> {
         match effect {
             Effect::Persist { ticket, writes } => self.storage.write(ticket, writes),
             Effect::Send { to, message, .. } => {
                 self.ensure_link(to);
-                let envelope = self.observe(|observer, now| observer.sent(now, to, &message))?;
-                let enveloped = Enveloped { envelope, message: Box::new(message) as _ };
+                let envelope =
+                    self.record_event(|observer, now| observer.sent(now, to, &message))?;
+                let enveloped = MessageWithEnvelope { envelope, message: Box::new(message) as _ };
                 self.links.send(to, LinkItem::Message(enveloped));
             }
             Effect::Reply { to, reply, .. } => {
-                self.observe(|observer, now| observer.answered(now, to, &reply))?;
+                self.record_event(|observer, now| observer.answered(now, to, &reply))?;
                 if let Some(waiting) = self.replies.remove(&to) {
                     // The client may have timed out, in which case the reply is dropped.
                     drop(waiting.send(reply));
@@ -242,7 +249,7 @@ impl<R: Replica> Host<R> {
                 self.timers.insert(timer, at);
             }
             Effect::Note(note) => {
-                self.observe(|observer, now| observer.noted(now, &note))?;
+                self.record_event(|observer, now| observer.noted(now, &note))?;
                 if R::is_routine(&note) {
                     tracing::debug!("{} {note}", self.id);
                 } else {
@@ -256,10 +263,10 @@ impl<R: Replica> Host<R> {
     /// Opens an outgoing link to the peer `to` if there is none yet, which is the case for a newly
     /// added node.
     fn ensure_link(&mut self, to: NodeId) {
-        if !self.links.has(to)
+        if !self.links.has_link_to(to)
             && let Some(address) =
                 self.added_peers.address(to).or_else(|| self.core.address(to).map(str::to_owned))
-            && let Err(error) = self.links.connect(to, &address)
+            && let Err(error) = self.links.add_link(to, &address)
         {
             tracing::error!("{}: cannot connect to {to}: {error}", self.id);
         }
@@ -267,7 +274,7 @@ impl<R: Replica> Host<R> {
 
     /// Calls `report` to record an event with the node's observer, then appends the new trace lines
     /// to the trace file.
-    fn observe<T>(
+    fn record_event<T>(
         &mut self,
         report: impl FnOnce(&mut Observer<R>, Time) -> T,
     ) -> Result<T, TraceError> {
@@ -279,10 +286,10 @@ impl<R: Replica> Host<R> {
 
     /// Like `observe`, for events that may start a distributed snapshot: also lets the observer
     /// copy the node's state, and sends the snapshot markers that it queues.
-    fn observe_with_view(
+    fn record_event_with_state(
         &mut self,
         report: impl FnOnce(&mut Observer<R>, Time, &dyn Fn() -> View<R, R::Message>),
-    ) -> Result<(), HostError> {
+    ) -> Result<(), EventLoopError> {
         let now = self.now();
         let (core, gate) = (&self.core, &self.gate);
         let view = || {

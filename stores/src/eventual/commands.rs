@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use super::object::{Object, Replaced, Version};
 use super::settings::Conflicts;
-use super::{Eventual, Update};
+use super::{Eventual, LocalUpdate};
 use crate::clock::dotted::Dotted;
 use crate::kv::{self, APPENDED_MAX, Context, Key, Op, Output, Rejection, Value};
 use crate::replica::{Effects, Refusal};
 
 /// The result of a command.
 #[derive(Debug)]
-pub(super) struct Executed {
+pub(super) struct CommandResult {
     /// The output for the client.
     pub(super) output: Output,
     /// Causal context to return to the client: the versions that this command wrote or observed.
@@ -26,18 +26,18 @@ pub(super) struct Executed {
     pub(super) object: Option<Arc<Object>>,
 }
 
-impl Executed {
+impl CommandResult {
     /// Creates the result of a command that modified the key. The returned causal context includes
     /// this write, but not the key's other versions on this node.
-    fn changed(output: Output, changed: Update) -> Self {
+    fn after_update(output: Output, changed: LocalUpdate) -> Self {
         let mut context = Context { seen: Dotted::default(), latest: changed.at };
         context.seen.add(changed.dot);
-        Executed { output, context, object: Some(changed.object) }
+        CommandResult { output, context, object: Some(changed.object) }
     }
 
     /// Creates the result of a command that modified nothing, with an empty causal context.
-    fn unchanged(output: Output) -> Self {
-        Executed { output, context: Context::default(), object: None }
+    fn without_update(output: Output) -> Self {
+        CommandResult { output, context: Context::default(), object: None }
     }
 }
 
@@ -46,12 +46,12 @@ impl Eventual {
     ///
     /// # Errors
     /// Fails if the command is rejected, in which case nothing has changed.
-    pub(super) fn operate(
+    pub(super) fn execute_command(
         &mut self,
         op: &Op,
         context: Option<&Context>,
         out: &mut Effects<Self>,
-    ) -> Result<Executed, Refusal> {
+    ) -> Result<CommandResult, Refusal> {
         let own = self.object(op.key());
         if own.is_set_or_counter() && !matches!(op, Op::Add { .. } | Op::Increment { .. }) {
             let why = "the key is a set or a counter, which only supports adding".into();
@@ -62,17 +62,18 @@ impl Eventual {
         let seen = context.filter(|_| uses_context).map(|context| context.seen.clone());
         let seen = seen.unwrap_or_default();
         Ok(match op {
-            Op::Put { key, value } => self.set(key, value, &seen, out)?,
-            Op::Delete { key } => self.set(key, &Value::Null, &seen, out)?,
+            Op::Put { key, value } => self.write_register(key, value, &seen, out)?,
+            Op::Delete { key } => self.write_register(key, &Value::Null, &seen, out)?,
             Op::Cas { key, expected, new } => {
                 let current = latest_value(&own);
                 let applied = current == *expected;
                 let output = Output::Cas { applied, current };
                 match applied {
-                    true => {
-                        Executed::changed(output, self.replace_latest(key, &own, new.clone(), out))
-                    }
-                    false => Executed::unchanged(output),
+                    true => CommandResult::after_update(
+                        output,
+                        self.replace_latest(key, &own, new.clone(), out),
+                    ),
+                    false => CommandResult::without_update(output),
                 }
             }
             Op::Append { .. } => {
@@ -81,20 +82,20 @@ impl Eventual {
                     .into();
                 return Err(Refusal::Inapplicable { why });
             }
-            Op::Add { key, element } => self.add(key, own, element, out),
-            Op::Increment { key, by } => self.increment(key, &own, *by, out),
+            Op::Add { key, element } => self.add_to_set(key, own, element, out),
+            Op::Increment { key, by } => self.increment_counter(key, &own, *by, out),
         })
     }
 
     /// Writes a value that supersedes the versions in `seen`, or all versions under
     /// last-writer-wins.
-    fn set(
+    fn write_register(
         &mut self,
         key: &Key,
         value: &Value,
         seen: &Dotted,
         out: &mut Effects<Self>,
-    ) -> Result<Executed, Refusal> {
+    ) -> Result<CommandResult, Refusal> {
         let limit = self.options.siblings_max;
         let has_too_many_siblings = self.get(key).is_some_and(|own| own.versions.len() >= limit);
         if has_too_many_siblings && seen.is_empty() {
@@ -103,7 +104,7 @@ impl Eventual {
             );
             return Err(Refusal::Inapplicable { why });
         }
-        let changed = self.update(
+        let changed = self.apply_local_update(
             key,
             |object, dot, at, rule| {
                 let version = Version { dot, at, value: value.clone() };
@@ -111,7 +112,7 @@ impl Eventual {
             },
             out,
         );
-        Ok(Executed::changed(Output::Done, changed))
+        Ok(CommandResult::after_update(Output::Done, changed))
     }
 
     /// Replaces only the latest version with `value`, for a successful compare-and-set.
@@ -121,9 +122,9 @@ impl Eventual {
         own: &Object,
         value: Value,
         out: &mut Effects<Self>,
-    ) -> Update {
+    ) -> LocalUpdate {
         let only = own.latest().map(|version| version.dot);
-        self.update(
+        self.apply_local_update(
             key,
             |object, dot, at, rule| {
                 object.write(Version { dot, at, value }, Replaced::Only(only), rule);
@@ -132,53 +133,60 @@ impl Eventual {
         )
     }
 
-    fn add(
+    fn add_to_set(
         &mut self,
         key: &Key,
         own: Arc<Object>,
         element: &Value,
         out: &mut Effects<Self>,
-    ) -> Executed {
+    ) -> CommandResult {
         if own.elements.contains(element) {
             // Replicate anyway, because other nodes may not have the element yet.
             let context = own.context();
-            return Executed { output: Output::Done, context, object: Some(own) };
+            return CommandResult { output: Output::Done, context, object: Some(own) };
         }
-        if let Some(rejection) = mismatch(&own, element, !own.tallies.is_empty()) {
-            return Executed::unchanged(Output::Rejected(rejection));
+        if let Some(rejection) = check_type_mismatch(&own, element, !own.tallies.is_empty()) {
+            return CommandResult::without_update(Output::Rejected(rejection));
         }
         let size: usize = own.elements.iter().map(Value::size).sum();
         if size + element.size() > APPENDED_MAX {
-            return Executed::unchanged(Output::Rejected(Rejection::TooLarge));
+            return CommandResult::without_update(Output::Rejected(Rejection::TooLarge));
         }
-        let changed = self.update(
+        let changed = self.apply_local_update(
             key,
             |object, _, _, _| {
                 object.elements.insert(element.clone());
             },
             out,
         );
-        Executed::changed(Output::Done, changed)
+        CommandResult::after_update(Output::Done, changed)
     }
 
-    fn increment(&mut self, key: &Key, own: &Object, by: i64, out: &mut Effects<Self>) -> Executed {
-        if let Some(rejection) = mismatch(own, &Value::Int(by), !own.elements.is_empty()) {
-            return Executed::unchanged(Output::Rejected(rejection));
+    fn increment_counter(
+        &mut self,
+        key: &Key,
+        own: &Object,
+        by: i64,
+        out: &mut Effects<Self>,
+    ) -> CommandResult {
+        if let Some(rejection) = check_type_mismatch(own, &Value::Int(by), !own.elements.is_empty())
+        {
+            return CommandResult::without_update(Output::Rejected(rejection));
         }
         let mut tally = own.tallies.get(&self.id).copied().unwrap_or_default();
         let part = if by < 0 { &mut tally.taken } else { &mut tally.added };
         let Some(total) = part.checked_add(by.unsigned_abs()) else {
-            return Executed::unchanged(Output::Rejected(Rejection::Overflow));
+            return CommandResult::without_update(Output::Rejected(Rejection::Overflow));
         };
         *part = total;
-        let changed = self.update(
+        let changed = self.apply_local_update(
             key,
             |object, dot, _, _| {
                 object.tallies.insert(dot.node, tally);
             },
             out,
         );
-        Executed::changed(Output::Done, changed)
+        CommandResult::after_update(Output::Done, changed)
     }
 }
 
@@ -189,7 +197,7 @@ fn latest_value(object: &Object) -> Value {
 /// Returns a type-mismatch rejection if `added` cannot be added to the key. That is the case if the
 /// key is a register with a value, or if `is_other_type` is set: a set is used as a counter, or a
 /// counter as a set.
-fn mismatch(own: &Object, added: &Value, is_other_type: bool) -> Option<Rejection> {
+fn check_type_mismatch(own: &Object, added: &Value, is_other_type: bool) -> Option<Rejection> {
     let current = match own.value() {
         Output::Value(value) => value,
         _ => latest_value(own),

@@ -17,8 +17,8 @@ use crate::replica::{Effects, NodeId};
 
 impl Eventual {
     /// Starts an anti-entropy exchange by sending the Merkle tree's leaf hashes to a random peer.
-    pub(super) fn start_exchange(&mut self, out: &mut Effects<Self>) {
-        self.set_exchange_timer(out);
+    pub(super) fn start_anti_entropy(&mut self, out: &mut Effects<Self>) {
+        self.set_anti_entropy_timer(out);
         if self.others.is_empty() {
             return;
         }
@@ -28,7 +28,12 @@ impl Eventual {
 
     /// Compares a peer's Merkle leaf hashes with the local ones, and responds with the keys under
     /// the leaves that differ, as many as fit in one message.
-    pub(super) fn on_leaves(&mut self, from: NodeId, theirs: &[u64], out: &mut Effects<Self>) {
+    pub(super) fn on_merkle_leaves(
+        &mut self,
+        from: NodeId,
+        theirs: &[u64],
+        out: &mut Effects<Self>,
+    ) {
         let own = self.tree.leaves();
         let count = own.len();
         if theirs.len() != count {
@@ -41,7 +46,7 @@ impl Eventual {
             .map(|at| (start + at) % count)
             .filter(|at| own[*at] != theirs[*at])
             .collect();
-        if self.bug(Bug::LeafSkipped) {
+        if self.has_bug(Bug::LeafSkipped) {
             differing.retain(|leaf| leaf % 4 != 0);
         }
         if differing.is_empty() {
@@ -49,7 +54,7 @@ impl Eventual {
         }
         let mut by_leaf: BTreeMap<usize, Vec<(Key, u64)>> = BTreeMap::new();
         for (key, stored) in &self.objects {
-            let leaf = self.tree.leaf(key);
+            let leaf = self.tree.leaf_index(key);
             if own[leaf] != theirs[leaf] {
                 by_leaf.entry(leaf).or_default().push((key.clone(), stored.digest));
             }
@@ -68,7 +73,7 @@ impl Eventual {
 
     /// Compares a peer's per-key hashes with the local ones, and sends the local state of each key
     /// that differs or that only one of the two nodes has.
-    pub(super) fn on_keys(
+    pub(super) fn on_key_digests(
         &mut self,
         from: NodeId,
         leaves: &[usize],
@@ -77,7 +82,8 @@ impl Eventual {
     ) {
         let leaves: BTreeSet<usize> = leaves.iter().copied().collect();
         let theirs: BTreeMap<Key, u64> = theirs.into_iter().collect();
-        let own = self.objects.iter().filter(|(key, _)| leaves.contains(&self.tree.leaf(key)));
+        let own =
+            self.objects.iter().filter(|(key, _)| leaves.contains(&self.tree.leaf_index(key)));
         let mut differing: BTreeSet<Key> = own
             .filter(|(key, stored)| theirs.get(*key) != Some(&stored.digest))
             .map(|(key, _)| key.clone())
@@ -95,17 +101,17 @@ impl Eventual {
 
     /// Merges a peer's state of a key during anti-entropy. Responds with the merged state if the
     /// peer lacks part of it, and otherwise with an acknowledgement.
-    pub(super) fn on_exchange(
+    pub(super) fn on_anti_entropy_state(
         &mut self,
         from: NodeId,
         key: Key,
         theirs: &Object,
         out: &mut Effects<Self>,
     ) {
-        self.merge_remote(&key, theirs, out);
+        self.merge_peer_state(&key, theirs, out);
         let own = self.object(&key);
         if *own == *theirs {
-            self.acknowledge(from, key, out);
+            self.send_write_ack(from, key, out);
         } else {
             self.send(from, Body::Store { key, object: own }, out);
         }

@@ -3,7 +3,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::FirstValueChosen,
         Mutant {
@@ -30,7 +30,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "ballots omit the node ID, so they are not unique",
             wild: "Rystsov, CASPaxos §2.2 and the README of gryadka: a ballot holds the unique id \
                    of its proposer",
-            shows: BugSymptom::Anomaly("two states are proposed at the same ballot: acknowledged writes are lost"),
+            shows: BugSymptom::Anomaly(
+                "two states are proposed at the same ballot: acknowledged writes are lost",
+            ),
             fault: "two concurrent proposers",
             hunt: Hunt {
                 workload: "register",
@@ -182,7 +184,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "a resent proposal reapplies its requests in a different order",
             wild: "a state update function with side effects; Rystsov, CASPaxos §2.2",
-            shows: BugSymptom::Anomaly("two states are proposed at the same ballot: replicas hold different values"),
+            shows: BugSymptom::Anomaly(
+                "two states are proposed at the same ballot: replicas hold different values",
+            ),
             fault: "lost messages under load",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

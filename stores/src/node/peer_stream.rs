@@ -18,24 +18,24 @@ use axum::response::{IntoResponse, Response};
 use reqwest::Upgraded;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
-use super::host::Call;
-use super::server::{Api, Failure, TO_HEADER};
+use super::event_loop::EventLoopCall;
+use super::server::{ApiState, ErrorResponse, TO_HEADER};
 use crate::replica::NodeId;
 
 /// URL path for peer connections.
-pub(super) const PATH: &str = "/peer";
+pub(super) const PEER_PATH: &str = "/peer";
 
 /// Protocol name in the `Upgrade` header.
-const PROTOCOL: &str = "rashomon-peer";
+const UPGRADE_PROTOCOL: &str = "rashomon-peer";
 
 /// The header with the sending node's id.
 const FROM_HEADER: &str = "rashomon-from";
 
 /// Maximum frame size: enough for a one-megabyte batch of messages plus the largest single message.
-const FRAME_MAX: usize = 16 << 20;
+const FRAME_BYTES_MAX: usize = 16 << 20;
 
 /// Size of a frame's length prefix, in bytes.
-const PREFIX_BYTES: usize = size_of::<u32>();
+const LENGTH_PREFIX_BYTES: usize = size_of::<u32>();
 
 /// Bit in a frame's length prefix that asks the receiver to acknowledge the frame.
 const ACK_REQUEST_BIT: u32 = 1 << 31;
@@ -47,19 +47,19 @@ const ACK_INTERVAL: Duration = Duration::from_millis(20);
 const ACK: u8 = b'.';
 
 /// Returns an empty frame with room for the length prefix.
-pub(super) fn frame() -> Vec<u8> {
-    vec![0; PREFIX_BYTES]
+pub(super) fn empty_frame() -> Vec<u8> {
+    vec![0; LENGTH_PREFIX_BYTES]
 }
 
 /// The sending end of a connection to a peer.
 #[derive(Debug)]
-pub(super) struct Stream {
+pub(super) struct PeerStream {
     connection: Upgraded,
     /// Time at which the sender last asked for an acknowledgement, or opened the connection.
     last_ack_request: Instant,
 }
 
-impl Stream {
+impl PeerStream {
     /// Connects to the peer at the URL `base`, which must identify itself as `to`, and sends the
     /// first frame. The frame is the body of the HTTP upgrade request, so connecting does not delay
     /// it by a round trip.
@@ -70,17 +70,17 @@ impl Stream {
         mut frame: Vec<u8>,
     ) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
         let request = client
-            .post(format!("{}{PATH}", base.trim_end_matches('/')))
+            .post(format!("{}{PEER_PATH}", base.trim_end_matches('/')))
             .header(CONNECTION, UPGRADE.as_str())
-            .header(UPGRADE, PROTOCOL)
+            .header(UPGRADE, UPGRADE_PROTOCOL)
             .header(TO_HEADER, to)
             .header(FROM_HEADER, from.0)
-            .body(frame.split_off(PREFIX_BYTES));
+            .body(frame.split_off(LENGTH_PREFIX_BYTES));
         let last_ack_request = Instant::now();
         let response = request.send().await.map_err(reqwest::Error::without_url)?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => {
-                Ok(Stream { connection: response.upgrade().await?, last_ack_request })
+                Ok(PeerStream { connection: response.upgrade().await?, last_ack_request })
             }
             status => Err(format!("{status}: {}", response.text().await?).into()),
         }
@@ -89,11 +89,11 @@ impl Stream {
     /// Sends a frame. Also waits for an acknowledgement if the last one was requested at least
     /// [`ACK_INTERVAL`] ago.
     pub(super) async fn send(&mut self, mut frame: Vec<u8>) -> io::Result<()> {
-        let length = u32::try_from(frame.len() - PREFIX_BYTES).map_err(io::Error::other)?;
+        let length = u32::try_from(frame.len() - LENGTH_PREFIX_BYTES).map_err(io::Error::other)?;
         let now = Instant::now();
         let request_ack = now >= self.last_ack_request + ACK_INTERVAL;
         let length = if request_ack { length | ACK_REQUEST_BIT } else { length };
-        frame[..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+        frame[..LENGTH_PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
         self.connection.write_all(&frame).await?;
         if !request_ack {
             return Ok(());
@@ -114,52 +114,60 @@ impl Stream {
 }
 
 /// Accepts a peer's connection and forwards the messages on it to the node's event loop.
-pub(super) async fn accept(api: &Arc<Api>, mut request: Request) -> Result<Response, Failure> {
-    let from = sender(request.headers()).filter(|from| *from != api.id);
+pub(super) async fn accept_peer(
+    api: &Arc<ApiState>,
+    mut request: Request,
+) -> Result<Response, ErrorResponse> {
+    let from = parse_sender_header(request.headers()).filter(|from| *from != api.id);
     let Some(from) = from.filter(|_| request.headers().contains_key(TO_HEADER)) else {
-        return Err(Failure::bad(format!("only other nodes of the cluster may call {PATH}")));
+        return Err(ErrorResponse::bad_request(format!(
+            "only other nodes of the cluster may call {PEER_PATH}"
+        )));
     };
     let upgrade = hyper::upgrade::on(&mut request);
-    let first = to_bytes(request.into_body(), FRAME_MAX).await;
-    let first = first.map_err(|error| Failure::bad(error.to_string()))?;
-    let delivery = (api.deliver)(&first)
-        .map_err(|error| Failure::bad(format!("cannot decode the peer's messages: {error}")))?;
-    api.call(Call::Messages(from, delivery)).await?;
+    let first = to_bytes(request.into_body(), FRAME_BYTES_MAX).await;
+    let first = first.map_err(|error| ErrorResponse::bad_request(error.to_string()))?;
+    let delivery = (api.decode_frame)(&first).map_err(|error| {
+        ErrorResponse::bad_request(format!("cannot decode the peer's messages: {error}"))
+    })?;
+    api.send_to_event_loop(EventLoopCall::Messages(from, delivery)).await?;
     let api = Arc::downgrade(api);
     tokio::spawn(async move {
         // If the connection fails from here on, the peer reconnects.
         if let Ok(upgraded) = upgrade.await {
-            let _ = receive(&api, from, upgraded.into()).await;
+            let _ = receive_frames(&api, from, upgraded.into()).await;
         }
     });
-    let headers = [(CONNECTION, UPGRADE.as_str()), (UPGRADE, PROTOCOL)];
+    let headers = [(CONNECTION, UPGRADE.as_str()), (UPGRADE, UPGRADE_PROTOCOL)];
     Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
 }
 
-fn sender(headers: &HeaderMap) -> Option<NodeId> {
+fn parse_sender_header(headers: &HeaderMap) -> Option<NodeId> {
     headers.get(FROM_HEADER)?.to_str().ok()?.parse().ok().map(NodeId)
 }
 
 /// Reads frames and forwards their messages to the node's event loop, until the connection closes
 /// or the node stops.
-async fn receive(api: &Weak<Api>, from: NodeId, stream: Upgraded) -> io::Result<()> {
+async fn receive_frames(api: &Weak<ApiState>, from: NodeId, stream: Upgraded) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut frame = Vec::new();
     loop {
         let prefix = stream.read_u32().await?;
         let length = (prefix & !ACK_REQUEST_BIT) as usize;
-        if length > FRAME_MAX {
+        if length > FRAME_BYTES_MAX {
             return Err(io::Error::other("a peer's frame exceeds the maximum size"));
         }
         frame.resize(length, 0);
         stream.read_exact(&mut frame).await?;
         // The reference is weak so that open connections do not keep a stopped node alive.
         let Some(api) = api.upgrade() else { return Ok(()) };
-        let delivery = (api.deliver)(&frame).map_err(|error| {
+        let delivery = (api.decode_frame)(&frame).map_err(|error| {
             tracing::error!("{}: {from} sent an invalid message: {error}", api.id);
             io::Error::other(error)
         })?;
-        api.call(Call::Messages(from, delivery)).await.map_err(|_| io::ErrorKind::NotConnected)?;
+        api.send_to_event_loop(EventLoopCall::Messages(from, delivery))
+            .await
+            .map_err(|_| io::ErrorKind::NotConnected)?;
         if prefix & ACK_REQUEST_BIT != 0 {
             stream.write_u8(ACK).await?;
         }

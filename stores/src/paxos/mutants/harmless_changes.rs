@@ -4,7 +4,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::BallotsInTens,
         Mutant {
@@ -41,7 +41,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "every proposal runs the prepare phase",
             wild: "CASPaxos without the one-round-trip optimisation (§2.2.1)",
-            shows: BugSymptom::Nothing("proposals take an extra round trip, but their results are correct"),
+            shows: BugSymptom::Nothing(
+                "proposals take an extra round trip, but their results are correct",
+            ),
             fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -53,7 +55,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Proposals,
             broken: "every proposal carries a single request, without batching",
             wild: "CASPaxos as described in the paper",
-            shows: BugSymptom::Nothing("requests wait longer in the queue, but their results are correct"),
+            shows: BugSymptom::Nothing(
+                "requests wait longer in the queue, but their results are correct",
+            ),
             fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 3, reads: "read-index" },
         },

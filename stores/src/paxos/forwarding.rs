@@ -12,7 +12,7 @@
 
 use std::collections::VecDeque;
 
-use super::key_state::{ForwardedRequest, Origin, PendingRequest};
+use super::key_state::{ForwardedRequest, PendingRequest, RequestOrigin};
 use super::message::{Age, Ballot, Body, KeyOperation};
 use super::{Note, Paxos};
 use crate::kv::Key;
@@ -21,7 +21,7 @@ use crate::replica::{Effects, NodeId, Reply};
 impl Paxos {
     /// Forwards the queued requests for `key` to the key's current proposer, if that is another
     /// node.
-    pub(super) fn forward(&mut self, key: &Key, out: &mut Effects<Self>) {
+    pub(super) fn forward_queued_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
         let Some(to) = self.forwarding_target(key) else { return };
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         let forwardable: VecDeque<PendingRequest>;
@@ -71,10 +71,14 @@ impl Paxos {
     ) {
         // Ignore requests sent before a tombstone was garbage-collected. The session that shows
         // whether they were already executed may be gone, so they could execute twice.
-        if self.acceptor.allows_age(from, age) {
+        if self.acceptor.is_gc_generation_current(from, age) {
             let deadline = self.now + self.options.patience;
-            let origin = Origin::Node(from, ticket);
-            self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
+            let origin = RequestOrigin::Node(from, ticket);
+            self.enqueue_request(
+                key,
+                PendingRequest { origin, want, deadline, proposed: false },
+                out,
+            );
         }
     }
 
@@ -95,7 +99,7 @@ impl Paxos {
         if reply.is_ok() {
             out.note(Note::Answered { key: key.clone(), by });
             self.count_completed(&pending);
-            self.reply(pending.origin, key, reply, out);
+            self.reply_to_origin(pending.origin, key, reply, out);
         } else {
             key_state.forwarding_suspended = true;
             key_state.queue.push_front(pending);

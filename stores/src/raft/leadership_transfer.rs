@@ -8,7 +8,7 @@
 
 use super::message::Body;
 use super::mutants::Bug;
-use super::{Note, Raft, State};
+use super::{Note, Raft, RoleState};
 use crate::kv::Output;
 use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
 
@@ -27,10 +27,15 @@ pub(super) struct LeadershipTransfer {
 
 impl Raft {
     /// Starts a leadership transfer, if this node is the leader and `to` is another voter.
-    pub(super) fn transfer(&mut self, request: RequestId, to: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn start_leadership_transfer(
+        &mut self,
+        request: RequestId,
+        to: NodeId,
+        out: &mut Effects<Self>,
+    ) {
         let valid_target = to != self.id && self.members().is_voter(to);
         let deadline = self.now + self.options.election_max;
-        let State::Leader(leader) = &mut self.state else {
+        let RoleState::Leader(leader) = &mut self.state else {
             return out.reply_at_once(request, Err(Refusal::NotLeader { leader: self.leader }));
         };
         if leader.handover.is_some() || leader.change.is_some() {
@@ -48,7 +53,7 @@ impl Raft {
     /// Advances a transfer: sends TimeoutNow once the target has the whole log, and aborts at the
     /// deadline.
     pub(super) fn advance_transfer(&mut self, out: &mut Effects<Self>) {
-        let State::Leader(leader) = &mut self.state else { return };
+        let RoleState::Leader(leader) = &mut self.state else { return };
         let Some(handover) = &mut leader.handover else { return };
         let (request, to) = (handover.request, handover.to);
         if self.now >= handover.deadline {
@@ -80,7 +85,7 @@ impl Raft {
 
 impl LeadershipTransfer {
     /// Replies to the transfer request after this node has stepped down.
-    pub(super) fn reply(&self, out: &mut Effects<Raft>) {
+    pub(super) fn reply_after_step_down(&self, out: &mut Effects<Raft>) {
         let lost = Refusal::LostLeadership { leader: None };
         out.reply_at_once(
             self.request,

@@ -138,7 +138,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behave_like_btrees(changes in vec((0..14_u16, any::<Option<u8>>()), 0..40)) {
+        fn node_set_and_node_map_behave_like_btrees(changes in vec((0..14_u16, any::<Option<u8>>()), 0..40)) {
             let (mut set, mut map, mut tree) = (NodeSet::default(), NodeMap::default(), BTreeMap::new());
             for (number, value) in changes {
                 let node = NodeId(number);

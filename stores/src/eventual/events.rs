@@ -76,8 +76,12 @@ impl fmt::Display for Note {
             }
             Note::GivenUp { key } => write!(f, "fails a request for {key} after a timeout"),
             Note::Repaired { key, nodes } => write!(f, "read-repairs {key} on {nodes} nodes"),
-            Note::HandedOff { to, keys } => write!(f, "resends {keys} keys to {to} (hinted handoff)"),
-            Note::Differs { from, keys } => write!(f, "finds {keys} keys that differ from {from} (anti-entropy)"),
+            Note::HandedOff { to, keys } => {
+                write!(f, "resends {keys} keys to {to} (hinted handoff)")
+            }
+            Note::Differs { from, keys } => {
+                write!(f, "finds {keys} keys that differ from {from} (anti-entropy)")
+            }
             Note::Collected { key, .. } => write!(f, "garbage-collects the deleted key {key}"),
             Note::Nonsense { from, why } => write!(f, "rejects a message from {from}: {why}"),
         }

@@ -3,29 +3,30 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-const SYMPTOM: BugSymptom = BugSymptom::Invariant(
+const CHOSEN_VALUE_MISSED: BugSymptom = BugSymptom::Invariant(
     "a quorum of the new members may miss a value that the old members chose",
 );
 
-const HUNT: Hunt = Hunt {
+const MEMBERSHIP_TEST_SETUP: Hunt = Hunt {
     workload: "register",
     nemesis: "membership,partition,link",
     nodes: 3,
     reads: "read-index",
 };
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::NoRescan,
         Mutant {
             name: "no-rescan",
             area: Area::Membership,
-            broken: "a membership change completes without re-proposing the keys to the new members",
+            broken: "a membership change completes without re-proposing the keys to the new \
+                     members",
             wild: "Rystsov, CASPaxos §2.3: every key must be re-proposed; the README of gryadka \
                    (a CASPaxos implementation), on growing a cluster",
-            shows: SYMPTOM,
+            shows: CHOSEN_VALUE_MISSED,
             fault: "membership changes",
-            hunt: HUNT,
+            hunt: MEMBERSHIP_TEST_SETUP,
         },
     ),
     (
@@ -35,10 +36,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Membership,
             broken: "the new members replace the old ones without a joint configuration",
             wild: "Rystsov, CASPaxos §2.3: the accept quorum grows before the prepare quorum; \
-                   Ongaro (2014), §4.3",
-            shows: SYMPTOM,
+                   Raft thesis §4.3",
+            shows: CHOSEN_VALUE_MISSED,
             fault: "membership changes",
-            hunt: HUNT,
+            hunt: MEMBERSHIP_TEST_SETUP,
         },
     ),
     (

@@ -20,8 +20,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::collect::ArchivedSession;
-use super::key_state::{Origin, PendingRequest};
+use super::garbage_collection::ArchivedSession;
+use super::key_state::{PendingRequest, RequestOrigin};
 use super::membership::{Configuration, Members, REGISTER};
 use super::message::{Body, KeyOperation};
 use super::mutants::Bug;
@@ -33,15 +33,15 @@ use crate::replica::{Admin, Effects, NodeId, Refusal, Reply, RequestId, Time};
 pub(super) const PAGE_KEYS_MAX: usize = 1000;
 
 /// Maximum number of keys that are re-proposed concurrently.
-const RESCANS_IN_FLIGHT_MAX: usize = 32;
+const REPROPOSALS_IN_FLIGHT_MAX: usize = 32;
 
 /// Key under which the membership change's timer is stored in the per-key timer queue. Clients are
 /// not allowed to use this key.
-pub(super) const TIMER_KEY: &str = "\0change";
+pub(super) const MEMBERSHIP_TIMER_KEY: &str = "\0change";
 
 /// A membership change that this node coordinates for an operator.
 #[derive(Clone, Debug)]
-pub(super) struct Change {
+pub(super) struct MembershipChange {
     request: RequestId,
     node: NodeId,
     /// `true` to add `node`, `false` to remove it.
@@ -62,13 +62,13 @@ pub(super) struct Change {
     reverted: bool,
     /// Sequence number of the current stage, used to ignore late replies from earlier stages.
     step: u64,
-    stage: Stage,
+    stage: ChangeStage,
     /// Time for which this change's timer is set in the timer queue.
     wake_at: Time,
 }
 
 #[derive(Clone, Debug)]
-enum Stage {
+enum ChangeStage {
     /// Reading the register that stores the cluster configuration.
     Reading,
     /// Writing a new configuration to the configuration register with compare-and-set.
@@ -98,13 +98,13 @@ impl Paxos {
             }
         };
         if !self.is_member() {
-            return out.reply_at_once(request, Err(self.not_member()));
+            return out.reply_at_once(request, Err(self.not_member_error()));
         }
         if self.change.is_some() {
             return out.reply_at_once(request, Err(Refusal::Busy));
         }
         let limit = self.options.change_limit;
-        self.change = Some(Change {
+        self.change = Some(MembershipChange {
             request,
             node,
             adds,
@@ -116,22 +116,23 @@ impl Paxos {
             owns_joint: false,
             reverted: false,
             step: self.steps,
-            stage: Stage::Reading,
+            stage: ChangeStage::Reading,
             wake_at: self.now,
         });
         self.schedule_change_timer();
-        self.enter_stage(Stage::Reading, out);
+        self.enter_stage(ChangeStage::Reading, out);
     }
 
     /// Moves the change to `stage` and sends that stage's first requests.
-    fn enter_stage(&mut self, stage: Stage, out: &mut Effects<Self>) {
+    fn enter_stage(&mut self, stage: ChangeStage, out: &mut Effects<Self>) {
         self.steps += 1;
         let Some(change) = &mut self.change else { return };
         change.step = self.steps;
         let want = match &stage {
-            Stage::Reading => Some(KeyOperation::Read),
-            Stage::Registering(configuration) => {
-                let (expected, new) = (self.configuration.value(), configuration.value());
+            ChangeStage::Reading => Some(KeyOperation::Read),
+            ChangeStage::Registering(configuration) => {
+                let (expected, new) =
+                    (self.configuration.to_register_value(), configuration.to_register_value());
                 let op = Op::Cas { key: REGISTER.into(), expected, new };
                 Some(KeyOperation::Write(Command { session: None, op }))
             }
@@ -139,16 +140,21 @@ impl Paxos {
         };
         change.stage = stage;
         if let Some(want) = want {
-            self.submit_internal(&REGISTER.into(), want, out);
+            self.submit_for_membership_change(&REGISTER.into(), want, out);
         }
         self.advance_change(out);
     }
 
     /// Queues a read or write of `key` at this node's proposer, on behalf of the membership change.
-    fn submit_internal(&mut self, key: &Key, want: KeyOperation, out: &mut Effects<Self>) {
+    fn submit_for_membership_change(
+        &mut self,
+        key: &Key,
+        want: KeyOperation,
+        out: &mut Effects<Self>,
+    ) {
         let Some(change) = &self.change else { return };
-        let (origin, deadline) = (Origin::Change(change.step), change.deadline);
-        self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
+        let (origin, deadline) = (RequestOrigin::Change(change.step), change.deadline);
+        self.enqueue_request(key, PendingRequest { origin, want, deadline, proposed: false }, out);
     }
 
     /// Continues the pending membership change after this node has adopted a new configuration.
@@ -164,7 +170,7 @@ impl Paxos {
         } else if change.has_read {
             self.start_next_stage(out);
         } else {
-            self.enter_stage(Stage::Reading, out);
+            self.enter_stage(ChangeStage::Reading, out);
         }
     }
 
@@ -176,13 +182,13 @@ impl Paxos {
 
     /// Returns `true` if the requested node has been added or removed, and the configuration is not
     /// a joint one.
-    fn is_target_reached(&self, change: &Change) -> bool {
+    fn is_target_reached(&self, change: &MembershipChange) -> bool {
         let Configuration { next, .. } = &*self.configuration;
         next.is_none() && self.configuration.is_member(change.node) == change.adds
     }
 
-    /// Handles the reply to a request from [`Paxos::submit_internal`].
-    pub(super) fn on_internal_reply(
+    /// Handles the reply to a request from [`Paxos::submit_for_membership_change`].
+    pub(super) fn on_membership_change_reply(
         &mut self,
         step: u64,
         key: &Key,
@@ -194,12 +200,12 @@ impl Paxos {
             return;
         }
         match (&mut change.stage, reply) {
-            (Stage::Reading, Ok(Output::Value(value))) => {
+            (ChangeStage::Reading, Ok(Output::Value(value))) => {
                 match Configuration::read(&value) {
                     // The register holds a newer configuration. Adopt it; the change then reads the
                     // register again.
                     Some(later) if later.epoch > self.configuration.epoch => {
-                        self.announce(later, true, out);
+                        self.adopt_and_broadcast_config(later, true, out);
                     }
                     _ => {
                         change.has_read = true;
@@ -207,7 +213,7 @@ impl Paxos {
                     }
                 }
             }
-            (Stage::Registering(configuration), Ok(Output::Cas { applied, current })) => {
+            (ChangeStage::Registering(configuration), Ok(Output::Cas { applied, current })) => {
                 let registered = match applied {
                     true => Some((**configuration).clone()),
                     false => Configuration::read(&current),
@@ -217,11 +223,11 @@ impl Paxos {
                 let own = registered.as_ref() == Some(&**configuration);
                 change.has_registered |= own;
                 match registered {
-                    Some(later) => self.announce(later, own, out),
+                    Some(later) => self.adopt_and_broadcast_config(later, own, out),
                     None => self.abort_change(out),
                 }
             }
-            (Stage::Scanning { in_flight, .. }, Ok(_)) => {
+            (ChangeStage::Scanning { in_flight, .. }, Ok(_)) => {
                 in_flight.remove(key);
                 self.advance_change(out);
             }
@@ -241,7 +247,7 @@ impl Paxos {
                     if let Some(change) = &mut self.change {
                         change.owns_joint = planned.next.is_some();
                     }
-                    self.enter_stage(Stage::Registering(Box::new(planned)), out);
+                    self.enter_stage(ChangeStage::Registering(Box::new(planned)), out);
                 }
                 Err(why) => self.end_change(Err(Refusal::Inapplicable { why }), out),
             };
@@ -249,12 +255,12 @@ impl Paxos {
         let reverses = current.is_member(node) == adds && next.nodes.contains_key(&node) != adds;
         if reverses {
             self.revert_change(out);
-        } else if self.bug(Bug::NoRescan) {
-            self.send_sessions(out);
+        } else if self.has_bug(Bug::NoRescan) {
+            self.start_sending_sessions(out);
         } else {
             let cursors = current.members.nodes.keys().map(|node| (*node, None)).collect();
             let (done, keys) = (BTreeSet::new(), BTreeSet::new());
-            self.enter_stage(Stage::Listing { cursors, done, keys }, out);
+            self.enter_stage(ChangeStage::Listing { cursors, done, keys }, out);
         }
     }
 
@@ -279,7 +285,7 @@ impl Paxos {
             return Err(format!("{} is the only member", change.node));
         }
         let next = Members::of(nodes, &self.options).map_err(|error| error.to_string())?;
-        match self.bug(Bug::OneStepChange) {
+        match self.has_bug(Bug::OneStepChange) {
             true => planned.members = next,
             false => planned.next = Some(next),
         }
@@ -288,30 +294,30 @@ impl Paxos {
 
     /// Starts sending the client sessions of garbage-collected keys to the joining nodes. Called
     /// once every key has been re-proposed.
-    fn send_sessions(&mut self, out: &mut Effects<Self>) {
-        let remaining = self.configuration.joining().collect();
-        self.enter_stage(Stage::SendingSessions { remaining }, out);
+    fn start_sending_sessions(&mut self, out: &mut Effects<Self>) {
+        let remaining = self.configuration.joining_nodes().collect();
+        self.enter_stage(ChangeStage::SendingSessions { remaining }, out);
     }
 
     /// Sends the current stage's outstanding requests, or moves on if the stage is complete.
     fn advance_change(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &mut self.change else { return };
         match &mut change.stage {
-            Stage::Reading | Stage::Registering(_) => {}
-            Stage::Listing { cursors, done, keys } => {
+            ChangeStage::Reading | ChangeStage::Registering(_) => {}
+            ChangeStage::Listing { cursors, done, keys } => {
                 if self.configuration.is_prepare_quorum(done.iter()) {
                     let (remaining, in_flight) = (std::mem::take(keys), BTreeSet::new());
                     out.note(Note::Rescans { keys: remaining.len() });
-                    self.enter_stage(Stage::Scanning { remaining, in_flight }, out);
+                    self.enter_stage(ChangeStage::Scanning { remaining, in_flight }, out);
                 } else {
                     let pages =
                         cursors.iter().map(|(node, after)| (*node, after.clone())).collect();
                     self.request_keys(pages, out);
                 }
             }
-            Stage::Scanning { remaining, in_flight } => {
+            ChangeStage::Scanning { remaining, in_flight } => {
                 let mut started = Vec::new();
-                while in_flight.len() < RESCANS_IN_FLIGHT_MAX
+                while in_flight.len() < REPROPOSALS_IN_FLIGHT_MAX
                     && let Some(key) = remaining.pop_first()
                 {
                     in_flight.insert(key.clone());
@@ -319,22 +325,22 @@ impl Paxos {
                 }
                 let done = in_flight.is_empty();
                 for key in started {
-                    self.submit_internal(&key, KeyOperation::Read, out);
+                    self.submit_for_membership_change(&key, KeyOperation::Read, out);
                 }
                 if done {
-                    self.send_sessions(out);
+                    self.start_sending_sessions(out);
                 }
             }
-            Stage::SendingSessions { remaining } if remaining.is_empty() => {
+            ChangeStage::SendingSessions { remaining } if remaining.is_empty() => {
                 let current = self.configuration.clone();
                 let next = current.next.as_ref().unwrap_or(&current.members);
-                let configuration = stable_successor(&current, next);
-                self.enter_stage(Stage::Registering(Box::new(configuration)), out);
+                let configuration = config_after_joint(&current, next);
+                self.enter_stage(ChangeStage::Registering(Box::new(configuration)), out);
             }
-            Stage::SendingSessions { remaining } => {
+            ChangeStage::SendingSessions { remaining } => {
                 let (nodes, epoch) = (remaining.clone(), self.configuration.epoch);
                 for node in nodes {
-                    let body = Body::Inherit { epoch, graves: self.archive.all() };
+                    let body = Body::Inherit { epoch, graves: self.archive.all_sessions() };
                     self.send(node, &REGISTER.into(), body, out);
                 }
             }
@@ -350,15 +356,20 @@ impl Paxos {
     }
 
     /// Handles a `List` request as an acceptor by returning a page of keys.
-    pub(super) fn on_list(&mut self, from: NodeId, after: Option<Key>, out: &mut Effects<Self>) {
+    pub(super) fn on_list_keys_request(
+        &mut self,
+        from: NodeId,
+        after: Option<Key>,
+        out: &mut Effects<Self>,
+    ) {
         let epoch = self.configuration.epoch;
         let (keys, more) = self.acceptor.keys_after(after.as_ref(), self.options.listed_max);
-        let more = more && !self.bug(Bug::FirstPageListed);
-        self.respond(from, &REGISTER.into(), Body::Listed { epoch, after, keys, more }, out);
+        let more = more && !self.has_bug(Bug::FirstPageListed);
+        self.send_response(from, &REGISTER.into(), Body::Listed { epoch, after, keys, more }, out);
     }
 
     /// Handles a page of keys from an acceptor.
-    pub(super) fn on_listed(
+    pub(super) fn on_list_keys_response(
         &mut self,
         from: NodeId,
         after: &Option<Key>,
@@ -366,7 +377,7 @@ impl Paxos {
         out: &mut Effects<Self>,
     ) {
         let Some(change) = &mut self.change else { return };
-        let Stage::Listing { cursors, done, keys } = &mut change.stage else { return };
+        let ChangeStage::Listing { cursors, done, keys } = &mut change.stage else { return };
         if cursors.get(&from) != Some(after) {
             return;
         }
@@ -386,7 +397,7 @@ impl Paxos {
 
     /// Persists the client sessions of garbage-collected keys, which this joining node has received
     /// in an `Inherit` request.
-    pub(super) fn on_inherit(
+    pub(super) fn on_archived_sessions(
         &mut self,
         from: NodeId,
         graves: Vec<(Arc<str>, ArchivedSession)>,
@@ -398,14 +409,14 @@ impl Paxos {
         }
         self.persist(writes, out);
         let epoch = self.configuration.epoch;
-        self.respond(from, &REGISTER.into(), Body::Inherited { epoch }, out);
+        self.send_response(from, &REGISTER.into(), Body::Inherited { epoch }, out);
     }
 
     /// Handles a joining node's acknowledgement that it has persisted the client sessions sent to
     /// it.
-    pub(super) fn on_inherited(&mut self, from: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn on_archived_sessions_ack(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let Some(change) = &mut self.change else { return };
-        let Stage::SendingSessions { remaining } = &mut change.stage else { return };
+        let ChangeStage::SendingSessions { remaining } = &mut change.stage else { return };
         if remaining.remove(&from) && remaining.is_empty() {
             self.advance_change(out);
         }
@@ -418,11 +429,13 @@ impl Paxos {
             return self.abort_change(out);
         }
         match change.stage {
-            Stage::Reading | Stage::Registering(_) => {}
+            ChangeStage::Reading | ChangeStage::Registering(_) => {}
             _ if change.revert_at <= self.now => self.revert_change(out),
             // Nothing to resend: the proposer retries each re-proposed key by itself.
-            Stage::Scanning { .. } => {}
-            Stage::Listing { .. } | Stage::SendingSessions { .. } => self.advance_change(out),
+            ChangeStage::Scanning { .. } => {}
+            ChangeStage::Listing { .. } | ChangeStage::SendingSessions { .. } => {
+                self.advance_change(out)
+            }
         }
         self.schedule_change_timer();
     }
@@ -431,11 +444,11 @@ impl Paxos {
     /// safe because every proposal in the joint configuration needed an accept quorum of the old
     /// members.
     fn revert_change(&mut self, out: &mut Effects<Self>) {
-        let reverted = stable_successor(&self.configuration, &self.configuration.members);
+        let reverted = config_after_joint(&self.configuration, &self.configuration.members);
         if let Some(change) = &mut self.change {
             change.reverted = change.owns_joint;
         }
-        self.enter_stage(Stage::Registering(Box::new(reverted)), out);
+        self.enter_stage(ChangeStage::Registering(Box::new(reverted)), out);
     }
 
     fn abort_change(&mut self, out: &mut Effects<Self>) {
@@ -445,15 +458,15 @@ impl Paxos {
 
     fn schedule_change_timer(&mut self) {
         let Some(change) = &mut self.change else { return };
-        self.timers.remove(&(change.wake_at, TIMER_KEY.into()));
+        self.timers.remove(&(change.wake_at, MEMBERSHIP_TIMER_KEY.into()));
         change.wake_at = (self.now + self.options.resend).min(change.deadline);
-        self.timers.insert((change.wake_at, TIMER_KEY.into()));
+        self.timers.insert((change.wake_at, MEMBERSHIP_TIMER_KEY.into()));
     }
 }
 
 /// Returns the configuration that ends the joint configuration `current`, with `members` as its
 /// only member set.
-fn stable_successor(current: &Configuration, members: &Members) -> Configuration {
+fn config_after_joint(current: &Configuration, members: &Members) -> Configuration {
     let mut addresses = current.addresses.clone();
     addresses.retain(|node, _| members.nodes.contains_key(node));
     Configuration { epoch: current.epoch + 1, members: members.clone(), next: None, addresses }

@@ -4,7 +4,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::EagerVoter,
         Mutant {
@@ -64,7 +64,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Elections,
             broken: "a candidate raises its term by ten",
             wild: "gaps between terms, which failed elections also cause",
-            shows: BugSymptom::Nothing("terms must increase, but need not be consecutive (Raft thesis §3.3)"),
+            shows: BugSymptom::Nothing(
+                "terms must increase, but need not be consecutive (Raft thesis §3.3)",
+            ),
             fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
@@ -169,8 +171,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Reads,
             broken: "a read waits for one more heartbeat round than necessary",
             wild: "an overly conservative implementation of ReadIndex",
-            shows: BugSymptom::Nothing("reads are slower, but any heartbeat round that starts after a read arrives \
-                 proves that the node is still the leader"),
+            shows: BugSymptom::Nothing(
+                "reads are slower, but any heartbeat round that starts after a read arrives \
+                 proves that the node is still the leader",
+            ),
             fault: "any fault",
             hunt: Hunt {
                 workload: "register",
@@ -201,7 +205,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             area: Area::Leases,
             broken: "leases last only a quarter of the minimum election timeout",
             wild: "an overly conservative configuration",
-            shows: BugSymptom::Nothing("a shorter lease is safe; more reads have to wait for a heartbeat round"),
+            shows: BugSymptom::Nothing(
+                "a shorter lease is safe; more reads have to wait for a heartbeat round",
+            ),
             fault: "clock faults and process pauses",
             hunt: Hunt {
                 workload: "register",
@@ -219,7 +225,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "snapshot isolation checks a transaction's reads for conflicts, not only its \
                      writes",
             wild: "an overly conservative configuration",
-            shows: BugSymptom::Nothing("more transactions abort, but the result is stricter than snapshot isolation"),
+            shows: BugSymptom::Nothing(
+                "more transactions abort, but the result is stricter than snapshot isolation",
+            ),
             fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
@@ -246,7 +254,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a read-write transaction sees the effects of uncommitted entries in the \
                      leader's log",
             wild: "an optimisation that resembles a dirty read",
-            shows: BugSymptom::Nothing("the transaction follows those entries in the log, so it commits only if they do"),
+            shows: BugSymptom::Nothing(
+                "the transaction follows those entries in the log, so it commits only if they do",
+            ),
             fault: "any fault",
             hunt: Hunt {
                 workload: "list-append",

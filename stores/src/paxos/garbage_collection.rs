@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::acceptor::{AGE, Record};
+use super::acceptor::{GC_GENERATION_SLOT, Record};
 use super::membership::REGISTER;
 use super::message::{Age, Ballot, Body};
 use super::mutants::Bug;
@@ -106,7 +106,7 @@ impl SessionArchive {
     }
 
     /// Returns all archived sessions, oldest first.
-    pub(super) fn all(&self) -> Vec<(Arc<str>, ArchivedSession)> {
+    pub(super) fn all_sessions(&self) -> Vec<(Arc<str>, ArchivedSession)> {
         let archived =
             |client: &Arc<str>| Some((client.clone(), self.clients.get(client)?.clone()));
         self.by_serial.values().filter_map(archived).collect()
@@ -119,7 +119,7 @@ fn archive_slot(client: &Arc<str>) -> Slot {
 
 /// The stage of a tombstone's garbage collection.
 #[derive(Clone, Debug)]
-pub(super) enum Collection {
+pub(super) enum TombstoneGcStage {
     /// Scheduled to start at the given time.
     Due(Time),
     /// Proposing the tombstone to all acceptors.
@@ -131,11 +131,11 @@ pub(super) enum Collection {
     Erasing { tombstone: Ballot, ages: BTreeMap<NodeId, Age>, erased: BTreeSet<NodeId> },
 }
 
-impl Collection {
+impl TombstoneGcStage {
     /// Returns `true` if garbage collection of the tombstone has started, rather than being only
     /// scheduled.
     pub(super) fn is_running(&self) -> bool {
-        !matches!(self, Collection::Due(_))
+        !matches!(self, TombstoneGcStage::Due(_))
     }
 }
 
@@ -152,7 +152,7 @@ impl Paxos {
                 self.archive.load(client, archived);
                 Ok(())
             }
-            (AGE, Record::Age(age)) => {
+            (GC_GENERATION_SLOT, Record::Age(age)) => {
                 self.age = age;
                 Ok(())
             }
@@ -161,7 +161,7 @@ impl Paxos {
     }
 
     /// Schedules garbage collection of `key` if it holds a tombstone that this node proposed.
-    pub(super) fn schedule_collection(&mut self, key: &Key) {
+    pub(super) fn schedule_tombstone_gc(&mut self, key: &Key) {
         let Some(cell) = self.acceptor.cell(key) else { return };
         if !cell.is_tombstone() || cell.accepted.node != self.id || **key == *REGISTER {
             return;
@@ -171,13 +171,13 @@ impl Paxos {
             let delay = self.options.collect_after
                 * (1 << key_state.collection_failures.min(BACKOFF_DOUBLINGS_MAX));
             let due = self.now + delay + random_duration(delay / 4, &mut self.rng);
-            key_state.collection = Some(Collection::Due(due));
+            key_state.collection = Some(TombstoneGcStage::Due(due));
         }
     }
 
     /// Starts garbage-collecting the tombstone of `key`, provided that this node proposed it, the
     /// key is idle, and no membership change is in progress.
-    pub(super) fn start_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
+    pub(super) fn start_tombstone_gc(&mut self, key: &Key, out: &mut Effects<Self>) {
         let stable = self.configuration.next.is_none() && self.is_member();
         let owns_tombstone = self
             .acceptor
@@ -186,38 +186,44 @@ impl Paxos {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         key_state.collection = None;
         if owns_tombstone && stable && key_state.is_idle() {
-            key_state.collection = Some(Collection::Replicating);
+            key_state.collection = Some(TombstoneGcStage::Replicating);
             key_state.collection_deadline = self.now + self.options.patience;
             key_state.cache = None;
-            self.prepare(key, out);
+            self.start_prepare_phase(key, out);
         }
     }
 
     /// Asks all proposers to drop their cached state of `key`. Called once all acceptors have
     /// accepted the key's tombstone.
-    pub(super) fn start_retiring(&mut self, key: &Key, tombstone: Ballot, out: &mut Effects<Self>) {
+    pub(super) fn request_cache_drops(
+        &mut self,
+        key: &Key,
+        tombstone: Ballot,
+        out: &mut Effects<Self>,
+    ) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
-        key_state.collection = Some(Collection::Retiring { tombstone, ages: BTreeMap::new() });
-        self.send_collection_requests(key, out);
+        key_state.collection =
+            Some(TombstoneGcStage::Retiring { tombstone, ages: BTreeMap::new() });
+        self.send_tombstone_gc_requests(key, out);
     }
 
     /// Returns the number of nodes that must acknowledge each stage of garbage-collecting a
     /// tombstone: all members.
-    pub(super) fn collection_quorum(&self) -> usize {
+    pub(super) fn gc_quorum_size(&self) -> usize {
         let members = &self.configuration.members;
-        if self.bug(Bug::CollectedEarly) { members.accept } else { members.nodes.len() }
+        if self.has_bug(Bug::CollectedEarly) { members.accept } else { members.nodes.len() }
     }
 
     /// Sends the request for the current stage of garbage collection to the nodes that have not
     /// responded.
-    pub(super) fn send_collection_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let collection_quorum = self.collection_quorum();
+    pub(super) fn send_tombstone_gc_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
+        let gc_quorum_size = self.gc_quorum_size();
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         let (body, done): (Body, BTreeSet<NodeId>) = match &key_state.collection {
-            Some(Collection::Retiring { tombstone, ages }) => {
+            Some(TombstoneGcStage::Retiring { tombstone, ages }) => {
                 (Body::Retire { tombstone: *tombstone }, ages.keys().copied().collect())
             }
-            Some(Collection::Erasing { tombstone, ages, erased }) => {
+            Some(TombstoneGcStage::Erasing { tombstone, ages, erased }) => {
                 let body = Body::Erase { tombstone: *tombstone, ages: ages.clone() };
                 (body, erased.clone())
             }
@@ -226,7 +232,7 @@ impl Paxos {
         key_state.resend = Some(self.now + self.options.resend);
         let members = self.configuration.members.nodes.keys();
         let others: Vec<NodeId> = members.copied().filter(|node| *node != self.id).collect();
-        let is_last = done.len() + 1 >= collection_quorum;
+        let is_last = done.len() + 1 >= gc_quorum_size;
         for node in others.iter().filter(|node| !done.contains(node)) {
             self.send(*node, key, body.clone(), out);
         }
@@ -240,115 +246,122 @@ impl Paxos {
     /// Prepares this proposer for the erasure of a tombstone. Drops the key's cached state and
     /// pending proposal, increments the node's generation number (`Age`), and saves the tombstone's
     /// client sessions.
-    pub(super) fn on_retire(
+    pub(super) fn on_drop_cache_request(
         &mut self,
         from: NodeId,
         key: &Key,
         tombstone: Ballot,
         out: &mut Effects<Self>,
     ) {
-        let early = self.bug(Bug::CollectedEarly);
+        let early = self.has_bug(Bug::CollectedEarly);
         let cell = self.acceptor.cell(key).filter(|cell| early || cell.accepted == tombstone);
         let Some(cell) = cell.cloned() else {
-            return self.respond(from, key, Body::InUse { tombstone }, out);
+            return self.send_response(from, key, Body::InUse { tombstone }, out);
         };
-        if !self.bug(Bug::CacheOutlivesTombstone)
+        if !self.has_bug(Bug::CacheOutlivesTombstone)
             && let Some(key_state) = self.key_states.get_mut(key)
         {
             key_state.cache = None;
             if key_state.round.is_some() {
-                self.abandon(key, out);
+                self.abandon_proposal(key, out);
             }
         }
         self.counter = self.counter.max(tombstone.counter);
         self.age += 1;
-        let mut writes = vec![Write::Put(AGE, Record::Age(self.age))];
-        let reservation = self.reserve();
+        let mut writes = vec![Write::Put(GC_GENERATION_SLOT, Record::Age(self.age))];
+        let reservation = self.reserve_ballot_counters();
         let reserves = reservation.is_some();
         writes.extend(reservation);
-        if !self.bug(Bug::SessionsBuried) {
+        if !self.has_bug(Bug::SessionsBuried) {
             writes.extend(self.archive.archive_sessions(&cell.state));
         }
         let ticket = out.persist(writes);
         if reserves {
             self.reservation = ticket;
         }
-        self.respond(from, key, Body::Retired { tombstone, age: self.age }, out);
+        self.send_response(from, key, Body::Retired { tombstone, age: self.age }, out);
     }
 
     /// Records that a proposer has dropped its cached state of the key. Once all have, asks the
     /// acceptors to erase the tombstone.
-    pub(super) fn on_retired(
+    pub(super) fn on_drop_cache_response(
         &mut self,
         from: NodeId,
         key: &Key,
         response: (Ballot, Age),
         out: &mut Effects<Self>,
     ) {
-        let collection_quorum = self.collection_quorum();
+        let gc_quorum_size = self.gc_quorum_size();
         let Some(key_state) = self.key_states.get_mut(key) else { return };
-        let Some(Collection::Retiring { tombstone, ages }) = &mut key_state.collection else {
+        let Some(TombstoneGcStage::Retiring { tombstone, ages }) = &mut key_state.collection else {
             return;
         };
         if response.0 != *tombstone {
             return;
         }
         ages.insert(from, response.1);
-        if ages.len() == collection_quorum {
+        if ages.len() == gc_quorum_size {
             let (tombstone, ages) = (*tombstone, std::mem::take(ages));
             let (retired, erased) = (ages.keys().copied().collect(), BTreeSet::new());
-            key_state.collection = Some(Collection::Erasing { tombstone, ages, erased });
+            key_state.collection = Some(TombstoneGcStage::Erasing { tombstone, ages, erased });
             out.note(Note::Collecting { key: key.clone(), tombstone, retired });
-            self.send_collection_requests(key, out);
+            self.send_tombstone_gc_requests(key, out);
         }
     }
 
     /// Records that an acceptor has erased the tombstone. Garbage collection is complete once all
     /// have.
-    pub(super) fn on_erased(
+    pub(super) fn on_tombstone_erased(
         &mut self,
         from: NodeId,
         key: &Key,
         ballot: Ballot,
         out: &mut Effects<Self>,
     ) {
-        let collection_quorum = self.collection_quorum();
+        let gc_quorum_size = self.gc_quorum_size();
         let Some(key_state) = self.key_states.get_mut(key) else { return };
-        let Some(Collection::Erasing { tombstone, erased, .. }) = &mut key_state.collection else {
+        let Some(TombstoneGcStage::Erasing { tombstone, erased, .. }) = &mut key_state.collection
+        else {
             return;
         };
         if ballot != *tombstone || !erased.insert(from) {
             return;
         }
-        if erased.len() == collection_quorum {
+        if erased.len() == gc_quorum_size {
             key_state.collection = None;
             key_state.collection_failures = 0;
             out.note(Note::Collected { key: key.clone(), tombstone: ballot });
-        } else if erased.len() == collection_quorum - 1 {
-            self.send_collection_requests(key, out);
+        } else if erased.len() == gc_quorum_size - 1 {
+            self.send_tombstone_gc_requests(key, out);
         }
     }
 
     /// Aborts garbage collection of a tombstone, because another node has reported that the key was
     /// used again.
-    pub(super) fn on_in_use(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
+    pub(super) fn on_key_still_in_use(
+        &mut self,
+        key: &Key,
+        ballot: Ballot,
+        out: &mut Effects<Self>,
+    ) {
         let Some(key_state) = self.key_states.get(key) else { return };
         match &key_state.collection {
             Some(
-                Collection::Retiring { tombstone, .. } | Collection::Erasing { tombstone, .. },
-            ) if *tombstone == ballot => self.abort_collection(key, out),
+                TombstoneGcStage::Retiring { tombstone, .. }
+                | TombstoneGcStage::Erasing { tombstone, .. },
+            ) if *tombstone == ballot => self.abort_tombstone_gc(key, out),
             _ => {}
         }
     }
 
     /// Aborts garbage collection of `key`, and schedules another attempt if the key still holds a
     /// tombstone.
-    pub(super) fn abort_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
+    pub(super) fn abort_tombstone_gc(&mut self, key: &Key, out: &mut Effects<Self>) {
         let Some(key_state) = self.key_states.get_mut(key) else { return };
         if key_state.collection.take().is_some_and(|collection| collection.is_running()) {
             key_state.collection_failures += 1;
             out.note(Note::NotCollected { key: key.clone() });
         }
-        self.schedule_collection(key);
+        self.schedule_tombstone_gc(key);
     }
 }

@@ -12,11 +12,11 @@ use crate::witness::InvariantViolation;
 
 /// The node that made the proposal, for each pair of key and ballot.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OneProposal(FxHashMap<(Key, Ballot), NodeId>);
+pub(super) struct OneProposalPerBallot(FxHashMap<(Key, Ballot), NodeId>);
 
-impl OneProposal {
+impl OneProposalPerBallot {
     /// Records a proposal. Fails if the ballot was already used for `key`.
-    pub(super) fn proposed(
+    pub(super) fn on_proposal(
         &mut self,
         node: NodeId,
         key: &Key,
@@ -40,11 +40,11 @@ mod tests {
 
     #[test]
     fn detects_two_proposals_at_one_ballot() {
-        let mut proposals = OneProposal::default();
+        let mut proposals = OneProposalPerBallot::default();
         let ballot = |counter, node| Ballot { epoch: 0, counter, node: NodeId(node) };
-        assert_eq!(proposals.proposed(NodeId(1), &"x".into(), ballot(1, 1)), Ok(()));
-        assert_eq!(proposals.proposed(NodeId(2), &"x".into(), ballot(1, 2)), Ok(()));
-        assert_eq!(proposals.proposed(NodeId(1), &"y".into(), ballot(1, 1)), Ok(()));
-        assert!(proposals.proposed(NodeId(1), &"x".into(), ballot(1, 1)).is_err());
+        assert_eq!(proposals.on_proposal(NodeId(1), &"x".into(), ballot(1, 1)), Ok(()));
+        assert_eq!(proposals.on_proposal(NodeId(2), &"x".into(), ballot(1, 2)), Ok(()));
+        assert_eq!(proposals.on_proposal(NodeId(1), &"y".into(), ballot(1, 1)), Ok(()));
+        assert!(proposals.on_proposal(NodeId(1), &"x".into(), ballot(1, 1)).is_err());
     }
 }

@@ -15,31 +15,31 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::commands::CommandResult;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
-use super::operate::Executed;
-use super::{Eventual, Nodes, Note};
+use super::{Eventual, Note, RespondedNodes};
 use crate::clock::dotted::Dotted;
 use crate::kv::{Context, Key, Op, Output};
 use crate::replica::{Effects, NodeId, Refusal, Request, RequestId, Time};
 
 /// A client request that is waiting for responses from other replicas.
 #[derive(Clone, Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingRequest {
     request: RequestId,
     key: Key,
     /// Time at which the request arrived.
     arrived_at: Time,
     /// Time at which the request was last sent or resent to the other replicas.
     sent_at: Time,
-    wait: Wait,
+    wait: AwaitedQuorum,
 }
 
 #[derive(Clone, Debug)]
-enum Wait {
+enum AwaitedQuorum {
     /// A write that is waiting until a write quorum has persisted the updates in `needs`.
-    WriteQuorum { needs: Dotted, stored: Nodes, output: Output },
+    WriteQuorum { needs: Dotted, stored: RespondedNodes, output: Output },
     /// A read that is waiting for a read quorum. The merged result should include the updates in
     /// `needs`, which the client has already seen. `digests` holds the hash of each replica's
     /// response.
@@ -53,8 +53,10 @@ impl Eventual {
             request => (None, request),
         };
         let result = match request {
-            Request::Read(key) => self.read(id, key, context.as_ref(), out),
-            Request::Write(command) => self.write(id, &command.op, context.as_ref(), out),
+            Request::Read(key) => self.coordinate_read(id, key, context.as_ref(), out),
+            Request::Write(command) => {
+                self.coordinate_write(id, &command.op, context.as_ref(), out)
+            }
             Request::Transaction(_) => Err(Refusal::no_transactions()),
             Request::Admin(_) | Request::Causal { .. } => {
                 Err(Refusal::Inapplicable { why: "this store has fixed members".into() })
@@ -65,7 +67,7 @@ impl Eventual {
         }
     }
 
-    fn read(
+    fn coordinate_read(
         &mut self,
         request: RequestId,
         key: Key,
@@ -73,17 +75,20 @@ impl Eventual {
         out: &mut Effects<Self>,
     ) -> Result<(), Refusal> {
         self.check_capacity(self.options.settings.reads)?;
-        let uses_context = self.options.settings.sessions && !self.bug(Bug::TokenIgnored);
+        let uses_context = self.options.settings.sessions && !self.has_bug(Bug::TokenIgnored);
         let needs = context.filter(|_| uses_context).map(|context| context.seen.clone());
-        let wait = Wait::ReadQuorum { needs: needs.unwrap_or_default(), digests: BTreeMap::new() };
-        let number = self.add_pending(request, key.clone(), wait);
-        if !self.try_finish(number, out) {
+        let wait = AwaitedQuorum::ReadQuorum {
+            needs: needs.unwrap_or_default(),
+            digests: BTreeMap::new(),
+        };
+        let number = self.add_pending_request(request, key.clone(), wait);
+        if !self.reply_if_quorum_reached(number, out) {
             self.broadcast(&Body::Fetch { key, read: number }, out);
         }
         Ok(())
     }
 
-    fn write(
+    fn coordinate_write(
         &mut self,
         request: RequestId,
         op: &Op,
@@ -93,10 +98,10 @@ impl Eventual {
         self.check_capacity(self.options.settings.writes)?;
         if let Some(context) = context.filter(|_| self.options.settings.sessions) {
             // The new version's timestamp must exceed those that the client has seen.
-            self.clock.receive(self.time(), context.latest);
+            self.clock.receive(self.adjusted_time(), context.latest);
         }
-        let Executed { output, context: mut new_context, object } =
-            self.operate(op, context, out)?;
+        let CommandResult { output, context: mut new_context, object } =
+            self.execute_command(op, context, out)?;
         self.writes += 1;
         let key = op.key();
         if let Some(context) = context {
@@ -107,15 +112,19 @@ impl Eventual {
             out.reply(request, Ok(output));
             return Ok(());
         };
-        if self.bug(Bug::AckBeforeDisk) {
+        if self.has_bug(Bug::AckBeforeDisk) {
             out.reply_at_once(request, Ok(output));
-            self.replicate(key, &object, out);
+            self.replicate_to_peers(key, &object, out);
             return Ok(());
         }
-        let wait = Wait::WriteQuorum { needs: object.seen.clone(), stored: Nodes::new(), output };
-        let number = self.add_pending(request, key.clone(), wait);
-        self.try_finish(number, out);
-        self.replicate(key, &object, out);
+        let wait = AwaitedQuorum::WriteQuorum {
+            needs: object.seen.clone(),
+            stored: RespondedNodes::new(),
+            output,
+        };
+        let number = self.add_pending_request(request, key.clone(), wait);
+        self.reply_if_quorum_reached(number, out);
+        self.replicate_to_peers(key, &object, out);
         Ok(())
     }
 
@@ -133,39 +142,40 @@ impl Eventual {
     }
 
     /// Adds a request to the pending requests, and returns the ID assigned to it.
-    fn add_pending(&mut self, request: RequestId, key: Key, wait: Wait) -> u64 {
+    fn add_pending_request(&mut self, request: RequestId, key: Key, wait: AwaitedQuorum) -> u64 {
         self.next_pending = self.next_pending.wrapping_add(1);
-        let pending = Pending { request, key, arrived_at: self.now, sent_at: self.now, wait };
+        let pending =
+            PendingRequest { request, key, arrived_at: self.now, sent_at: self.now, wait };
         self.pending.insert(self.next_pending, pending);
         self.next_pending
     }
 
     /// Replies to the pending request with ID `number` if enough replicas have responded. Returns
     /// `true` if a reply was sent.
-    fn try_finish(&mut self, number: u64, out: &mut Effects<Self>) -> bool {
+    fn reply_if_quorum_reached(&mut self, number: u64, out: &mut Effects<Self>) -> bool {
         let Some(pending) = self.pending.get(&number) else { return false };
         let enough = match &pending.wait {
-            Wait::WriteQuorum { stored, .. } => self.has_write_quorum(stored.len()),
-            Wait::ReadQuorum { needs, digests } => {
+            AwaitedQuorum::WriteQuorum { stored, .. } => self.has_write_quorum(stored.len()),
+            AwaitedQuorum::ReadQuorum { needs, digests } => {
                 self.has_read_quorum(&pending.key, needs, digests.len())
             }
         };
         if !enough {
             return false;
         }
-        let Some(Pending { request, key, wait, .. }) = self.pending.remove(&number) else {
+        let Some(PendingRequest { request, key, wait, .. }) = self.pending.remove(&number) else {
             return false;
         };
         match wait {
-            Wait::WriteQuorum { output, .. } => out.reply(request, Ok(output)),
-            Wait::ReadQuorum { digests, .. } => {
+            AwaitedQuorum::WriteQuorum { output, .. } => out.reply(request, Ok(output)),
+            AwaitedQuorum::ReadQuorum { digests, .. } => {
                 self.reads += 1;
                 let object = self.object(&key);
                 let (context, output) = (object.context(), Box::new(object.value()));
                 let reply = Ok(Output::Causal { context, output });
                 // The reply need not wait for writes to other keys to become durable.
-                out.reply_after(self.write_ticket(&key), request, reply);
-                self.repair(&key, &object, digests, out);
+                out.reply_after(self.last_write_of_key(&key), request, reply);
+                self.read_repair(&key, &object, digests, out);
             }
         }
         true
@@ -174,7 +184,7 @@ impl Eventual {
     /// Returns `true` if the coordinator and `others` acknowledging replicas form a write quorum.
     fn has_write_quorum(&self, others: usize) -> bool {
         let writes = usize::from(self.options.settings.writes);
-        others + 1 >= writes || self.bug(Bug::SentIsStored)
+        others + 1 >= writes || self.has_bug(Bug::SentIsStored)
     }
 
     /// Returns `true` if a read can complete. It needs a read quorum, and either the local state
@@ -186,7 +196,7 @@ impl Eventual {
     }
 
     /// Performs read repair: sends the merged state to the replicas that returned a different one.
-    fn repair(
+    fn read_repair(
         &mut self,
         key: &Key,
         object: &Object,
@@ -194,7 +204,7 @@ impl Eventual {
         out: &mut Effects<Self>,
     ) {
         let digest = self.digest(key);
-        let always = self.bug(Bug::RepairsAll);
+        let always = self.has_bug(Bug::RepairsAll);
         let stale: Vec<NodeId> = match always {
             true => self.others.clone(),
             false => digests.into_iter().filter(|(_, d)| *d != digest).map(|(id, _)| id).collect(),
@@ -205,8 +215,8 @@ impl Eventual {
         if !always {
             out.note(Note::Repaired { key: key.clone(), nodes: stale.len() });
         }
-        let object = match self.bug(Bug::OlderRepaired) {
-            true => self.write_back_older(key, object.clone(), out),
+        let object = match self.has_bug(Bug::OlderRepaired) {
+            true => self.write_back_older_value(key, object.clone(), out),
             false => Arc::new(object.clone()),
         };
         for to in stale {
@@ -216,7 +226,7 @@ impl Eventual {
     }
 
     /// Handles a peer's acknowledgement that the updates in `seen` are durable.
-    pub(super) fn on_stored(
+    pub(super) fn on_write_ack(
         &mut self,
         from: NodeId,
         key: &Key,
@@ -225,7 +235,7 @@ impl Eventual {
     ) {
         let mut acknowledged = Vec::new();
         for (number, pending) in &mut self.pending {
-            if let Wait::WriteQuorum { needs, stored, .. } = &mut pending.wait
+            if let AwaitedQuorum::WriteQuorum { needs, stored, .. } = &mut pending.wait
                 && pending.key == *key
                 && seen.covers(needs)
             {
@@ -234,12 +244,12 @@ impl Eventual {
             }
         }
         for number in acknowledged {
-            self.try_finish(number, out);
+            self.reply_if_quorum_reached(number, out);
         }
     }
 
     /// Handles a peer's response to a read.
-    pub(super) fn on_fetched(
+    pub(super) fn on_read_response(
         &mut self,
         from: NodeId,
         key: &Key,
@@ -247,45 +257,45 @@ impl Eventual {
         theirs: &Object,
         out: &mut Effects<Self>,
     ) {
-        if self.bug(Bug::OlderRepaired) {
-            self.remember_older(key, theirs);
+        if self.has_bug(Bug::OlderRepaired) {
+            self.remember_older_value(key, theirs);
         }
-        if !self.bug(Bug::OwnCopyRead) {
-            self.merge_remote(key, theirs, out);
+        if !self.has_bug(Bug::OwnCopyRead) {
+            self.merge_peer_state(key, theirs, out);
         }
         if let Some(pending) = self.pending.get_mut(&read)
-            && let Wait::ReadQuorum { digests, .. } = &mut pending.wait
+            && let AwaitedQuorum::ReadQuorum { digests, .. } = &mut pending.wait
         {
             let digest = if *theirs == Object::default() { 0 } else { theirs.digest(key) };
             digests.insert(from, digest);
-            self.try_finish(read, out);
+            self.reply_if_quorum_reached(read, out);
         }
     }
 
     /// Fails the pending requests that have timed out, and resends the other pending requests to
     /// the replicas that have not responded.
-    pub(super) fn check_pending(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn expire_or_resend_requests(&mut self, out: &mut Effects<Self>) {
         let (now, options) = (self.now, &self.options);
-        let is_expired = |pending: &Pending| pending.arrived_at + options.patience <= now;
-        let is_due = |pending: &Pending| pending.sent_at + options.resend_after <= now;
-        let numbers = |predicate: &dyn Fn(&Pending) -> bool| -> Vec<u64> {
+        let is_expired = |pending: &PendingRequest| pending.arrived_at + options.patience <= now;
+        let is_due = |pending: &PendingRequest| pending.sent_at + options.resend_after <= now;
+        let numbers = |predicate: &dyn Fn(&PendingRequest) -> bool| -> Vec<u64> {
             self.pending.iter().filter(|(_, it)| predicate(it)).map(|(number, _)| *number).collect()
         };
         let expired = numbers(&is_expired);
         let due = numbers(&|pending| !is_expired(pending) && is_due(pending));
         for number in expired {
-            if let Some(Pending { request, key, .. }) = self.pending.remove(&number) {
+            if let Some(PendingRequest { request, key, .. }) = self.pending.remove(&number) {
                 out.note(Note::GivenUp { key });
                 let why = "too few nodes have answered in time".into();
                 out.reply(request, Err(Refusal::Unfinished { why }));
             }
         }
         for number in due {
-            self.resend(number, out);
+            self.resend_pending_request(number, out);
         }
     }
 
-    fn resend(&mut self, number: u64, out: &mut Effects<Self>) {
+    fn resend_pending_request(&mut self, number: u64, out: &mut Effects<Self>) {
         let now = self.now;
         let Some(pending) = self.pending.get_mut(&number) else { return };
         pending.sent_at = now;
@@ -294,8 +304,12 @@ impl Eventual {
             self.others.iter().copied().filter(|other| !has_responded(other)).collect()
         };
         let (silent, is_write) = match &pending.wait {
-            Wait::WriteQuorum { stored, .. } => (silent(&|node| stored.contains(node)), true),
-            Wait::ReadQuorum { digests, .. } => (silent(&|node| digests.contains_key(node)), false),
+            AwaitedQuorum::WriteQuorum { stored, .. } => {
+                (silent(&|node| stored.contains(node)), true)
+            }
+            AwaitedQuorum::ReadQuorum { digests, .. } => {
+                (silent(&|node| digests.contains_key(node)), false)
+            }
         };
         let body = match is_write {
             true => Body::Store { object: self.object(&key), key },

@@ -174,7 +174,11 @@ impl fmt::Display for Note {
                 )
             }
             Note::GaveUp { key, requests } => {
-                write!(f, "fails {requests} requests for {key} after a timeout", key = key.escape_debug())
+                write!(
+                    f,
+                    "fails {requests} requests for {key} after a timeout",
+                    key = key.escape_debug()
+                )
             }
             Note::Collecting { key, tombstone, .. } => {
                 write!(
@@ -191,7 +195,11 @@ impl fmt::Display for Note {
                 )
             }
             Note::NotCollected { key } => {
-                write!(f, "aborts garbage collection of the tombstone of {key}", key = key.escape_debug())
+                write!(
+                    f,
+                    "aborts garbage collection of the tombstone of {key}",
+                    key = key.escape_debug()
+                )
             }
             Note::TooYoung { key, from } => {
                 write!(

@@ -18,22 +18,22 @@ use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Time};
 
 /// Maximum number of unacknowledged keys that hinted handoff resends to one peer at a time.
-const BATCH_MAX: usize = 64;
+const HANDOFF_BATCH_MAX: usize = 64;
 
 /// A peer is considered alive if it has sent a message within this multiple of
 /// [`super::Options::resend_after`].
-const LIVENESS_FACTOR: u32 = 5;
+const PEER_ALIVE_RESEND_INTERVALS: u32 = 5;
 
 /// The keys that each peer has not yet acknowledged.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hints {
+pub(super) struct HandoffHints {
     /// Time at which each key was last sent to each peer.
     keys: BTreeMap<NodeId, BTreeMap<Key, Time>>,
     /// Time of the last message from each peer.
     last_heard: BTreeMap<NodeId, Time>,
 }
 
-impl Hints {
+impl HandoffHints {
     /// Records that a message from `peer` has arrived.
     pub(super) fn record_contact(&mut self, peer: NodeId, now: Time) {
         self.last_heard.insert(peer, now);
@@ -41,7 +41,7 @@ impl Hints {
 
     /// Records a hint that `key` was sent to `peer` and is not yet acknowledged. No hint is added
     /// if `peer` already has `max_hints` hints.
-    fn sent(&mut self, peer: NodeId, key: &Key, now: Time, max_hints: usize) {
+    fn record_sent(&mut self, peer: NodeId, key: &Key, now: Time, max_hints: usize) {
         let keys = self.keys.entry(peer).or_default();
         if keys.len() < max_hints || keys.contains_key(key) {
             keys.insert(key.clone(), now);
@@ -49,7 +49,7 @@ impl Hints {
     }
 
     /// Removes the hint for `key`, because `peer` has acknowledged this node's state of the key.
-    pub(super) fn acknowledged(&mut self, peer: NodeId, key: &Key) {
+    pub(super) fn record_ack(&mut self, peer: NodeId, key: &Key) {
         if let Some(keys) = self.keys.get_mut(&peer) {
             keys.remove(key);
         }
@@ -57,47 +57,52 @@ impl Hints {
 
     /// Returns the keys to resend to `peer`: those unacknowledged for at least `after`. Returns
     /// none if `peer` has not been heard from recently.
-    fn due(&self, peer: NodeId, now: Time, after: Duration) -> Vec<Key> {
+    fn keys_to_resend(&self, peer: NodeId, now: Time, after: Duration) -> Vec<Key> {
         let Some(keys) = self.keys.get(&peer).filter(|keys| !keys.is_empty()) else {
             return Vec::new();
         };
         let is_alive = self
             .last_heard
             .get(&peer)
-            .is_some_and(|last_heard| now < *last_heard + after * LIVENESS_FACTOR);
+            .is_some_and(|last_heard| now < *last_heard + after * PEER_ALIVE_RESEND_INTERVALS);
         let due = keys.iter().take_while(|_| is_alive).filter(|(_, sent)| **sent + after <= now);
-        due.take(BATCH_MAX).map(|(key, _)| key.clone()).collect()
+        due.take(HANDOFF_BATCH_MAX).map(|(key, _)| key.clone()).collect()
     }
 }
 
 impl Eventual {
     /// Sends the state of `key` to all peers. If hinted handoff is enabled, also records a hint for
     /// each peer, which is kept until that peer acknowledges the state.
-    pub(super) fn replicate(&mut self, key: &Key, object: &Arc<Object>, out: &mut Effects<Self>) {
+    pub(super) fn replicate_to_peers(
+        &mut self,
+        key: &Key,
+        object: &Arc<Object>,
+        out: &mut Effects<Self>,
+    ) {
         let body = Body::Store { key: key.clone(), object: object.clone() };
         self.broadcast(&body, out);
         if self.options.settings.handoff {
             for peer in &self.others {
-                self.hints.sent(*peer, key, self.now, self.options.hints_max);
+                self.hints.record_sent(*peer, key, self.now, self.options.hints_max);
             }
         }
     }
 
     /// Resends unacknowledged keys to the peers that are alive.
-    pub(super) fn hand_off(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn resend_hinted_keys(&mut self, out: &mut Effects<Self>) {
         for index in 0..self.others.len() {
             let peer = self.others[index];
-            let due = self.hints.due(peer, self.now, self.options.resend_after);
+            let due = self.hints.keys_to_resend(peer, self.now, self.options.resend_after);
             if due.is_empty() {
                 continue;
             }
             out.note(Note::HandedOff { to: peer, keys: due.len() });
             for key in due {
-                if self.bug(Bug::HintRestamped) {
+                if self.has_bug(Bug::HintRestamped) {
                     self.rewrite_with_new_timestamp(&key, out);
                 }
                 let object = self.object(&key);
-                self.hints.sent(peer, &key, self.now, self.options.hints_max);
+                self.hints.record_sent(peer, &key, self.now, self.options.hints_max);
                 self.send(peer, Body::Store { key, object }, out);
             }
         }
@@ -110,7 +115,7 @@ impl Eventual {
         else {
             return;
         };
-        self.update(
+        self.apply_local_update(
             key,
             |object, dot, at, rule| {
                 let seen = object.seen.clone();

@@ -3,7 +3,7 @@
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 
-pub(super) const TABLE: &[(Bug, Mutant)] = &[
+pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
         Bug::OldBallotAccepted,
         Mutant {
@@ -47,7 +47,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "an acceptor responds before its promise or accepted state is fsynced",
             wild: "Jepsen: etcd, Redpanda and others run without fsync; Lamport 1998 requires \
                    stable storage",
-            shows: BugSymptom::Anomaly("a chosen value is lost, because too few acceptors had persisted it"),
+            shows: BugSymptom::Anomaly(
+                "a chosen value is lost, because too few acceptors had persisted it",
+            ),
             fault: "simultaneous power loss on several nodes",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },

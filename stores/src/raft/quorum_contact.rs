@@ -18,16 +18,16 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::mutants::Bug;
-use super::{Options, Raft, State};
+use super::{Options, Raft, RoleState};
 use crate::replica::{Effects, Time};
 
 /// Maximum number of unacknowledged heartbeat rounds that a leader tracks. If check quorum is
 /// disabled, an isolated leader would otherwise accumulate them without limit.
-const ROUNDS_MAX: usize = 256;
+const PENDING_HEARTBEAT_ROUNDS_MAX: usize = 256;
 
 /// Tracks the latest time at which a majority is known to have followed this leader.
 #[derive(Clone, Debug)]
-pub(super) struct Contact {
+pub(super) struct QuorumContact {
     /// Number of the latest heartbeat round.
     pub(super) round: u64,
     /// Number and start time of each heartbeat round that a majority has not yet acknowledged.
@@ -41,11 +41,11 @@ pub(super) struct Contact {
     lease_revoked: bool,
 }
 
-impl Contact {
+impl QuorumContact {
     /// Creates the state for a newly elected leader. It holds no lease yet, because the followers
     /// only start ignoring other candidates once they receive a heartbeat.
     pub(super) fn new(now: Time) -> Self {
-        Contact {
+        QuorumContact {
             round: 0,
             pending_rounds: VecDeque::new(),
             at: now,
@@ -55,10 +55,10 @@ impl Contact {
     }
 
     /// Starts a new heartbeat round at `now`.
-    pub(super) fn begin_round(&mut self, now: Time) {
+    pub(super) fn begin_heartbeat_round(&mut self, now: Time) {
         self.round += 1;
         self.pending_rounds.push_back((self.round, now));
-        if self.pending_rounds.len() > ROUNDS_MAX {
+        if self.pending_rounds.len() > PENDING_HEARTBEAT_ROUNDS_MAX {
             self.pending_rounds.pop_front();
         }
     }
@@ -71,7 +71,7 @@ impl Contact {
 
     /// Records that a majority has acknowledged the heartbeat round `round`, and with it all
     /// earlier rounds.
-    fn acknowledge(&mut self, round: u64) {
+    fn on_round_acknowledged(&mut self, round: u64) {
         while let Some((pending, at)) = self.pending_rounds.front().copied()
             && pending <= round
         {
@@ -85,7 +85,7 @@ impl Contact {
 impl Options {
     /// Returns the lease duration: how long a leader may serve reads locally, counted from the
     /// start of the last heartbeat round that a majority acknowledged.
-    fn lease(&self) -> Duration {
+    fn lease_duration(&self) -> Duration {
         let (million, drift) = (1_000_000, self.clock_drift_ppm.min(1_000_000));
         match self.bug {
             Some(Bug::LeaseWithoutMargin) => self.election_min,
@@ -99,21 +99,22 @@ impl Options {
 impl Raft {
     /// Returns the latest heartbeat round that a majority has acknowledged, or `None` if it is
     /// below `minimum`. The leader counts itself if it is a voter.
-    pub(super) fn quorum_round(&self, minimum: u64) -> Option<u64> {
-        let State::Leader(leader) = &self.state else { return None };
-        self.quorum_value(minimum, leader.contact.round, |progress| progress.round)
+    pub(super) fn majority_acked_heartbeat_round(&self, minimum: u64) -> Option<u64> {
+        let RoleState::Leader(leader) = &self.state else { return None };
+        self.majority_value(minimum, leader.contact.round, |progress| progress.round)
     }
 
     /// Advances the time of the leader's last contact with a majority, if a majority has
     /// acknowledged a new heartbeat round.
-    pub(super) fn renew_contact(&mut self) {
-        let State::Leader(leader) = &self.state else { return };
+    pub(super) fn update_quorum_contact(&mut self) {
+        let RoleState::Leader(leader) = &self.state else { return };
         // Return early if no heartbeat round is pending, which is the case for most responses.
         let Some((oldest, _)) = leader.contact.pending_rounds.front() else { return };
-        let (round, from_response) = (self.quorum_round(*oldest), self.bug(Bug::LeaseFromAnswer));
-        let State::Leader(leader) = &mut self.state else { return };
+        let (round, from_response) =
+            (self.majority_acked_heartbeat_round(*oldest), self.has_bug(Bug::LeaseFromAnswer));
+        let RoleState::Leader(leader) = &mut self.state else { return };
         if let Some(round) = round {
-            leader.contact.acknowledge(round);
+            leader.contact.on_round_acknowledged(round);
         }
         if from_response && leader.contact.acknowledged {
             leader.contact.at = self.now;
@@ -122,17 +123,17 @@ impl Raft {
 
     /// Steps down if this leader has lost contact with a majority (§6.2). Returns `true` if it did.
     pub(super) fn step_down_if_quorum_lost(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
-        let State::Leader(leader) = &mut self.state else { return false };
+        let RoleState::Leader(leader) = &mut self.state else { return false };
         let silence = now.saturating_sub(leader.contact.at);
         // The `stale-read` bug also disables check quorum, so that an isolated leader keeps serving
         // reads.
         let check_quorum = self.options.check_quorum && self.options.bug != Some(Bug::StaleRead);
         let lost_quorum = check_quorum && silence > self.options.election_max;
-        if !lost_quorum && self.bug(Bug::LeaseFromCheck) {
+        if !lost_quorum && self.has_bug(Bug::LeaseFromCheck) {
             self.record_quorum_check(now);
             return false;
         }
-        let State::Leader(leader) = &mut self.state else { return false };
+        let RoleState::Leader(leader) = &mut self.state else { return false };
         if lost_quorum {
             // The leader steps down for lack of a quorum, so a pending transfer must not report
             // success.
@@ -147,14 +148,14 @@ impl Raft {
 
     /// Returns `true` if this node is the leader and holds a valid lease (§6.4.1).
     pub(super) fn has_lease(&self, now: Time) -> bool {
-        let State::Leader(leader) = &self.state else { return false };
-        let Contact { acknowledged, lease_revoked, .. } = leader.contact;
+        let RoleState::Leader(leader) = &self.state else { return false };
+        let QuorumContact { acknowledged, lease_revoked, .. } = leader.contact;
         let at = match self.options.bug {
-            Some(Bug::LeaseFromCheck) => leader.contact.at.max(self.last_check()),
+            Some(Bug::LeaseFromCheck) => leader.contact.at.max(self.last_quorum_check_time()),
             _ => leader.contact.at,
         };
-        let unexpired = now < at + self.options.lease();
-        acknowledged && !lease_revoked && (unexpired || self.bug(Bug::LeaseByRole))
+        let unexpired = now < at + self.options.lease_duration();
+        acknowledged && !lease_revoked && (unexpired || self.has_bug(Bug::LeaseByRole))
     }
 }
 
@@ -165,30 +166,30 @@ mod tests {
     #[test]
     fn contact_time_is_the_start_of_the_last_acknowledged_round() {
         let at = Duration::from_millis;
-        let mut contact = Contact::new(at(5));
+        let mut contact = QuorumContact::new(at(5));
         for now in [10, 20, 30] {
-            contact.begin_round(at(now));
+            contact.begin_heartbeat_round(at(now));
         }
-        contact.acknowledge(0);
+        contact.on_round_acknowledged(0);
         assert_eq!((contact.at, contact.acknowledged), (at(5), false));
-        contact.acknowledge(2);
+        contact.on_round_acknowledged(2);
         assert_eq!((contact.at, contact.acknowledged), (at(20), true));
-        contact.acknowledge(1);
+        contact.on_round_acknowledged(1);
         assert_eq!(contact.at, at(20), "a stale acknowledgement changes nothing");
         for now in 0..1000 {
-            contact.begin_round(at(100 + now));
+            contact.begin_heartbeat_round(at(100 + now));
         }
-        assert_eq!(contact.pending_rounds.len(), ROUNDS_MAX);
+        assert_eq!(contact.pending_rounds.len(), PENDING_HEARTBEAT_ROUNDS_MAX);
     }
 
     #[test]
     fn lease_expires_before_any_vote_under_maximum_drift() {
         let options = Options { clock_drift_ppm: 50_000, ..Options::default() };
         // Worst case: the leader's clock is as slow as allowed, and the voter's as fast.
-        let lease_lasts = options.lease().as_secs_f64() / 0.95;
+        let lease_lasts = options.lease_duration().as_secs_f64() / 0.95;
         let promise_lasts = options.election_min.as_secs_f64() / 1.05;
         assert!(lease_lasts <= promise_lasts && lease_lasts > 0.99 * promise_lasts);
         let unbounded_drift = Options { clock_drift_ppm: u32::MAX, ..Options::default() };
-        assert_eq!(unbounded_drift.lease(), Duration::ZERO);
+        assert_eq!(unbounded_drift.lease_duration(), Duration::ZERO);
     }
 }

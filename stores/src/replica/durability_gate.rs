@@ -25,7 +25,7 @@ impl<R: Replica> Gate<R> {
     /// depends on is durable.
     pub fn admit(&mut self, effect: Effect<R>) -> Option<Effect<R>> {
         let Some(after) = self.waits_for(&effect) else { return Some(effect) };
-        self.held.insert(self.count_up_to(after), (after, effect));
+        self.held.insert(self.count_held_up_to(after), (after, effect));
         None
     }
 
@@ -46,12 +46,12 @@ impl<R: Replica> Gate<R> {
     /// arrival.
     pub fn stored(&mut self, ticket: Ticket) -> impl Iterator<Item = Effect<R>> {
         self.durable = self.durable.max(ticket);
-        self.held.drain(..self.count_up_to(self.durable)).map(|(_, effect)| effect)
+        self.held.drain(..self.count_held_up_to(self.durable)).map(|(_, effect)| effect)
     }
 
     /// Returns the number of held effects that depend only on disk writes up to sequence number
     /// `ticket`.
-    fn count_up_to(&self, ticket: Ticket) -> usize {
+    fn count_held_up_to(&self, ticket: Ticket) -> usize {
         self.held.partition_point(|(after, _)| *after <= ticket)
     }
 
@@ -74,7 +74,7 @@ mod tests {
         Effect::Reply { after: Ticket(after), to: RequestId(to), reply: Err(Refusal::Busy) }
     }
 
-    fn targets(effects: Vec<Effect<Raft>>) -> Vec<u64> {
+    fn reply_request_ids(effects: Vec<Effect<Raft>>) -> Vec<u64> {
         let target = |effect| match effect {
             Effect::Reply { to, .. } => to.0,
             other => panic!("{other:?} is not a reply"),
@@ -83,20 +83,23 @@ mod tests {
     }
 
     #[test]
-    fn gate_holds_effects_until_their_ticket_is_durable() {
+    fn replies_are_held_until_their_disk_write_is_durable() {
         let mut gate = Gate::default();
         assert!(gate.admit(reply(0, 1)).is_some(), "a reply that depends on no write is not held");
         for (after, to) in [(2, 2), (1, 3), (3, 4), (2, 5)] {
             assert!(gate.admit(reply(after, to)).is_none());
         }
         assert_eq!(
-            targets(gate.stored(Ticket(2)).collect()),
+            reply_request_ids(gate.stored(Ticket(2)).collect()),
             [3, 2, 5],
             "replies are released in write order, then in arrival order"
         );
         assert!(gate.admit(reply(2, 6)).is_some(), "write 2 is already durable");
-        assert!(gate.stored(Ticket(1)).next().is_none(), "reporting an older write releases nothing");
+        assert!(
+            gate.stored(Ticket(1)).next().is_none(),
+            "reporting an older write releases nothing"
+        );
         assert!(gate.admit(reply(2, 7)).is_some());
-        assert_eq!(targets(gate.stored(Ticket(9)).collect()), [4]);
+        assert_eq!(reply_request_ids(gate.stored(Ticket(9)).collect()), [4]);
     }
 }
