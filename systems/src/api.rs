@@ -1,6 +1,6 @@
 //! The client-side interface to third-party databases: connections, status queries and retries. It
-//! is shared by nodes that a run starts ([`hosted`](crate::hosted)) and by external nodes, which
-//! are already running.
+//! is used both for nodes that Rashomon starts ([`hosted`](crate::hosted)) and for external nodes,
+//! which are already running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -29,7 +29,8 @@ pub(crate) fn unknown_action(action: &str) -> String {
     format!("unknown action `{action}`")
 }
 
-/// Removes convergence from `guarantees` if there is a single node, because it could never be decided.
+/// Removes convergence from `guarantees` if the cluster has a single node, because checking
+/// convergence needs at least two replicas.
 pub(crate) fn guarantees_for_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
     guarantees.others.retain(|guarantee| nodes > 1 || *guarantee != Guarantee::Convergence);
     guarantees
@@ -40,8 +41,8 @@ pub(crate) fn mismatch() -> Attempt {
     Attempt::Refused(format!("{MISMATCH}another one"))
 }
 
-/// Returns the outcome of an attempt that got no response. It is indeterminate if it may have taken
-/// effect, and can otherwise be retried at another node.
+/// Returns the outcome of a request that got no response. If the request may have taken effect, the
+/// outcome is indeterminate. Otherwise the client may retry at another node.
 pub(crate) fn no_response(may_have_taken_effect: bool, why: String) -> Attempt {
     match may_have_taken_effect {
         true => Attempt::Unsure(why),
@@ -59,12 +60,12 @@ pub(crate) struct Endpoint {
 /// The endpoints of all nodes of a cluster, ordered by node number.
 pub(crate) type Endpoints = Arc<[Endpoint]>;
 
-/// The node into which a custom fault is injected.
+/// The target node of a custom fault, which is a fault that a store file defines.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) endpoint: Endpoint,
     pub(crate) endpoints: Endpoints,
-    /// The node's process id, if the run started the node.
+    /// The node's process id, or `None` if Rashomon did not start the node.
     pub(crate) pid: Option<u32>,
 }
 
@@ -76,8 +77,8 @@ pub(crate) struct Members(Arc<RwLock<MemberList>>);
 #[derive(Debug)]
 struct MemberList {
     endpoints: Endpoints,
-    /// Nodes that clients must not contact: nodes whose role serves no clients, and joining nodes,
-    /// which might serve data that no other node has.
+    /// Nodes that clients must not contact: nodes whose role is not to serve clients, and nodes
+    /// that are still joining. A joining node might serve data that no other node has.
     hidden: BTreeSet<Node>,
 }
 
@@ -160,13 +161,14 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
     /// Queries a node's status. Returns `None` if the node does not respond promptly.
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>>;
 
-    /// Like [`Self::status`], but for use after the workload has ended. May use slower requests to get
-    /// an exact status.
+    /// Like [`Self::status`], but called after the workload has ended, so it may use slower
+    /// requests to get an exact status.
     fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         self.status(endpoint)
     }
 
-    /// Creates the connection of a client whose first request goes to `home`.
+    /// Creates a client's connection. `home` is the node to which the client sends its first
+    /// request.
     ///
     /// # Errors
     /// When the connection cannot be created.
@@ -176,8 +178,8 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         endpoints: &Endpoints,
     ) -> Result<Box<dyn Connection>, SystemError>;
 
-    /// Performs an administrative action at one of `endpoints`. Returns a description of the result,
-    /// or the reason for the failure. The caller applies the timeout.
+    /// Performs an administrative action, such as a compaction, at the node `at`. Returns a
+    /// description of the result, or the reason for the failure. The caller applies the timeout.
     fn admin<'a>(
         &'a self,
         action: &'a str,
@@ -202,7 +204,8 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         Box::pin(async {})
     }
 
-    /// Returns the generator of the plan's workload, if the store defines that workload.
+    /// Returns the operation generator for the test plan's workload, if that is a custom workload
+    /// defined by the store.
     fn generator(&self, _plan: &Plan) -> Option<Box<dyn Generator>> {
         None
     }
@@ -212,13 +215,14 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         true
     }
 
-    /// Whether `node` follows the leader's log, so that its term and position can be compared with the others'.
+    /// Whether `node` replicates the leader's log, so that its term and log index can be compared
+    /// with those of the other nodes.
     fn is_replica(&self, _node: Node) -> bool {
         true
     }
 
-    /// Whether a connection sends requests to the node that it is given. A connection that picks
-    /// its own node can still report which node responded.
+    /// Whether the caller decides which node receives a request. If false, the connection picks a
+    /// node itself, and may report which node responded.
     fn chooses_nodes(&self) -> bool {
         true
     }
@@ -233,8 +237,9 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Whether a final read must not move on to another node after an error. Needed where [`Self::status`] shows only
-    /// that a node accepts connections, so that nothing else would notice a node that does not serve.
+    /// Whether a final read (a read of one node after all faults are healed) must not be retried at
+    /// another node after an error. This is needed if [`Self::status`] only checks that the port is
+    /// open, because then only the final read can detect a node that does not serve requests.
     fn pins_final_reads(&self) -> bool {
         false
     }
@@ -253,8 +258,8 @@ pub(crate) trait Connection: Send {
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt>;
 
-    /// Returns the node that sent the last response, if it can differ from the node that was
-    /// addressed.
+    /// Returns the node that sent the last response, for connections on which the responding node
+    /// can differ from the addressed one.
     fn responding_node(&self) -> Option<Node> {
         None
     }
@@ -270,10 +275,10 @@ pub(crate) struct ClusterHandle<A> {
     pub(crate) members: Members,
     timeout: Duration,
     workload: WorkloadName,
-    /// Whether each client contacts only its home node, so that it is on that node's side of every
-    /// partition.
+    /// Whether each client contacts only the node that it is assigned to, so that both are on the
+    /// same side of every partition.
     sticky: bool,
-    /// Whether each client moves to another home node after every operation.
+    /// Whether each client is assigned to the next node after every operation.
     rotates_home: bool,
 }
 
@@ -293,7 +298,7 @@ impl<A: Api> ClusterHandle<A> {
         }
     }
 
-    /// Returns the nodes whose role serves no clients.
+    /// Returns the nodes that do not serve clients, according to their role in the cluster.
     pub(crate) fn internal_nodes(&self) -> BTreeSet<Node> {
         self.members
             .current()
@@ -317,7 +322,8 @@ impl<A: Api> ClusterHandle<A> {
                     api.custom_fault(&name, Target { endpoint, endpoints, pid }, is_active).await
                 }
                 None if is_active => Err(format!("{node} is not a member")),
-                // The node has left the cluster. Its fault is healed when the run ends.
+                // The node has left the cluster, so the fault is healed only when the test run
+                // ends.
                 None => Ok(()),
             }
         })
@@ -398,7 +404,7 @@ impl<A: Api> ClusterHandle<A> {
         {
             Some((node, other)) => {
                 let values = match reference.term == other.term {
-                    true => format!("positions {} and {}", reference.index, other.index),
+                    true => format!("log positions {} and {}", reference.index, other.index),
                     false => format!("terms {} and {}", reference.term, other.term),
                 };
                 unsettled(format!(
@@ -414,10 +420,12 @@ impl<A: Api> ClusterHandle<A> {
         self.api.has_leader() && leader(statuses).is_none()
     }
 
-    /// Creates a client. `number` selects its home node, which spreads clients over the cluster.
+    /// Creates a client. `number` selects the node that the client contacts first, so that clients
+    /// are spread over the cluster.
     pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let endpoints = self.members.serving();
-        // For a final reader, `number` is its node's number minus one.
+        // A client that performs final reads belongs to one node: `number` is that node's number
+        // minus one.
         let home = match process < FINAL_READERS && !self.internal_nodes().is_empty() {
             true => endpoints[usize::from(number) % endpoints.len()],
             false => endpoint_or_next(&endpoints, Node(number % highest_number(&endpoints) + 1)),
@@ -440,13 +448,13 @@ pub(crate) fn last_line(log: &Path) -> Option<String> {
     text.lines().map(str::trim).rfind(|line| !line.is_empty()).map(str::to_owned)
 }
 
-/// Returns a value that changes when a node comes back or the slowest node catches up. Entries that
-/// a leader writes in the background do not change it, because they are not progress towards
-/// convergence.
+/// Returns a fingerprint of the cluster's recovery progress, which changes when a node responds
+/// again or the slowest node's log advances. Entries that the leader writes in the background do
+/// not change the fingerprint, because they do not bring the nodes closer to convergence.
 fn progress(statuses: &Statuses) -> u64 {
     let slowest = statuses.values().flatten().map(|status| status.index).min().unwrap_or(0);
     let responding = statuses.values().flatten().count();
-    // While a node is unresponsive, the positions of the others do not count as progress.
+    // While a node is unresponsive, growth of the other nodes' logs does not count as progress.
     let slowest = if responding == statuses.len() { slowest } else { 0 };
     slowest.wrapping_add((responding as u64) << 56)
 }
@@ -465,8 +473,8 @@ struct RetryingClient<A> {
     handle: ClusterHandle<A>,
     connection: Box<dyn Connection>,
     home: Node,
-    /// Whether the client stays at its node after an indeterminate attempt, and moves on only if it
-    /// is redirected.
+    /// Whether the client retries at the same node after an indeterminate attempt. Such a client
+    /// changes nodes only when it is redirected.
     is_pinned: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Finds the binaries and scripts that a command refers to, so that a run can record their
-//! checksums.
+//! Finds the binaries and scripts that a shell command refers to, so that their checksums can be
+//! recorded with the test results.
 //!
 //! This splits words roughly as a shell does. It does not expand variables or patterns.
 
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Commands that run another command, given as their argument.
 const WRAPPERS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];
-/// Extensions of output files, which change in every run.
+/// Extensions of output files. Such files change in every test run, so they get no checksum.
 const OUTPUTS: [&str; 5] = ["log", "out", "err", "pid", "db"];
 
 /// Returns the program that `command` runs in `directory`, and the existing files among its arguments.

@@ -1,7 +1,9 @@
-//! A user's configuration file for a database: its includes, and the paths that it names.
+//! Reads a user's configuration file for a database, expands its includes, and finds the file paths
+//! in it.
 //!
-//! Paths are recognised by their shape, not by each database's settings. A wrong guess is harmless: a path that is
-//! missed stays read-only, and the server reports that it cannot write there.
+//! Paths are recognised by their syntax, without knowing each database's settings. A wrong guess is
+//! harmless: a path that is missed stays read-only, and the server reports that it cannot write
+//! there.
 
 use std::fs;
 use std::io;
@@ -103,7 +105,8 @@ impl Configuration {
                 true => self.include(&target, depth + 1),
                 false => Err(io::Error::other("it includes itself")),
             };
-            // The servers skip a missing `include_if_exists` and `!include` too.
+            // The database servers also ignore a missing file in `include_if_exists` and
+            // `!include`.
             let is_optional = matches!(&include["key"], "include_if_exists" | "!include");
             match appended {
                 Err(error) if is_optional && error.kind() == io::ErrorKind::NotFound => {}
@@ -120,7 +123,8 @@ impl Configuration {
         Ok(())
     }
 
-    /// Appends a file, the `.conf` and `.cnf` files of a directory, or the files that match a name with a `*`.
+    /// Appends the contents of an include's `target`: one file, the `.conf` and `.cnf` files of a
+    /// directory, or the files that match a `*` pattern.
     fn include(&mut self, target: &Path, depth: usize) -> io::Result<()> {
         let name = target.file_name().unwrap_or_default().to_string_lossy();
         let (directory, prefix, suffixes) = match (name.split_once('*'), target.parent()) {
@@ -140,7 +144,8 @@ impl Configuration {
         files.iter().try_for_each(|file| self.append(file, depth))
     }
 
-    /// Makes the paths that the server reads visible to a node, and those that it writes private.
+    /// Sets up a node's file system sandbox: the paths that the server reads stay visible, and the
+    /// paths that it writes become private to the node.
     pub(crate) fn map_paths(&self, confinement: &mut Confinement) {
         self.sources.iter().for_each(|source| confinement.keep_visible(source));
         for (path, purpose) in self.text.lines().flat_map(paths) {
@@ -153,7 +158,8 @@ impl Configuration {
     }
 }
 
-/// Returns the text of whichever of the groups `a`, `b` and `c` has matched.
+/// Returns the text of the capture group that matched: `a` (double-quoted), `b` (single-quoted) or
+/// `c` (unquoted).
 fn value<'a>(found: &regex::Captures<'a>) -> &'a str {
     ["a", "b", "c"].iter().find_map(|group| found.name(group)).map_or("", |it| it.as_str())
 }
@@ -169,7 +175,8 @@ fn paths(line: &str) -> Vec<(&Path, Purpose)> {
     let (mut paths, mut setting, mut position) = (Vec::new(), "", 0);
     for found in PATH.captures_iter(line) {
         let path = value(&found);
-        // All paths in a list belong to the same setting.
+        // The last word before a path names its setting. If there is none, the path continues a
+        // list, and belongs to the previous setting.
         let mut words = line[position..found.get_match().start()].rsplit(|it| !is_name(it));
         setting = words.find(|word| !word.is_empty()).unwrap_or(setting);
         position = found.get_match().end();
@@ -178,7 +185,8 @@ fn paths(line: &str) -> Vec<(&Path, Purpose)> {
     paths
 }
 
-/// Guesses how the lower-case `setting` uses the path `text`.
+/// Guesses whether the server reads or writes the path `text`, from the path and the lower-case
+/// name of its `setting`.
 fn purpose(setting: &str, text: &str) -> Purpose {
     let path = Path::new(text);
     let has_word = |words: &[&str]| setting.split(['_', '-', '.']).any(|it| words.contains(&it));

@@ -1,7 +1,9 @@
-//! Connection attempts that outlive the operation which started them.
+//! Connection attempts that continue in the background after the operation that started them has
+//! timed out.
 //!
-//! A busy or traced server may need longer to accept a connection than an operation may take. If each operation
-//! started over, no client would ever connect, and the abandoned attempts would keep the server busy.
+//! A server that is busy, or slowed down by `ptrace`, may need longer than the operation timeout to
+//! accept a connection. If each operation started a new attempt, no client would ever connect, and
+//! the abandoned attempts would keep the server busy.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
 
-/// The age at which an attempt is abandoned. After a partition, a new attempt succeeds sooner than
-/// a TCP retransmission.
+/// The age at which a connection attempt is abandoned. After a partition heals, a new attempt
+/// succeeds sooner than the old one's next TCP retransmission.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
 /// The pending connection attempts of one client, by server address. `T` is the result of an
@@ -37,8 +39,8 @@ impl<T> Default for Connecting<T> {
 }
 
 impl<T: Send + 'static> Connecting<T> {
-    /// Waits up to `limit` for the attempt to reach `address`, and starts `open` if there is none. Returns `None` if
-    /// the attempt has not finished.
+    /// Waits up to `limit` for the pending connection attempt to `address`. If none is pending,
+    /// spawns `open` as a new attempt. Returns `None` if the attempt has not finished.
     pub(crate) async fn wait(
         &mut self,
         address: SocketAddr,

@@ -1,34 +1,34 @@
 //! Former names of renamed items. See `docs/upgrading.md`.
 
-/// Items that the crate root re-exports.
+/// Deprecated aliases that the crate root re-exports.
 pub(crate) mod root {
     #[doc(hidden)]
     #[deprecated(note = "use `SystemEntry`")]
     pub type Listed = crate::SystemEntry;
 }
 
-/// Items that [`crate::builtin`] re-exports.
+/// Deprecated aliases that [`crate::builtin`] re-exports.
 pub(crate) mod builtin {
     #[doc(hidden)]
     #[deprecated(note = "use `CustomCore`")]
     pub type OwnCore = crate::builtin::CustomCore;
 }
 
-/// Items that [`crate::builtin::trace::verify`] re-exports.
+/// Deprecated aliases that [`crate::builtin::trace::verify`] re-exports.
 pub(crate) mod builtin_trace_verify {
     #[doc(hidden)]
     #[deprecated(note = "use `VerifyError`")]
     pub use crate::builtin::trace::verify::VerifyError as Wrong;
 }
 
-/// Items that [`crate::builtin::trace`] re-exports.
+/// Deprecated aliases that [`crate::builtin::trace`] re-exports.
 pub(crate) mod builtin_trace {
     #[doc(hidden)]
     #[deprecated(note = "use `EventId`")]
     pub type Name = crate::builtin::trace::EventId;
 }
 
-/// Items that [`crate::maelstrom`] re-exports.
+/// Deprecated aliases that [`crate::maelstrom`] re-exports.
 pub(crate) mod maelstrom {
     #[doc(hidden)]
     #[deprecated(note = "use `LatencyDistribution`")]
@@ -47,7 +47,7 @@ pub(crate) mod maelstrom {
     }
 }
 
-/// Items that [`crate::builtin::snapshot`] re-exports.
+/// Deprecated aliases that [`crate::builtin::snapshot`] re-exports.
 pub(crate) mod builtin_snapshot {
     use std::collections::BTreeSet;
 
@@ -62,7 +62,7 @@ pub(crate) mod builtin_snapshot {
     }
 }
 
-/// Items that [`crate::builtin::transactions`] re-exports.
+/// Deprecated aliases that [`crate::builtin::transactions`] re-exports.
 pub(crate) mod builtin_transactions {
     use rashomon_checker::history::Value;
     use rashomon_harness::operation::Operation;
@@ -75,7 +75,7 @@ pub(crate) mod builtin_transactions {
     }
 }
 
-/// Items that [`crate::builtin::agree`] re-exports.
+/// Deprecated aliases that [`crate::builtin::agree`] re-exports.
 pub(crate) mod builtin_agree {
     use rashomon_nemesis::Node;
     use rashomon_stores::replica::Status;

@@ -71,15 +71,15 @@ pub struct Setup {
     pub node: Node,
     /// The address on which the node must listen for its peers.
     pub address: SocketAddr,
-    /// The proxy address of each peer. These addresses differ for every node, so a node must not
-    /// share them.
+    /// The address of the proxy through which this node reaches each peer. Every node has its own
+    /// proxies, so a node must not pass these addresses to other nodes.
     pub peers: BTreeMap<Node, SocketAddr>,
     /// The node's data directory, which survives crashes.
     pub data: PathBuf,
 }
 
-/// The system under test whose nodes are of type `E`. It is checked for linearizability, unless its
-/// [`Plan`] specifies other guarantees.
+/// A system under test whose nodes are values of type `E` in the current process. It is checked for
+/// linearizability, unless the test [`Plan`] specifies other guarantees.
 #[derive(Debug)]
 pub struct InProcess<E>(PhantomData<E>);
 
@@ -130,7 +130,7 @@ impl<E: Embedded> System for InProcess<E> {
                 active: BTreeMap::new(),
             };
             cluster.start(&Node::first(plan.nodes).collect()).await?;
-            // The runner applies a timeout to this loop.
+            // The test runner applies a timeout to this loop.
             while !cluster.handle.serves().await {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -139,14 +139,16 @@ impl<E: Embedded> System for InProcess<E> {
     }
 }
 
-/// A node with its runtime, which together stand in for a process.
+/// A node with its own tokio runtime. Pausing or dropping the runtime simulates pausing or killing
+/// a process.
 struct Process<E> {
     /// Set while the node is paused. The runtime's only worker thread blocks until this sender is
     /// dropped.
     pause: Option<mpsc::Sender<()>>,
     node: Arc<E>,
     runtime: NodeRuntime,
-    /// The first panic of an operation. A kill discards it, so panics that the kill causes are not reported.
+    /// The message of the first panic in one of the node's operations. It is discarded when the
+    /// node is killed, so panics caused by the kill are not reported.
     panic: Arc<OnceLock<String>>,
     is_panic_reported: bool,
 }
@@ -263,8 +265,8 @@ impl<E: Embedded> Connection for Nodes<E> {
     }
 }
 
-/// Runs `future`, and stores the message if it panics. The client may have timed out by then, for example while
-/// the backtrace was printed.
+/// Runs `future`, and stores the panic message in `message` if it panics. The client cannot report
+/// the panic, because it may already have timed out, for example while the backtrace was printed.
 async fn record_panic<T>(future: impl Future<Output = T>, message: &OnceLock<String>) -> T {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|context| {
@@ -315,7 +317,8 @@ impl<E: Embedded> Running<E> {
         }
     }
 
-    /// Applies `action`, and reports the effects of the faults in `ends`, which it heals.
+    /// Applies `action`. `ends` lists the ids of the faults that the action heals, and the result
+    /// reports whether each of them took effect.
     async fn inject(
         &mut self,
         action: &Action,
@@ -418,8 +421,8 @@ impl<E: Embedded> Cluster for Running<E> {
         findings
     }
 
-    /// Checks only that the cluster is serving. The final reads detect whether the nodes have
-    /// diverged.
+    /// Checks only that the cluster is serving. Diverged replicas are detected later, by the final
+    /// reads.
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         let leaderless = Unsettled { why: "no node is the leader".into(), state: 0 };
         Box::pin(async { self.handle.serves().await.then_some(()).ok_or(leaderless) })

@@ -19,7 +19,7 @@ pub(crate) struct Faults<W> {
     pub(crate) monitor: Monitor,
     /// The active faults, by id.
     active: BTreeMap<u64, (Action, Outcome)>,
-    /// The nodes that were reported as lost.
+    /// The nodes that have already been reported as unable to restart with their damaged files.
     lost: BTreeSet<Node>,
 }
 
@@ -28,7 +28,8 @@ impl<W: Network> Faults<W> {
         Faults { injector, monitor, active: BTreeMap::new(), lost: BTreeSet::new() }
     }
 
-    /// Returns the crashes and log matches since the last call.
+    /// Returns the node crashes and the log lines matching a bug pattern that were found since the
+    /// last call.
     pub(crate) fn take_findings(&self) -> Vec<Finding> {
         self.poll();
         self.monitor.take_findings()
@@ -39,13 +40,15 @@ impl<W: Network> Faults<W> {
         self.monitor.poll(&self.injector.take_exits());
     }
 
-    /// Applies `action`. The nodes are polled first, so that the action cannot hide a crash.
+    /// Applies `action`. Checks for exited nodes first, so that the action cannot hide an earlier
+    /// crash.
     async fn inject(&mut self, action: &Action, kept: &KeptFaults) -> Result<Outcome, InjectError> {
         self.poll();
         self.monitor.before(action);
         let outcome = self.injector.apply_keeping(action, kept).await?;
         self.monitor.after(&outcome);
-        // The monitor assumes that a cure heals all nodes, so register the kept faults again.
+        // The monitor assumes that healing a kind of fault heals it on all nodes, so register the
+        // faults that stay active (`kept`) again.
         for (node, fault) in kept.iter() {
             let action = Action::Node(fault, [node].into());
             self.monitor.after(&Outcome { ailing: vec![node], ..Outcome::of(&action) });
@@ -63,8 +66,8 @@ impl<W: Network> Faults<W> {
         Ok(self.inject(action, kept).await?)
     }
 
-    /// Like [`Faults::apply`], for third-party binaries. An unsupported fault is skipped, and the
-    /// reason is recorded.
+    /// Like [`Faults::apply`], but skips a fault that a third-party binary does not support, and
+    /// records the reason.
     pub(crate) async fn try_to_apply(
         &mut self,
         action: &Action,
@@ -73,7 +76,8 @@ impl<W: Network> Faults<W> {
         self.try_to_apply_keeping(action, &KeptFaults::default(), ids).await
     }
 
-    /// Like [`Faults::try_to_apply`], but a cure leaves the faults in `kept` active.
+    /// Like [`Faults::try_to_apply`], but an action that heals faults leaves those in `kept`
+    /// active.
     pub(crate) async fn try_to_apply_keeping(
         &mut self,
         action: &Action,
@@ -92,8 +96,8 @@ impl<W: Network> Faults<W> {
         }
     }
 
-    /// Records a fault as skipped if the binary or the platform does not support it. Returns any
-    /// other `error`.
+    /// Records a fault as skipped if `error` means that the binary or the platform does not support
+    /// it. Any other `error` is returned.
     pub(crate) fn skip_if_unsupported(
         &mut self,
         action: &Action,
@@ -109,8 +113,9 @@ impl<W: Network> Faults<W> {
         Ok(applied)
     }
 
-    /// Restarts the nodes that exited by design, as a supervisor would, and returns them. A node with a failed disk call
-    /// is restarted even if it runs, because it may refuse to work until then.
+    /// Restarts the nodes whose exit was expected, as a service manager would, and returns them. A
+    /// node with an injected I/O error is restarted even if it is still running, because it may
+    /// refuse to work until it is restarted.
     async fn restart_after_expected_exits(&mut self) -> Result<Vec<Node>, InjectError> {
         let mut failed = self.monitor.nodes_in(Circumstance::FailedCall);
         let down = self.injector.cluster(None).down;
@@ -129,8 +134,8 @@ impl<W: Network> Faults<W> {
         Ok(self.inject(&Action::Restart(nodes), &KeptFaults::default()).await?.restarted)
     }
 
-    /// Returns the nodes that failed to start with damaged files and were not reported yet. The run
-    /// continues without them if they are a minority.
+    /// Returns the nodes that cannot restart because of damaged files, each only once. The test
+    /// continues without these nodes if they are a minority; otherwise none is returned.
     fn take_lost(&mut self) -> Result<Vec<Node>, InjectError> {
         let damaged = self.monitor.nodes_in(Circumstance::DamagedFiles);
         let mut lost: Vec<Node> =
@@ -143,8 +148,8 @@ impl<W: Network> Faults<W> {
         Ok(lost)
     }
 
-    /// Records `fault` as active, and reports its effect and the effects of the healed faults in
-    /// `ends`.
+    /// Records `fault` as active. Reports whether it took effect, and whether each of the faults
+    /// that the action healed (`ends`) did.
     pub(crate) fn record_outcome(
         &mut self,
         action: &Action,
@@ -165,19 +170,20 @@ impl<W: Network> Faults<W> {
         applied
     }
 
-    /// Removes `fault`, which `action` has healed, from the active faults and reports its effect.
+    /// Stops tracking `fault`, which `action` has healed, and reports whether the fault took
+    /// effect.
     fn ended(&mut self, fault: u64, action: &Action, outcome: &Outcome) -> Option<Ended> {
         let (injected, effect) = self.active.remove(&fault)?;
         let (took_effect, observed) = match (&injected, action) {
-            // The effect of a link fault is known only when it is healed. That of a kill is known
-            // at injection.
+            // Whether a network fault affected any traffic is known only when it is healed. The
+            // effect of a kill is known at injection.
             (Action::Link(..), _) => {
                 (affected_traffic(&injected, &outcome.healed), outcome.to_string())
             }
             (Action::Node(node_fault, _), _) => {
-                // A lack of memory or disk space took effect only if the node exited. Third-party
-                // databases may reject writes instead, which cannot be observed here, so their disk
-                // faults always count.
+                // A low-memory or full-disk fault took effect only if the node exited. Third-party
+                // databases may instead reject writes, which cannot be observed here, so their disk
+                // faults always count as effective.
                 let may_keep_running = !W::HEARD && node_fault.part() == Part::Disk;
                 let was_affected = |node| {
                     !node_fault.exhausts_resource()

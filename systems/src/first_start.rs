@@ -1,7 +1,8 @@
-//! The schedule step `at start when …`, which crashes a node before the cluster first serves.
+//! Implements the fault schedule step `at start when …`, which crashes a node during the cluster's
+//! initial startup.
 //!
-//! The run has not begun at that time, so the cluster executes the step itself, and reports the hit
-//! when the run arms the step.
+//! The fault schedule is not running yet at that time, so the cluster executes the step itself.
+//! When the schedule later gets to the step, the cluster reports the recorded result.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +26,8 @@ pub(crate) struct FirstStart {
 }
 
 impl FirstStart {
-    /// Returns the `at start` step of `plan`, if it has one.
+    /// Returns the step of `plan` that crashes a node during its first start (`at start`), if there
+    /// is one.
     pub(crate) fn of(plan: &Plan) -> Option<Self> {
         let FaultPlan::Given(schedule) = &plan.faults else { return None };
         schedule.steps().iter().enumerate().find_map(|(number, step)| {
@@ -46,21 +48,23 @@ impl FirstStart {
         })
     }
 
-    /// Arms the crash point if it belongs to `node`, which is about to start.
+    /// Sets the crash point in the supervisor of `node`, which is about to start, if `node` is the
+    /// step's target.
     pub(crate) fn arm(&self, node: Node, supervisor: &Supervisor) {
         if node == self.node {
-            // Crash point names are validated only after the first start. An unknown point is
-            // simply never reached.
+            // The error is ignored: crash point names are validated only after the first start, and
+            // an unknown crash point is never reached.
             let _ = supervisor.arm(&self.when.point, self.hits.0.clone());
         }
     }
 
-    /// Waits until the node reaches the crash point. Cancel safe.
+    /// Waits until the node reaches the crash point. This method is cancel safe.
     pub(crate) async fn reached(&mut self) -> Option<Hit> {
         self.hits.1.recv().await
     }
 
-    /// Holds the node for the step's duration, then returns the actions that crash and restart it.
+    /// Keeps the node stopped at the crash point for the configured time, then returns the actions
+    /// that crash and restart it.
     pub(crate) async fn hold(&mut self, hit: &Hit) -> [Action; 2] {
         self.stack = Some(hit.stack.clone());
         tokio::time::sleep(self.when.hold).await;
@@ -76,8 +80,8 @@ impl FirstStart {
         self.stack.as_ref().map(|_| self.node)
     }
 
-    /// Returns the step's result the first time that the run arms its crash point, and `None`
-    /// otherwise.
+    /// Reports whether the crash point was reached during startup, the first time that the fault
+    /// schedule asks for this node and `point`. Returns `None` for all other calls.
     pub(crate) fn report(
         &self,
         nodes: &BTreeSet<Node>,
@@ -85,7 +89,7 @@ impl FirstStart {
     ) -> Option<Result<BoxFuture<'static, Hit>, Unsuitable>> {
         let is_this_step = nodes.contains(&self.node) && *point == self.when.point;
         (is_this_step && !self.is_reported.swap(true, Ordering::Relaxed)).then(|| {
-            let missed = || Unsuitable("not reached in the first start".into());
+            let missed = || Unsuitable("the crash point was not reached during the node's first start".into());
             let hit = Hit::new(self.node, self.stack.clone().ok_or_else(missed)?, |_| {});
             Ok(Box::pin(async { hit }) as BoxFuture<'static, Hit>)
         })

@@ -1,8 +1,9 @@
-//! Clusters of third-party databases. Each node runs the database's own binary on a virtual host,
-//! in a network that is created for the run ([`rashomon_nemesis::hosts`]).
+//! Starts and controls clusters of third-party databases. Each node runs the database's own binary
+//! in its own network namespace, on a virtual network that is created for the test run
+//! ([`rashomon_nemesis::hosts`]).
 //!
 //! A database defines how its nodes start ([`Database`]) and how to talk to them ([`Api`]). This
-//! module does the rest.
+//! module starts the nodes, injects faults and monitors the processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -38,14 +39,14 @@ use crate::restarts::{Progress, Restarts};
 use crate::supervision::{self, Supervision};
 use crate::upgrade::{self, Upgrade};
 
-/// Timeout for the cluster to start serving. It is generous, so that a loaded machine does not fail
-/// the database.
+/// Timeout for the cluster to start serving. It is long, so that a busy machine does not cause a
+/// spurious failure.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Size of a node's virtual disk, in bytes.
 const DISK_BYTES: u64 = 4 << 30;
-/// Time that a node gets to exit at the end of a run. It is short because the data is discarded
-/// anyway.
+/// Time that a node gets to exit at the end of a test run. It is short because the data is
+/// discarded anyway.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The operations that most databases support. An operation without a native request is implemented
@@ -53,7 +54,8 @@ const GRACE: Duration = Duration::from_secs(1);
 pub(crate) const FUNCTIONS: &[&str] =
     &["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
 
-/// Returns the kinds of fault that can be injected into any process on a virtual host.
+/// Returns the kinds of fault that can be injected into any process that runs in its own network
+/// namespace.
 pub(crate) fn faults() -> FaultKinds {
     let kinds = [
         FaultKind::Partition,
@@ -67,8 +69,8 @@ pub(crate) fn faults() -> FaultKinds {
     FaultKinds(kinds.into())
 }
 
-/// Returns the default profile. Each database overrides its name, its guarantees and any capability
-/// that differs.
+/// Returns the default capabilities of a database. Each database overrides the name, the guarantees
+/// and any capability that differs.
 pub(crate) fn profile() -> Profile {
     Profile {
         name: String::new(),
@@ -84,7 +86,7 @@ pub(crate) fn profile() -> Profile {
     }
 }
 
-/// A database whose nodes the run starts.
+/// A database whose nodes Rashomon starts and stops itself.
 pub(crate) trait Database: Api {
     /// Returns the port on which nodes serve clients.
     fn port(&self) -> u16;
@@ -94,12 +96,12 @@ pub(crate) trait Database: Api {
         self.port()
     }
 
-    /// Returns the groups of nodes that start together, in order.
+    /// Returns the groups of nodes that start together, in start order.
     fn stages(&self, nodes: u16) -> Vec<Vec<Node>> {
         vec![Node::first(nodes).collect()]
     }
 
-    /// Waits until the next group may start, after `nodes` were started.
+    /// Called after one group of `nodes` has been started. Waits until the next group may start.
     fn finish_stage(
         &self,
         _nodes: &[Node],
@@ -108,8 +110,8 @@ pub(crate) trait Database: Api {
         Box::pin(async { Ok(()) })
     }
 
-    /// Returns the steps to run after each restart of a node, if any. The future completes once
-    /// they have succeeded.
+    /// Returns a future that runs the setup steps that a node needs after each restart, or `None`
+    /// if it needs none. The future completes once the steps have succeeded.
     fn after_restart(
         &self,
         _endpoint: Endpoint,
@@ -134,12 +136,14 @@ pub(crate) trait Database: Api {
         self.launch(node, endpoints, directory)
     }
 
-    /// Returns the user's configuration. The paths that it writes to are private to each node.
+    /// Returns the user's configuration file for the database. Each node gets a private copy of the
+    /// output paths that the file names.
     fn configuration(&self) -> Option<&Configuration> {
         None
     }
 
-    /// Returns where the node that `launch` starts may write, or `None` if it is not confined.
+    /// Returns the file system sandbox of the node that `launch` starts, which limits where the
+    /// node may write. Returns `None` if the node has no sandbox.
     fn confinement(&self, _endpoint: Endpoint, launch: &Launch) -> Option<Confinement> {
         let mut confinement = confinement(launch, Path::new("."));
         if let Some(configuration) = self.configuration() {
@@ -168,40 +172,44 @@ pub(crate) trait Database: Api {
         Box::pin(async { Ok(()) })
     }
 
-    /// Returns the log lines that are bugs, and the exits that the database makes by design.
+    /// Returns the monitoring rules: the log patterns that indicate a bug, and the process exits
+    /// that are expected.
     fn rules(&self) -> Rules {
         Rules::default()
     }
 
-    /// Returns the state of a node's replica, for comparison with nodes that have applied the same log. Properties
-    /// that the node does not report are left out. `is_damaged` means that files of some node were damaged, which
-    /// justifies slower checks.
+    /// Returns properties of a node's data, such as a hash, to compare with other nodes that have
+    /// applied the same log. Properties that the node does not report are left out. `is_damaged` is
+    /// set if a fault has corrupted the files of any node, which justifies slower checks.
     fn replica(&self, _at: Endpoint, _is_damaged: bool) -> BoxFuture<'_, Replica> {
         Box::pin(async { Replica::new() })
     }
 
-    /// Returns the faults after which replicas may differ with these settings.
+    /// Returns the data-destroying faults that the database does not claim to survive with its
+    /// current settings. After such a fault, differing replicas are not a violation.
     fn excused_losses(&self) -> &'static [DataLoss] {
         &[]
     }
 
-    /// Returns the findings about replica data that clients have made since the last call.
+    /// Returns the database-specific invariant violations that clients have detected since the last
+    /// call.
     fn take_findings(&self) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// Takes the next step in cleaning up after an interrupted admin action. Called repeatedly
-    /// after the workload.
+    /// Takes one step towards undoing an admin action that a fault interrupted, such as adding back
+    /// a removed replica. Called repeatedly after the workload has ended.
     fn restore<'a>(&'a self, _endpoints: &'a Endpoints) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
 
-    /// Returns the binaries of a rolling upgrade, if the store has a second one.
+    /// Returns the old and new binaries of a rolling upgrade, if the user has set `upgrade=PATH`.
     fn upgrade(&self) -> Option<&Upgrade> {
         None
     }
 
-    /// Returns the anomalies that the database's documentation describes for these settings.
+    /// Returns the anomalies that the database's own documentation warns of for the current
+    /// settings.
     fn caveats(&self) -> Vec<Caveat> {
         Vec::new()
     }
@@ -229,22 +237,23 @@ pub(crate) struct MembershipRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MembershipResult {
     Reply(Reply),
-    /// The node has left the cluster permanently: it was removed although the reply was lost, or it
-    /// has exited.
+    /// The node has left the cluster permanently. Either an earlier request removed it and the
+    /// reply was lost, or its process has exited.
     Gone,
 }
 
-/// Returns the data directory of `node`. It is in the sandbox's memory, because databases
-/// preallocate large logs, which is slow on a real disk. Several runs may share a sandbox, so each
-/// has its own directory. Its name is a hash, because the path of a socket in it is limited to 107
-/// bytes.
+/// Returns the data directory of `node`. The directory is on an in-memory file system, because
+/// databases preallocate large logs, which is slow on a real disk. Several test runs may share that
+/// file system, so the path contains a hash of the run directory. A hash keeps the path short, as
+/// the path of a Unix socket is limited to 107 bytes.
 pub(crate) fn data(directory: &RunDir, node: Node) -> PathBuf {
     let mut hasher = DefaultHasher::new();
     directory.path().hash(&mut hasher);
     format!("/run/rashomon/{:016x}/{node}", hasher.finish()).into()
 }
 
-/// Returns the directory of a confined node's temporary files. Disk faults do not reach it.
+/// Returns the directory for the temporary files of a sandboxed node. Disk faults do not affect
+/// this directory.
 pub(crate) fn scratch(data: &Path) -> PathBuf {
     data.with_extension("scratch")
 }
@@ -254,8 +263,8 @@ fn preserved_path(data: &Path) -> PathBuf {
     data.with_extension("left")
 }
 
-/// Restricts a node's writes to its data directory and its subdirectory of the run, which holds its
-/// log.
+/// Returns a file system sandbox in which a node can write only to its data directory and to the
+/// directory of its log.
 pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinement {
     let mut confinement = Confinement::new(&launch.data, &scratch(&launch.data), working_directory);
     launch.log.parent().into_iter().for_each(|node_dir| confinement.allow_writes(node_dir));
@@ -264,7 +273,8 @@ pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinem
     confinement
 }
 
-/// Stores the database's caveats for the verdict.
+/// Saves the database's documented anomalies in the run directory, so that the verdict can mention
+/// them.
 fn save_caveats(database: &impl Database, directory: &RunDir) -> Result<(), SystemError> {
     let caveats = database.caveats();
     if caveats.is_empty() {
@@ -281,8 +291,8 @@ fn can_mount() -> bool {
     is_initial_namespace && rustix::process::geteuid().is_root()
 }
 
-/// Mounts a separate file system for a node's data, which can fill up and lose unsynced writes. It
-/// is backed by a sparse file.
+/// Mounts a separate file system for a node's data, so that full-disk and power-loss faults can be
+/// injected. The file system is backed by a sparse file.
 fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), InjectError> {
     let (data, journal) = (data(directory, node), CleanupJournal::none());
     let volume = std::fs::create_dir_all(&data)
@@ -309,7 +319,7 @@ fn prepare(
     launch.map_err(|source| SystemError::Io { what: what(), source })
 }
 
-/// Starts a node's process on its host.
+/// Starts a node's process in the node's network namespace.
 fn start_process(
     hosts: &mut Hosts,
     database: &impl Database,
@@ -340,7 +350,7 @@ pub(crate) struct Hosted<D> {
     data: Vec<(Node, PathBuf)>,
     /// Whether the data is preserved when the cluster stops.
     preserves_data: bool,
-    /// Time from the first launch until the cluster served.
+    /// Time from the start of the first node until the cluster was serving requests.
     startup_duration: Duration,
     restarts: Restarts,
 }
@@ -413,8 +423,8 @@ impl<D: Database> Hosted<D> {
         Ok(())
     }
 
-    /// Waits for `set_up` and, if `must_serve` is set, until the cluster serves. Fails if a node
-    /// exits.
+    /// Waits for the future `set_up` to complete and, if `must_serve` is set, for the cluster to
+    /// serve requests. Fails if a node exits in the meantime.
     async fn watch_start(
         &mut self,
         mut set_up: BoxFuture<'static, Result<(), SystemError>>,
@@ -430,10 +440,10 @@ impl<D: Database> Hosted<D> {
                 let quoted: String =
                     failure_lines(&log).iter().map(|line| format!("\n  {line}")).collect();
                 let intro = if quoted.is_empty() { "" } else { " and logged" };
-                let mut reason = format!("it ended with {status}{intro}{quoted}");
+                let mut reason = format!("the process ended with {status}{intro}{quoted}");
                 if quoted.contains("Read-only file system") {
-                    reason += "\n  confined nodes write only to their own directories; a store file can name more \
-                               in `private_directories` (docs/your-store.md#confinement)";
+                    reason += "\n  confined nodes can write only to their own directories; a store file can \
+                               add directories with `private_directories` (docs/your-store.md#confinement)";
                 }
                 return Err(SystemError::NotUp { node, reason, log });
             }
@@ -482,8 +492,8 @@ impl<D: Database> Hosted<D> {
         Ok(())
     }
 
-    /// Starts the after-restart steps of each node whose process id differs from the one in
-    /// `before`.
+    /// Detects restarted nodes by comparing their process ids with those in `before`, and starts
+    /// their after-restart steps.
     fn note_restarts(&mut self, before: &[(Node, u32)]) {
         let (database, endpoints) = (&self.handle.api, self.handle.members.current());
         self.restarts.note(before, &self.faults.injector.pids(), |node, progress| {
@@ -602,7 +612,8 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn patience(&self) -> Duration {
-        // A restart shows no progress, and on a busy machine it can take as long as the first start.
+        // Allow at least twice the initial startup time: a restarting node shows no progress, and
+        // on a busy machine a restart can take as long as the first start.
         self.handle.api.recovery_timeout().max(2 * self.startup_duration)
     }
 
@@ -629,8 +640,8 @@ impl<D: Database> Cluster for Hosted<D> {
             }
             let settled = self.handle.settled(nodes, &self.unresponsive()).await;
             let is_damaged = self.faults.monitor.has_had(DataLoss::DamagedFiles);
-            // If the nodes have not settled, compare no replicas. That resets any pending
-            // difference.
+            // If the nodes have not yet applied the same log, pass an empty set of replicas to the
+            // monitor. That makes it forget any difference that it saw earlier.
             let queried = endpoints.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
             let queried =
                 queried.map(|at| async move { (at.node, database.replica(*at, is_damaged).await) });
@@ -678,7 +689,8 @@ impl<D: Database> Cluster for Hosted<D> {
         let response = self.handle.api.change_members(request, &self.directory);
         let (members, monitor) = (self.handle.members.clone(), self.faults.monitor.clone());
         if matches!(task, Task::Remove(_) | Task::Retire(_)) {
-            // The node may exit before the reply arrives, and even if no reply ever does.
+            // Mark the node as a non-member now, so that its exit is not reported as a crash. It
+            // may exit before the reply to the removal arrives, or without any reply.
             self.faults.poll();
             monitor.set_member(target.node, false);
         }
@@ -724,8 +736,8 @@ impl<D: Database> Cluster for Hosted<D> {
             self.handle.api.heal_custom_faults().await;
             self.supervision.save_points(self.faults.injector.hosts(), &self.directory);
             if self.preserves_data && self.has_disks {
-                // The virtual disks are destroyed with the injector, so copy the data first. Data
-                // that cannot be copied is reported as missing.
+                // The virtual disks are destroyed when the fault injector stops, so copy the data
+                // first. Data that cannot be copied is later reported as missing.
                 let kill = Action::Shutdown(
                     Shutdown::Kill,
                     self.processes().iter().map(|it| it.0).collect(),
@@ -741,8 +753,8 @@ impl<D: Database> Cluster for Hosted<D> {
                 if self.preserves_data && !self.has_disks {
                     let _ = std::fs::rename(&data, preserved_path(&data));
                 }
-                // Errors are ignored: the data is in the sandbox's memory, and is freed with the
-                // sandbox.
+                // Errors are ignored: the data is on an in-memory file system, which is freed when
+                // the sandbox exits.
                 let _ = std::fs::remove_dir_all(&data);
                 let _ = std::fs::remove_dir_all(scratch(&data));
                 let _ = std::fs::remove_file(data.with_extension("disk"));

@@ -72,7 +72,7 @@ pub use crate::deprecated::root::*;
 #[cfg(feature = "schema")]
 pub use described::schema::store_file_schema;
 
-/// An entry in the registry of systems.
+/// An entry in the registry of systems under test.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemEntry {
     /// The system's name on the command line.
@@ -85,7 +85,7 @@ pub struct SystemEntry {
     make: fn(&str) -> Result<Arc<dyn System>, String>,
 }
 
-/// All systems in this build.
+/// All systems under test that this build supports.
 pub static ALL: &[SystemEntry] = &[
     builtin::RAFT,
     builtin::PAXOS,

@@ -16,7 +16,7 @@ pub(crate) const BACKLOG_MAX: usize = 128 << 20;
 /// Memory overhead of a queued message, in bytes.
 const MESSAGE_OVERHEAD: usize = 512;
 
-/// Counts undelivered messages against [`BACKLOG_MAX`]. Clones share the count.
+/// A memory budget of [`BACKLOG_MAX`] bytes for undelivered messages. Clones share the budget.
 #[derive(Clone, Debug)]
 pub(crate) struct Backlog(Arc<Semaphore>);
 
@@ -35,7 +35,7 @@ impl Backlog {
     }
 }
 
-/// The lines of a program's output.
+/// The lines of a program's output, with a limit on the line length.
 pub(crate) type Lines<R> = tokio::io::Lines<BufReader<LineLimit<R>>>;
 
 /// Returns the lines of `output`. A line over [`MESSAGE_MAX`] is an error of the kind `InvalidData`.

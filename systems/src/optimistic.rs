@@ -72,7 +72,7 @@ impl<'a> OptimisticTransaction<'a> {
             TRANSACTION => Value::list(self.steps.into_iter().map(Value::from)),
             "get" => self.steps.into_iter().next().map(|step| step.value).unwrap_or_default(),
             "read" => Value::map(self.steps.into_iter().map(|step| {
-                // An unused account has a balance of 0.
+                // An account that was never written has a balance of 0.
                 let balance = if step.value.is_nil() { Value::Int(0) } else { step.value };
                 (step.key, balance)
             })),

@@ -21,7 +21,8 @@ pub(crate) struct Binary {
     pub(crate) file: &'static str,
     /// The Debian and Ubuntu package that provides the binary.
     pub(crate) package: &'static str,
-    /// The stress settings that the database supports.
+    /// The supported stress settings, such as `snapshots=frequent`, which exercise rarely used code
+    /// paths.
     pub(crate) stresses: &'static [Stress],
 }
 
@@ -32,13 +33,14 @@ impl Binary {
         stresses + "program=PATH, config=FILE"
     }
 
-    /// Returns the stress variants of the store `name`.
+    /// Returns variants of the store specification `name` with this database's stress settings
+    /// added, such as `etcd:snapshots=frequent`.
     pub(crate) fn variants(&self, name: &str) -> Vec<String> {
         stress::variants(name, &self.stresses.iter().map(|it| it.setting()).collect::<Vec<_>>())
     }
 
-    /// Resolves `path`, the value of `setting`, which is a file or a directory that contains the
-    /// binary. The result is absolute, because other processes have other working directories.
+    /// Resolves `path`, the value of `setting`, to a file. If `path` is a directory, returns the
+    /// binary in it. The result is absolute, because the nodes run in other working directories.
     fn file_at(&self, setting: &str, path: &str) -> Result<PathBuf, String> {
         let path = std::fs::canonicalize(path).map_err(|error| format!("{setting}: {error}"))?;
         require_file(if path.is_dir() { path.join(self.file) } else { path })
@@ -78,7 +80,7 @@ pub(crate) struct CommonSettings {
     pub(crate) config: Option<PathBuf>,
     /// The second binary of a rolling upgrade.
     pub(crate) upgrade: Option<PathBuf>,
-    /// The enabled stress settings.
+    /// The enabled stress settings, such as `snapshots=frequent`.
     pub(crate) stresses: BTreeSet<Stress>,
 }
 
@@ -114,7 +116,8 @@ impl CommonSettings {
         Ok(true)
     }
 
-    /// Returns the settings in the form in which they follow a store's name.
+    /// Formats each of these settings as `name=value`, as they are written after a store's name on
+    /// the command line.
     pub(crate) fn settings(&self) -> impl Iterator<Item = String> {
         let setting = |name: &str, path: &Option<PathBuf>| {
             path.as_ref().map(|path| format!("{name}={}", path.display()))
@@ -137,7 +140,8 @@ impl CommonSettings {
         number_in(self.configuration().ok()??.text(), name)
     }
 
-    /// Returns the inputs of a database that runs `program`, if that is installed.
+    /// Returns the files on which a test of this database depends: its configuration file,
+    /// `program` if that was found, and the upgrade binary.
     pub(crate) fn inputs(&self, program: Result<Option<PathBuf>, SystemError>) -> Inputs {
         let mut inputs = Inputs::default();
         inputs.files.extend(self.config.clone());
@@ -160,8 +164,9 @@ impl CommonSettings {
     }
 }
 
-/// Finds the last number that follows `name` outside comments, in any database's syntax. `PT` is how Galera's
-/// durations begin.
+/// Returns the last numeric value of the setting `name` in `config`, ignoring comments. Works with
+/// the configuration syntax of every supported database, and skips the prefix `PT` of Galera's
+/// durations.
 fn number_in(config: &str, name: &str) -> Option<u32> {
     let name = regex::escape(name);
     let pattern = format!(r#"(?m)^(?:[^#\n]*[^#\w.\n-])?{name}["']?[ \t:=]+["']?(?:PT)?(\d+)"#);

@@ -1,4 +1,5 @@
-//! The steps that a node needs after each restart, such as joining its group again. They run in the background.
+//! Runs the setup steps that a node needs after each restart, such as rejoining its replication
+//! group, in the background.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,7 +8,8 @@ use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 use tokio::task::JoinHandle;
 
-/// The latest reason why a node's after-restart steps have not succeeded. Clones share it.
+/// The latest reason why a node's after-restart steps have not succeeded. Clones share the same
+/// value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress(Arc<Mutex<String>>);
 
@@ -17,7 +19,7 @@ impl Progress {
     }
 }
 
-/// The background task that runs the steps for one restart. Dropping it aborts the task.
+/// The background task that runs one node's after-restart steps. Dropping it aborts the task.
 #[derive(Debug)]
 struct Task(JoinHandle<()>, Progress);
 
@@ -31,8 +33,9 @@ impl Drop for Task {
 pub(crate) struct Restarts(BTreeMap<Node, Task>);
 
 impl Restarts {
-    /// Compares the nodes' process ids before and after a fault. Aborts the steps of processes that
-    /// have exited, and starts the `steps` of new ones.
+    /// Detects restarts by comparing the nodes' process ids `before` and `after` a fault. Aborts
+    /// the after-restart steps of processes that have exited, and starts `steps` for each new
+    /// process.
     pub(crate) fn note(
         &mut self,
         before: &[(Node, u32)],
@@ -48,7 +51,7 @@ impl Restarts {
         }
     }
 
-    /// Describes the first node whose steps are still running.
+    /// Describes the first node whose after-restart steps have not finished.
     pub(crate) fn unfinished(&self) -> Option<String> {
         let (node, Task(_, progress)) = self.0.iter().find(|(_, task)| !task.0.is_finished())?;
         let reason = progress.0.lock().unwrap_or_else(PoisonError::into_inner);

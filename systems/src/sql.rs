@@ -53,7 +53,7 @@ impl Style {
     }
 }
 
-/// The SQL statements of one database. Each field lists its parameters in order.
+/// The SQL statements that implement the key-value operations in one database's dialect.
 #[derive(Debug)]
 pub(crate) struct Dialect {
     /// Selects a value. Parameter: key.
@@ -96,12 +96,12 @@ pub(crate) trait Session: Sized + Send + 'static {
         settings: &str,
     ) -> impl Future<Output = Result<Self, Self::Error>> + Send;
 
-    /// Returns the statements for the current transaction.
+    /// Returns the SQL statements that the current transaction uses.
     fn dialect(&self) -> &'static Dialect {
         &Self::DIALECT
     }
 
-    /// Chooses a random [`Style`] for the next transaction.
+    /// Chooses a random SQL dialect and preparation mode for the next transaction.
     fn vary(&mut self, _rng: &mut ChaCha8Rng) {}
 
     /// Whether the connection is closed.
@@ -127,18 +127,20 @@ pub(crate) trait Session: Sized + Send + 'static {
     /// Classifies a driver error.
     fn classify_error(error: &Self::Error) -> ServerError;
 
-    /// Returns whether the rejection of the last commit is final. Called only if [`ServerError::is_definite_abort`] is set.
+    /// Returns whether the last commit, which the server rejected, is certain not to take effect.
+    /// Called only if [`ServerError::is_definite_abort`] is set.
     fn confirm_rejection(&mut self) -> impl Future<Output = bool> + Send {
         async { true }
     }
 }
 
-/// Returns the settings with which [`Session::open`] connects to `url` at the isolation `level`.
+/// Packs an isolation `level` and a database `url` into the `settings` argument of
+/// [`Session::open`].
 pub(crate) fn url_settings(url: &str, level: &str) -> String {
     format!("{level}\n{url}")
 }
 
-/// Returns the level and the URL of settings that [`url_settings`] made.
+/// Unpacks the isolation level and the URL from a string that [`url_settings`] made.
 pub(crate) fn level_and_url(settings: &str) -> Option<(&str, &str)> {
     settings.split_once('\n')
 }
@@ -148,7 +150,7 @@ pub(crate) fn level_and_url(settings: &str) -> Option<(&str, &str)> {
 enum Stage {
     /// No transaction is open.
     Idle,
-    /// Steps are being sent. They have no effect without a commit.
+    /// The transaction's statements are being sent. They have no effect without a commit.
     Open,
     /// `COMMIT` or `ROLLBACK` was sent.
     Committing,
@@ -213,8 +215,8 @@ impl<S: Session> SqlClient<S> {
         let transaction = transact(&mut session, operation, &mut self.stage);
         let attempt = match tokio::time::timeout(timeout, transaction).await {
             Ok(attempt) => attempt,
-            // The connection is dropped below, which makes the server roll back an uncommitted
-            // transaction.
+            // A timeout is indeterminate only during the commit. Before that, the operation fails:
+            // the connection is dropped below, which makes the server roll back the transaction.
             Err(_) if self.stage == Stage::Committing => Attempt::Unsure(TIMEOUT.into()),
             Err(_) => Attempt::Refused("timeout before the commit".into()),
         };
@@ -321,8 +323,9 @@ async fn write<S: Session>(session: &mut S, key: &str, value: &Value) -> Result<
     }
 }
 
-/// Deletes a key. A `DELETE` that finds no row is only a read: it is neither replicated nor checked for conflicts,
-/// and the row may be missing because the node lags. So a missing row is inserted first.
+/// Deletes a key. If the row is missing, inserts it first and deletes it again. A `DELETE` that
+/// finds no row would be neither replicated nor checked for conflicts, although the row may be
+/// missing only because the node lags.
 async fn delete<S: Session>(session: &mut S, key: &str) -> Result<u64, S::Error> {
     let Dialect { write, delete, .. } = session.dialect();
     match session.change(delete, &[key]).await? {
@@ -334,7 +337,8 @@ async fn delete<S: Session>(session: &mut S, key: &str) -> Result<u64, S::Error>
     }
 }
 
-/// Reads both balances and writes both back, as an application that checks them would.
+/// Performs a bank transfer by reading both balances and writing both back, as an application that
+/// validates balances would.
 async fn transfer<S: Session>(session: &mut S, value: &Value) -> Result<u64, S::Error> {
     let part = |name: &str| field(value, name).cloned().unwrap_or_default();
     let amount = part("amount").as_int().unwrap_or(0);
@@ -388,8 +392,8 @@ mod tests {
         }
     }
 
-    /// A mock session. Its settings name the command that fails and the kind of error. It records
-    /// write statements.
+    /// A mock SQL session that records its write statements. Its settings string names the command
+    /// that fails and the kind of error.
     struct Mock(String, Vec<&'static str>);
 
     impl Session for Mock {

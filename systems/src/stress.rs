@@ -12,7 +12,7 @@ use crate::program::CommonSettings;
 /// The size of a value with [`Stress::Values`], in bytes.
 const LARGE_VALUE: usize = 8 * 1024;
 
-/// A setting that is off by default.
+/// A stress setting, which exercises rarely used code paths of a database. All are off by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stress {
     /// Servers take snapshots and rotate their logs often.
@@ -23,12 +23,12 @@ pub(crate) enum Stress {
     Statements,
     /// SQL clients reconnect after a few transactions.
     Connections,
-    /// Long watches ask for a progress report as soon as they start.
+    /// Long-lived etcd watches request a progress notification as soon as they start.
     Progress,
 }
 
 impl Stress {
-    /// Returns the setting as it is written in a store's name.
+    /// Returns the setting as it is written on the command line, such as `snapshots=frequent`.
     pub(crate) fn setting(self) -> &'static str {
         match self {
             Stress::Snapshots => "snapshots=frequent",
@@ -40,8 +40,8 @@ impl Stress {
     }
 }
 
-/// Returns the variants of the store `name`: one for each of `settings` that it lacks, and one with
-/// all of them.
+/// Returns variants of the store specification `name`, such as `etcd:values=large`. There is one
+/// variant for each of `settings` that `name` lacks, and one with all of them.
 pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
     let present: Vec<&str> = crate::program::settings(name).collect();
     let missing: Vec<&str> = settings.iter().copied().filter(|it| !present.contains(it)).collect();
@@ -51,12 +51,14 @@ pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
     additions.map(|addition| format!("{name}{separator}{addition}")).collect()
 }
 
-/// Returns the size to which values are padded: that of the workload's option, or else that of [`Stress::Values`].
+/// Returns the size to which written values are padded, in bytes. The workload's `value-size`
+/// option takes precedence over [`Stress::Values`].
 pub(crate) fn value_size(common: &CommonSettings, plan: &Plan) -> usize {
     plan.workload.value_size().unwrap_or(if common.has(Stress::Values) { LARGE_VALUE } else { 0 })
 }
 
-/// Pads JSON to `size` bytes with spaces, which parsers skip. An empty text stands for no value, and stays empty.
+/// Pads `json` to `size` bytes with spaces, which parsers skip. Empty input represents a missing
+/// value, and stays empty.
 pub(crate) fn padded(json: &[u8], size: usize) -> Vec<u8> {
     let mut padded = json.to_vec();
     if !json.is_empty() {

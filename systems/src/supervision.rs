@@ -1,5 +1,6 @@
-//! Attaches [supervisors](Supervisor) to the nodes of a hosted cluster if the run has crash points,
-//! or power losses without virtual disks.
+//! Attaches a [supervisor](Supervisor), which intercepts system calls, to each node that Rashomon
+//! starts. Supervisors are needed only for crash points, and for simulating power losses without
+//! virtual disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -14,7 +15,7 @@ use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervi
 use crate::first_start::FirstStart;
 use crate::monitor::Monitor;
 
-/// Maximum number of files that the history lists for one power loss.
+/// Maximum number of affected files that are listed in the history entry of one power loss.
 const FILES_LISTED: usize = 8;
 
 #[derive(Debug)]
@@ -24,7 +25,8 @@ pub(crate) struct Supervision {
     models_power_loss: bool,
     seed: u64,
     pub(crate) first_start: Option<FirstStart>,
-    /// A description of the data that each active power loss dropped, by fault id.
+    /// For each active power-loss fault, by fault id, a description of the unsynced data that it
+    /// discarded.
     dropped: BTreeMap<u64, String>,
     findings: Mutex<Vec<Finding>>,
 }
@@ -34,7 +36,8 @@ impl Supervision {
         Supervision {
             has_crash_points: plan.faults.needs_supervisor(),
             lists_functions: plan.faults.lists_crash_points(),
-            // On other CPU architectures, a power loss is skipped with a message.
+            // Power losses can be simulated only on x86-64. On other CPU architectures, they are
+            // skipped with a message.
             models_power_loss: plan.faults.has_power_loss()
                 && !has_disks
                 && cfg!(target_arch = "x86_64"),
@@ -45,7 +48,7 @@ impl Supervision {
         }
     }
 
-    /// Gives `node` a supervisor if the run needs one.
+    /// Attaches a supervisor to `node`, if the test uses crash points or simulated power losses.
     pub(crate) fn add(
         &self,
         hosts: &mut Hosts,
@@ -68,8 +71,8 @@ impl Supervision {
         Ok(())
     }
 
-    /// Records an applied action. When a power loss ends, adds the data that it dropped to
-    /// `applied`.
+    /// Collects the supervisors' results after a fault action. When a power-loss fault ends, adds a
+    /// description of the unsynced data that it discarded to `applied`.
     pub(crate) fn after(
         &mut self,
         hosts: &Hosts,
@@ -87,7 +90,7 @@ impl Supervision {
                 dropped.extend(loss.dropped.iter().map(|file| format!("{node} {file}")));
                 if let Some(file) = loss.unmodelled.first() {
                     let message = format!(
-                        "the power loss of {node} could not be modelled, because of a write that was not seen: {file}"
+                        "the power loss of {node} could not be modelled, because a write to this file was not intercepted: {file}"
                     );
                     let finding = Finding::new(FindingKind::Undecided, message).named("power-loss");
                     self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
@@ -108,8 +111,8 @@ impl Supervision {
         Ok(())
     }
 
-    /// Waits until a node reaches the crash point of the `at start` step. Never completes if there
-    /// is no such step.
+    /// Waits until a node reaches the crash point that the schedule sets for its first start (`at
+    /// start`). Never completes if the schedule sets none.
     pub(crate) async fn first_start_hit(&mut self) -> Option<Hit> {
         match &mut self.first_start {
             Some(step) => step.reached().await,
@@ -117,8 +120,8 @@ impl Supervision {
         }
     }
 
-    /// Handles the result of the first start. A failure to start after an injected crash becomes a
-    /// finding instead of an error.
+    /// Handles the result of the cluster's initial startup. If startup fails after an injected
+    /// crash, that is reported as a failure of the store to recover, instead of a setup error.
     pub(crate) fn end_first_start(
         &mut self,
         served: Result<(), SystemError>,
@@ -128,7 +131,7 @@ impl Supervision {
                 Some(node),
                 Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
             ) => {
-                let message = format!("after {node} crashed in its first start, {error}");
+                let message = format!("after {node} crashed during its first start, {error}");
                 let finding = Finding::new(FindingKind::NotRecovered, message).named("first-start");
                 self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
                 Ok(())
@@ -155,12 +158,14 @@ impl Supervision {
             sum.work += seen.work;
         }
         let lines: Vec<String> = points.values().flat_map(serde_json::to_string).collect();
-        // If this write fails, so has writing the history, and that error is reported.
+        // The error is ignored: if the run directory is not writable, writing the history has
+        // failed too, and that error is reported.
         let _ = std::fs::write(directory.crash_points(), format!("[\n{}\n]\n", lines.join(",\n")));
     }
 }
 
-/// Implements [`Cluster::arm`](rashomon_harness::system::Cluster::arm).
+/// Sets the crash point `point` on each of `nodes`, and returns a future that completes when one of
+/// them reaches it. Implements [`Cluster::arm`](rashomon_harness::system::Cluster::arm).
 pub(crate) fn arm(
     hosts: &Hosts,
     monitor: Monitor,
@@ -171,7 +176,7 @@ pub(crate) fn arm(
     for node in nodes {
         let supervisor = hosts.supervisors().get(node);
         let supervisor =
-            supervisor.ok_or_else(|| Unsuitable(format!("{node} is not supervised")))?;
+            supervisor.ok_or_else(|| Unsuitable(format!("cannot set a crash point on {node}, which runs without a supervisor")))?;
         supervisor.arm(point, sender.clone()).map_err(Unsuitable)?;
     }
     Ok(Box::pin(async move {

@@ -1,7 +1,8 @@
-//! A rolling upgrade to a second binary.
+//! Rolling upgrades of a cluster to a new database binary.
 //!
-//! Each node is started through a symbolic link in its directory. The admin action points that link
-//! at the second binary, which the node runs from its next restart on, whichever fault causes it.
+//! Each node is started through a symbolic link in its directory. The admin action `upgrade` points
+//! that link at the new binary. The node runs the new binary after its next restart, whichever
+//! fault causes the restart.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
@@ -14,16 +15,17 @@ use rashomon_nemesis::{Launch, Node};
 
 use crate::program::CommonSettings;
 
-/// The name of the admin action.
+/// The name of the admin action that upgrades a node.
 pub(crate) const ACTION: &str = "upgrade";
 
-/// Returns `actions`, and [`ACTION`] if `common` has a second binary.
+/// Returns the names of the admin `actions`, plus `upgrade` if the user has set `upgrade=PATH`.
 pub(crate) fn admin_actions(actions: &[&str], common: &CommonSettings) -> Vec<String> {
     let upgrade = common.upgrade.as_ref().map(|_| ACTION);
     actions.iter().copied().chain(upgrade).map(String::from).collect()
 }
 
-/// The two binaries of a cluster. Clones share their state.
+/// The old and new binaries of a rolling upgrade, and each node's symbolic link to one of them.
+/// Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Upgrade {
     old: PathBuf,
@@ -32,14 +34,16 @@ pub(crate) struct Upgrade {
 }
 
 impl Upgrade {
-    /// Returns the upgrade from `program` that `common` asks for.
+    /// Returns the upgrade from `program` to the binary of the `upgrade=PATH` setting, if that is
+    /// set.
     pub(crate) fn of(program: &Path, common: &CommonSettings) -> Option<Self> {
         let new = common.upgrade.clone()?;
         Some(Upgrade { old: program.to_owned(), new, links: Arc::default() })
     }
 
-    /// Makes `launch` start the binary through a link. A node that joins after the upgrade has begun gets the new
-    /// binary, because an upgraded cluster may refuse the old one.
+    /// Makes `launch` start the binary through a symbolic link. A node that joins after the upgrade
+    /// has begun gets the new binary, because an upgraded cluster may reject a node that runs the
+    /// old one.
     pub(crate) fn prepare(
         &self,
         node: Node,
@@ -64,7 +68,8 @@ impl Upgrade {
         Ok(())
     }
 
-    /// Performs [`ACTION`].
+    /// Points the symbolic link of `node` at the new binary, which the node runs after its next
+    /// restart.
     pub(crate) fn switch(&self, node: Node) -> Result<String, String> {
         let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let link = links.get(&node).ok_or_else(|| format!("{node} is not a member"))?;
@@ -72,7 +77,7 @@ impl Upgrade {
             return Err(format!("{node} was upgraded already"));
         }
         replace_symlink(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
-        Ok(format!("its next start runs {}", self.new.display()))
+        Ok(format!("after its next restart, the node runs {}", self.new.display()))
     }
 
     fn is_switched(&self, link: &Path) -> bool {
@@ -109,7 +114,7 @@ mod tests {
             launch.program
         };
         let (first, second) = (start(1), start(2));
-        assert_eq!(upgrade.switch(Node(2)).unwrap(), "its next start runs /new/db");
+        assert!(upgrade.switch(Node(2)).unwrap().ends_with("the node runs /new/db"));
         assert_eq!(upgrade.switch(Node(2)).unwrap_err(), "n2 was upgraded already");
         let targets = [first, second, start(3)].map(|link| fs::read_link(link).unwrap());
         assert_eq!(targets, [old, new, new]);

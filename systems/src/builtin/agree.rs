@@ -1,5 +1,5 @@
-//! Checks from their status reports whether the nodes of a built-in store have converged. Used by
-//! both live and simulated runs.
+//! Checks whether the nodes of a built-in store have converged, by comparing their status reports.
+//! Used both with real processes and in simulation.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -25,12 +25,12 @@ fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
     for (node, status) in statuses {
         let Some(status) = status else { return Some(format!("{node} does not answer")) };
         if status.applied_index != status.commit_index {
-            return Some(format!("{node} has not applied all that is committed"));
+            return Some(format!("{node} has not applied all committed entries"));
         }
-        // After a restart of all nodes, their statuses match long before they learn what was
-        // committed.
+        // After all nodes restart, their statuses are equal long before they relearn the commit
+        // index, so equality alone does not show convergence.
         if status.commit_index < status.last_index {
-            return Some(format!("{node} has entries that it does not know to be committed"));
+            return Some(format!("{node} has log entries beyond its commit index"));
         }
         let Some((other, reference)) = &first else {
             first = Some((*node, status));
@@ -40,7 +40,7 @@ fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
             return Some(format!("{other} and {node} do not agree on which node leads"));
         }
         if status.commit_index != reference.commit_index {
-            return Some(format!("{other} and {node} have not committed the same"));
+            return Some(format!("{other} and {node} have different commit indices"));
         }
         if status.digest != reference.digest {
             return Some(format!("{other} and {node} do not have the same data"));

@@ -1,4 +1,5 @@
-//! A live cluster of a built-in store: one local process per node, connected through link proxies.
+//! A cluster of a built-in store on real processes: one local process per node. Nodes reach each
+//! other through proxies, which inject network faults.
 //!
 //! A node is this same binary, run as `rashomon node --config FILE`. It binds an ephemeral port and
 //! writes the address to the file `address` next to its configuration, so there is no race with
@@ -36,13 +37,14 @@ use super::http::{Addresses, HttpClient};
 use crate::faults::Faults;
 use crate::monitor::{Circumstance, ExpectedExit, Monitor, Rules};
 
-/// Timeout for a node to start. It is generous, so that a loaded machine does not fail the store.
+/// Timeout for a node to start. It is long, so that a busy machine does not cause a spurious
+/// failure.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout of a status request. A node that takes longer is not considered the leader.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time that a node gets to exit at the end of a run; `TRACE_GRACE` applies if it has a trace to
-/// flush.
+/// Time that a node gets to exit at the end of a test run. A node that has to flush its event trace
+/// gets `TRACING_SHUTDOWN_TIMEOUT` instead.
 const GRACE: Duration = Duration::from_millis(1_500);
 const TRACE_GRACE: Duration = Duration::from_secs(3);
 
@@ -50,8 +52,8 @@ const TRACE_GRACE: Duration = Duration::from_secs(3);
 /// timeout.
 const ADMIN_TIMEOUT: Duration = Duration::from_millis(2_500);
 
-/// Snapshot settings with which even a run of a few seconds compacts its logs and sends snapshots
-/// of several chunks to followers.
+/// Snapshot settings that are small enough for a test of a few seconds to compact logs and to send
+/// multi-chunk snapshots to followers.
 const SNAPSHOTS: Snapshots = Snapshots { every: 500, chunk_bytes: 8 << 10 };
 
 /// A running cluster of built-in nodes. Dropping it kills them.
@@ -67,12 +69,12 @@ pub(super) struct LocalCluster {
     http: Http,
     /// Nodes that fail to start because their data was damaged.
     lost: BTreeSet<Node>,
-    /// The plan, kept for configuring nodes that join later.
+    /// The test plan, kept for configuring nodes that join later.
     plan: Plan,
     program: PathBuf,
 }
 
-/// The protocol core that the nodes run, with its settings.
+/// The replication protocol that the nodes run, with its settings.
 #[derive(Clone, Debug)]
 pub(super) struct Core {
     /// The store's name, including its settings.
@@ -178,11 +180,12 @@ impl LocalCluster {
             let crashed =
                 self.faults.injector.crashed()?.into_iter().find(|(crashed, _)| *crashed == node);
             let reason = match crashed {
-                // The node detected the injected damage to its data.
+                // The node exited because it detected the corruption that was injected into its
+                // files.
                 Some(_) if self.faults.injector.is_corrupted(node) => return Ok(false),
-                Some((_, status)) => format!("it ended with {status}"),
+                Some((_, status)) => format!("the process ended with {status}"),
                 None if started.elapsed() > START_TIMEOUT => {
-                    "it did not publish its address".into()
+                    "the process did not write its address file".into()
                 }
                 None => {
                     tokio::time::sleep(POLL_INTERVAL).await;
@@ -194,8 +197,8 @@ impl LocalCluster {
         }
     }
 
-    /// Starts a joining node and sends its address to the other nodes. Node numbers that were
-    /// skipped stay unused.
+    /// Starts a node that joins the cluster, and sends its address to the other nodes. Node numbers
+    /// need not be consecutive.
     async fn join(&mut self, node: Node) -> Result<(), SystemError> {
         self.faults.injector.links_mut().add(node).await?;
         if let Some(client_links) = &mut self.client_links {
@@ -287,7 +290,7 @@ impl LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts the joining `nodes`.
+    /// Starts `nodes`, which are new and will join the cluster.
     async fn join_all(&mut self, nodes: &BTreeSet<Node>) -> Result<Applied, SystemError> {
         for node in nodes {
             self.join(*node).await?;
@@ -336,7 +339,7 @@ impl Cluster for LocalCluster {
             None => self.addresses.clone(),
         };
         let client = HttpClient::new(addresses, home, process, self.operation_timeout);
-        // Final readers stay at their home node.
+        // A client that performs final reads must keep reading from the same node.
         let roams = self.roams && process < FINAL_READERS;
         let client = client.map_err(client_build_error)?.repeating(self.core.retries_safe);
         Ok(Box::new(client.roaming(roams)))
@@ -444,7 +447,8 @@ impl Cluster for LocalCluster {
                 self.faults.monitor.forget(node);
                 self.faults.injector.set_removed(node, true);
                 self.faults.injector.retire(node);
-                // Without this, the links to removed nodes would accumulate in a long run.
+                // Close the proxies of the removed node, which would otherwise accumulate in a long
+                // test run.
                 self.faults.injector.links_mut().remove(node);
             }
         }
@@ -459,7 +463,8 @@ impl Cluster for LocalCluster {
     }
 }
 
-/// A panic is always a bug. A node stops by design after a storage error, whether injected or real.
+/// Returns the rules for monitoring built-in nodes. A panic is always a bug. An exit after a
+/// storage error, whether injected or real, is expected.
 fn rules() -> Rules {
     let storage_error = |status| ExpectedExit {
         during: Some(Circumstance::FullDisk),
@@ -467,8 +472,8 @@ fn rules() -> Rules {
         ..ExpectedExit::default()
     };
     Rules::with_patterns(&["^thread '.*panicked at "])
-        // The exit status of `rashomon node`, and of a `main` that returns the error of
-        // `node::serve`.
+        // After a storage error, `rashomon node` exits with status 4. A user's `main` that returns
+        // the error of `node::serve` exits with status 1.
         .expecting(storage_error(4))
         .expecting(storage_error(1))
         .expecting(ExpectedExit::after_logging(
@@ -484,12 +489,13 @@ fn client_build_error(error: reqwest::Error) -> SystemError {
     SystemError::Other { what: "cannot build an HTTP client".into(), source: Box::new(error) }
 }
 
-/// Proxies between clients and nodes, for runs in which link faults also affect clients. A client
-/// is located at its home node, and reaches the other nodes through these proxies.
+/// Proxies between clients and nodes, for tests in which network faults also affect clients. Each
+/// client is co-located with one node (its home node), and reaches the other nodes through these
+/// proxies.
 #[derive(Debug)]
 struct ClientLinks {
     links: Links,
-    /// For each home node, the addresses through which its clients reach all nodes.
+    /// For each node, the addresses through which the clients co-located with it reach all nodes.
     addresses: Vec<Addresses>,
     cluster: String,
 }
@@ -498,7 +504,8 @@ impl ClientLinks {
     async fn open(nodes: u16, cluster: &str) -> Result<Self, SystemError> {
         let links = Links::open(Node::first(nodes)).await?;
         let addresses_from = |home| {
-            // Clients reach their home node directly. Its address is filled in once it listens.
+            // Clients reach the node that they are co-located with without a proxy. That node's
+            // address is filled in once it listens.
             let mut addresses = vec![([127, 0, 0, 1], 0).into(); usize::from(nodes)];
             for (node, proxy) in links.peers(home) {
                 addresses[index(node)] = proxy;
@@ -509,7 +516,8 @@ impl ClientLinks {
         Ok(ClientLinks { addresses, links, cluster: cluster.to_owned() })
     }
 
-    /// Adds the links to a new node, and those of the clients located at it.
+    /// Adds proxies from all clients to the new `node`, and from the clients co-located with `node`
+    /// to all other nodes.
     async fn join(&mut self, node: Node) -> Result<(), LinkError> {
         self.links.add(node).await?;
         let unbound: SocketAddr = ([127, 0, 0, 1], 0).into();
@@ -534,8 +542,8 @@ impl ClientLinks {
         self.addresses[index(node)].set(index(node), address);
     }
 
-    /// Mirrors a link fault or a heal on the client links. A response uses the connection of its
-    /// request, so a fault in either direction affects both.
+    /// Injects or heals a network fault between clients and nodes, matching the one between nodes.
+    /// A response uses the connection of its request, so a fault in either direction affects both.
     fn apply(&mut self, action: &Action) -> Result<(), LinkError> {
         let bidirectional = |grudge: &Grudge| {
             grudge.links().flat_map(|(from, to)| [(from, to), (to, from)]).collect::<Grudge>()
@@ -584,8 +592,8 @@ fn remove_address_file(node_dir: &Path) -> Result<(), SystemError> {
     }
 }
 
-/// Returns the timing of a live node. With a custom election timeout, the heartbeat interval is at
-/// most a fifth of its minimum.
+/// Returns the heartbeat interval and election timeouts of `store`. If the user has set an election
+/// timeout, the heartbeat interval is at most a fifth of the minimum election timeout.
 fn timing(store: Store) -> Timing {
     let default = Timing::default();
     match store {

@@ -80,8 +80,8 @@ impl Addresses {
         }
     }
 
-    /// Returns `node` if it is a member, and otherwise a substitute. Different removed nodes are
-    /// spread over the remaining members.
+    /// Returns `node` if it is a cluster member. If it was removed, returns another member, chosen
+    /// so that the clients of removed nodes are spread over the remaining members.
     fn member_or_substitute(&self, node: usize) -> usize {
         let table = self.table();
         let is_member = |node: &usize| !table.removed.contains(node);
@@ -111,7 +111,7 @@ impl Addresses {
     }
 }
 
-/// The HTTP client of one logical process in the history.
+/// An HTTP client of a built-in store. It corresponds to one Jepsen-style process in the history.
 #[derive(Debug)]
 pub(super) struct HttpClient {
     http: reqwest::Client,
@@ -120,7 +120,7 @@ pub(super) struct HttpClient {
     session: u64,
     sequence: u64,
     timeout: Duration,
-    /// The causal context of each key, if the store returns contexts.
+    /// The latest causal context (version information) of each key, if the store returns contexts.
     contexts: BTreeMap<Value, Context>,
     /// Whether indeterminate requests may be retried.
     repeats: bool,
@@ -167,13 +167,13 @@ impl HttpClient {
         })
     }
 
-    /// Sets whether indeterminate requests are retried. That is safe only if the store deduplicates
-    /// them.
+    /// Sets whether indeterminate requests are retried. Retrying is safe only if the store
+    /// deduplicates requests.
     pub(super) fn repeating(self, repeats: bool) -> Self {
         HttpClient { repeats, ..self }
     }
 
-    /// Sets whether each operation starts at the next node.
+    /// Sets whether each operation starts at the next node, in round-robin order.
     pub(super) fn roaming(self, roams: bool) -> Self {
         HttpClient { roams, ..self }
     }
@@ -316,7 +316,7 @@ fn read_error(status: StatusCode, body: &Json) -> Attempt {
             Attempt::Refused(format!("{}: {}", error.error, error.message))
         }
         Ok(error) => Attempt::Unsure(error.error),
-        Err(_) => Attempt::Unsure(format!("{status}, not in the store's words")),
+        Err(_) => Attempt::Unsure(format!("{status}, with a body that is not a store error")),
     }
 }
 
@@ -324,7 +324,7 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
     if let Some(reads) = body.get("reads") {
         return match Vec::deserialize(reads) {
             Ok(reads) => Attempt::Done(transactions::result_value(operation, &reads)),
-            Err(error) => Attempt::Unsure(format!("reads that are no values: {error}")),
+            Err(error) => Attempt::Unsure(format!("the response has invalid read results: {error}")),
         };
     }
     if operation.is_read() {
@@ -332,9 +332,9 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
         return match body.get("value").or_else(|| body.get("values")) {
             Some(value) => match Value::deserialize(value) {
                 Ok(value) => Attempt::Done(value),
-                Err(error) => Attempt::Unsure(format!("an answer that is no value: {error}")),
+                Err(error) => Attempt::Unsure(format!("the response has an invalid value: {error}")),
             },
-            None => Attempt::Unsure("an answer without a value".into()),
+            None => Attempt::Unsure("the response has no value".into()),
         };
     }
     if operation.expected_and_new().is_none() {
@@ -346,7 +346,7 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
             let current = body.get("current").unwrap_or(&Json::Null);
             Attempt::Refused(format!("{MISMATCH}{current}"))
         }
-        None => Attempt::Unsure("an answer that does not say whether it applied".into()),
+        None => Attempt::Unsure("the response has no `applied` field".into()),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The built-in stores as systems under test, with one local process per node.
 //!
-//! This is the only module above the crate `stores` that refers to them by name.
+//! Outside the crate `stores`, this is the only module that refers to individual built-in stores.
 
 pub mod agree;
 mod cluster;
@@ -46,13 +46,13 @@ pub const RAFT: SystemEntry = SystemEntry {
 /// The built-in CASPaxos store.
 pub const PAXOS: SystemEntry = SystemEntry {
     name: "paxos",
-    summary: "CASPaxos: a register for every key, any node proposes, linearizable",
+    summary: "CASPaxos: one linearizable register per key; any node can propose",
     settings: "prepare=N, accept=N, compete",
     make,
 };
 /// The built-in single-node store.
 pub const SINGLE: SystemEntry =
-    SystemEntry { name: "single", summary: "one node: the baseline", settings: "", make };
+    SystemEntry { name: "single", summary: "a single node without replication, as a baseline", settings: "", make };
 /// The built-in eventually consistent store.
 pub const EVENTUAL: SystemEntry = SystemEntry {
     name: "eventual",
@@ -79,7 +79,8 @@ pub fn parse_store(text: &str) -> Result<Store, UnknownName> {
     })
 }
 
-/// Rewrites the `election` setting in milliseconds. Returns `None` if it is missing or invalid.
+/// Rewrites the bounds of the `election=MIN..MAX` setting in milliseconds. Returns `None` if the
+/// setting is missing or invalid.
 fn with_election_in_milliseconds(text: &str) -> Option<String> {
     let range = text.split([':', ',']).find_map(|setting| setting.strip_prefix("election="))?;
     let (min, max) = range.split_once("..")?;
@@ -98,12 +99,12 @@ const NODES_MAX: u16 = 15;
 #[derive(Clone, Copy, Debug)]
 pub struct Builtin(pub Store);
 
-/// Operations of stores that totally order the commands of all keys.
+/// Operations supported by stores that put the commands of all keys in one total order.
 const TRANSACTIONAL: &[&str] =
     &["read", "write", "cas", "get", "append", "add", "increment", "txn", "transfer"];
-/// Operations of stores that order the writes of each key separately.
+/// Operations supported by stores that order the writes of each key separately.
 const PER_KEY: &[&str] = &["read", "write", "cas", "get", "append", "add", "increment"];
-/// Operations of stores that do not order writes, and therefore cannot append.
+/// Operations supported by stores that do not order writes, and therefore cannot append.
 const UNORDERED: &[&str] = &["read", "write", "cas", "add", "increment"];
 
 /// Returns the names of the operations that `store` supports.
@@ -176,7 +177,8 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
     })
 }
 
-/// Returns the guarantees that Raft claims with `settings`. Transactions never read from followers.
+/// Returns the guarantees that the Raft store claims with `settings`. Transactions never read from
+/// followers, so they respect real-time order even with `reads=local`.
 fn raft(settings: raft::Settings) -> Guarantees {
     let local = settings.reads == ReadMode::Local;
     let keys = if local { Guarantees::eventual() } else { Guarantees::linearizable() };
@@ -195,8 +197,9 @@ fn raft(settings: raft::Settings) -> Guarantees {
 fn eventual(settings: Settings, nodes: u16) -> Guarantees {
     let mut others = Guarantees::eventual().others;
     let keeps_siblings = settings.conflicts == Conflicts::Siblings;
-    // With overlapping quorums, a read sees every acknowledged write. That gives read-your-writes
-    // only with siblings: under last-writer-wins, an earlier write of the same client may win.
+    // With overlapping quorums, a read sees every acknowledged write. That implies read-your-writes
+    // only if concurrent writes are kept as siblings: under last-writer-wins, an earlier write of
+    // the same client may win.
     let reads_own_writes = settings.reads + settings.writes > nodes && keeps_siblings;
     if keeps_siblings {
         others.push(Guarantee::NoFalseConcurrency);
@@ -211,8 +214,8 @@ fn eventual(settings: Settings, nodes: u16) -> Guarantees {
             Guarantee::WritesFollowReads,
         ]);
     }
-    // With siblings, no clock orders the writes: a write replaces only the values that its client
-    // had seen.
+    // If concurrent writes are kept as siblings, no timestamp orders them: a write replaces only
+    // the values that its client had read.
     let clocks = if keeps_siblings { Clocks::Unknown } else { Clocks::Hybrid };
     Guarantees::only(others, clocks)
 }

@@ -1,5 +1,5 @@
-//! The node process of a live run: `rashomon node --config FILE`, or a user's binary that has a
-//! custom protocol core and calls [`requested`] at startup.
+//! The entry point of a node process: either `rashomon node --config FILE`, or a user's binary that
+//! implements its own replication protocol and calls [`requested`] at startup.
 
 use std::fs;
 use std::io;
@@ -24,8 +24,8 @@ pub fn requested() -> Option<PathBuf> {
     }
 }
 
-/// Runs a node until the harness closes its standard input. `start` creates the node:
-/// [`Node::start`] for a built-in store, [`Node::start_core`] for a custom core.
+/// Runs a node until the test harness closes the node's standard input. `start` creates the node:
+/// [`Node::start`] for a built-in store, [`Node::start_core`] for a custom replication protocol.
 ///
 /// # Errors
 /// When the node cannot start, or fails while running.
@@ -54,13 +54,14 @@ pub fn serve(
     })
 }
 
-/// Makes Linux kill this process when the harness exits, because a paused node would not notice. On
-/// other platforms, a paused node outlives a killed harness.
+/// Makes Linux kill this node process when the test harness exits, because a paused node cannot
+/// notice that its standard input has closed. On other platforms, a paused node outlives a killed
+/// harness.
 #[cfg(target_os = "linux")]
 fn exit_with_parent() {
     use rustix::process::{Signal, set_parent_process_death_signal};
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
-        tracing::warn!("a node that is paused will outlive a harness that is killed: {error}");
+        tracing::warn!("cannot set the parent-death signal, so a paused node may outlive Rashomon: {error}");
     }
 }
 

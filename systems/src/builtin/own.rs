@@ -1,7 +1,7 @@
-//! Live testing of a custom protocol core.
+//! Tests a user's own replication protocol (a protocol core) on real processes.
 //!
-//! The nodes are child processes of the binary that contains the core, so its `main` must start
-//! like this:
+//! The nodes are child processes of the binary that contains the protocol, so the `main` of that
+//! binary must start like this:
 //!
 //! ```no_run
 //! # use rashomon_stores::{node::Node, raft::Raft};
@@ -24,10 +24,11 @@ use rashomon_stores::raft::ReadMode;
 
 use super::cluster::{Core, start};
 
-/// A custom protocol core that is compiled into the running binary.
+/// A system under test that runs a user's own replication protocol, compiled into the running
+/// binary.
 #[derive(Clone, Debug)]
 pub struct CustomCore {
-    /// The core's operations, faults and guarantees.
+    /// The operations and faults that the protocol supports, and the guarantees that it claims.
     pub profile: Profile,
     /// The supported cluster sizes.
     pub nodes: RangeInclusive<u16>,
@@ -46,7 +47,7 @@ impl System for CustomCore {
         let (name, sizes) = (&self.profile.name, &self.nodes);
         if !sizes.contains(&nodes) {
             let range = format!("{} to {}", sizes.start(), sizes.end());
-            return Err(Unsuitable(format!("{name} runs on {range} nodes, not on {nodes}")));
+            return Err(Unsuitable(format!("{name} supports {range} nodes, not {nodes}")));
         }
         Ok(self.profile.clone())
     }

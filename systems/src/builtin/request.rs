@@ -1,5 +1,5 @@
-//! Converts operations to requests of the built-in stores, and values between stores and histories.
-//! Used by both HTTP and simulated clients.
+//! Converts operations to requests of the built-in stores, and converts values between their store
+//! form and their history form. Used by both HTTP and simulated clients.
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;

@@ -1,5 +1,5 @@
-//! Takes a consistent snapshot of a live cluster. One node initiates it, and the parts are
-//! collected from all nodes; see [`rashomon_stores::observe::cut`].
+//! Takes a consistent global snapshot of a running cluster. One node initiates the snapshot, and
+//! each node's part of it is then collected; see [`rashomon_stores::observe::cut`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,31 +20,31 @@ pub use crate::deprecated::builtin_snapshot::*;
 
 /// Timeout of one HTTP request.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Interval between polls for the nodes' parts.
+/// Interval between polls for each node's part of the snapshot.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Maximum number of attempts. An attempt fails if a node crashes or another snapshot starts
-/// concurrently.
+/// Maximum number of attempts to take a snapshot. An attempt fails if a node crashes or another
+/// snapshot starts concurrently.
 const MAX_ATTEMPTS: u32 = 3;
 
 /// An error while taking a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The path is not a run directory.
-    #[error("{} is not the directory of a run: no node has written an address below it", .0.display())]
+    /// The path is not the output directory of a test run.
+    #[error("{} is not the directory of a run: it contains no node address files", .0.display())]
     NoRun(PathBuf),
     /// No node responded.
     #[error("no node responds; check that the run is still in progress")]
     NobodyAnswers(#[source] Option<reqwest::Error>),
     /// Two addresses belong to the same node.
-    #[error("{0} was named twice")]
+    #[error("two of the addresses belong to the same node, {0}")]
     Twice(NodeId),
     /// The async runtime could not be started.
-    #[error("cannot start a runtime")]
+    #[error("cannot start the async runtime")]
     Runtime(#[source] std::io::Error),
     /// The HTTP client could not be built.
     #[error("cannot build an HTTP client")]
     Client(#[source] reqwest::Error),
-    /// Every attempt was incomplete or invalid.
+    /// Every attempt to take the snapshot was incomplete or invalid.
     #[error("no snapshot could be completed in {tries} tries")]
     Incomplete {
         /// Number of attempts.
@@ -70,11 +70,12 @@ pub fn addresses(named: &[String]) -> Result<Vec<String>, SnapshotError> {
     Ok(urls)
 }
 
-/// Returns the base URLs of a run's nodes, ordered by node number.
+/// Returns the base URLs of the nodes of the test run whose output directory is `path`, ordered by
+/// node number.
 fn run_urls(path: &Path) -> Result<Vec<String>, SnapshotError> {
     let run = RunDir::open(path);
     let mut urls = Vec::new();
-    // A node that is down has no address file, but later nodes may have one.
+    // A node that is down has no address file, so continue with the higher-numbered nodes.
     for node in (1..=u16::MAX).map(NodeId) {
         let node_dir = run.node(&node.to_string());
         if !node_dir.is_dir() {
@@ -127,7 +128,8 @@ pub(super) async fn discover_nodes(
     if nodes.is_empty() { Err(SnapshotError::NobodyAnswers(last_error)) } else { Ok(nodes) }
 }
 
-/// Starts a snapshot with a higher number than any node has seen, and collects its parts.
+/// Starts a snapshot with a higher snapshot number than any node has seen, and collects each node's
+/// part of it.
 async fn take_once(
     client: &Client,
     nodes: &BTreeMap<NodeId, String>,
@@ -172,8 +174,9 @@ async fn fetch_json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, r
     request.send().await?.error_for_status()?.json().await
 }
 
-/// Returns the members that are missing from the snapshot, according to the nodes that are in it.
-/// Addresses cannot show this, because a node that is down or not yet started has none.
+/// Returns the cluster members that are missing from the snapshot, according to the member lists of
+/// the nodes in it. The address files cannot be used for this, because a node that is down or not
+/// yet started has none.
 pub fn missing_members(cut: &Cut<Status, InFlightMessage>) -> BTreeSet<NodeId> {
     let states = cut.parts.values().map(|part| &part.state);
     let members = states.flat_map(|state| state.voters.iter().chain(&state.learners));
@@ -186,7 +189,8 @@ pub fn converged(cut: &Cut<Status, InFlightMessage>) -> Option<bool> {
     let mut states = cut.parts.values().map(|part| &part.state);
     let first = states.next().filter(|first| first.role == Role::Peer && first.digest != 0)?;
     let same = states.all(|state| state.digest == first.digest);
-    // A message whose effect is unknown, such as one that was held back, counts as a change.
+    // An in-flight message whose effect is unknown, such as one that a fault held back, is assumed
+    // to change the data.
     Some(same && cut.in_flight().all(|(_, _, message)| message.changes == Some(false)))
 }
 

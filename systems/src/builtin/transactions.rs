@@ -55,7 +55,7 @@ pub fn result_value(operation: &Operation, reads: &[kv::Value]) -> Value {
             Value::from(step)
         })),
         ("read", None) => {
-            // An unused account has a balance of 0.
+            // An account that was never written has a balance of 0.
             let balance = |value: Value| if value.is_nil() { Value::Int(0) } else { value };
             Value::map(ACCOUNTS.iter().map(Value::text).zip(reads.map(balance)))
         }

@@ -1,4 +1,5 @@
-//! Validates a store file beyond its syntax. Each error explains what to write instead.
+//! Validates a store file (the TOML description of a system under test) after it has been parsed.
+//! Each error explains what to write instead.
 
 use std::path::Path;
 
@@ -23,8 +24,8 @@ fn action_count(step: &Step) -> usize {
         + usize::from(step.sql.is_some())
 }
 
-/// Creates an error from the message `message`, located at the first line of `text` that has the first
-/// key or placeholder quoted in the message.
+/// Attaches a line number to the error `message`. Takes the first backquoted key or placeholder in
+/// `message`, and finds the first line of `text` that uses it.
 fn locate_error(message: String, text: &str) -> FileError {
     let quoted = message.split('`').nth(1).unwrap_or_default();
     let sets_key = |line: &str| {
@@ -57,7 +58,7 @@ impl File {
                 "give the command that starts a node, as in `start = \"./store {address} {peers}\"`, \
                  or list nodes that are already running, as in `nodes = [\"127.0.0.1:7001\"]`"
             }
-            (true, false) => "`start` and `nodes` exclude each other: leave one out",
+            (true, false) => "`start` and `nodes` are mutually exclusive: remove one",
             (true, true) if self.faults != FaultCommands::default() => {
                 "`[faults]` is only for nodes that are already running: remove it when using `start`"
             }
@@ -70,7 +71,7 @@ impl File {
                  create files"
             }
             (false, _) if self.confine => {
-                "`confine` is for nodes that are started by `start`: remove it when using `nodes`"
+                "`confine` applies only to nodes that are started by `start`: remove it when using `nodes`"
             }
             _ if let Some(message) = self.faults.missing_heal_command() => message,
             _ if self.steps().any(|step| action_count(step) != 1) => {
@@ -81,10 +82,10 @@ impl File {
                  in `compact = [{ request = \"POST /compact\" }]`"
             }
             _ if self.admin.values().flatten().any(|step| step.nodes != NodeSelector::First) => {
-                "a step of `[admin]` is for the node that the schedule names: remove `for`"
+                "an `[admin]` step always runs on the node that the fault schedule selects: remove `for`"
             }
             (false, _) if self.members.steps().next().is_some() => {
-                "`[members]` is for nodes that are started by `start`"
+                "`[members]` applies only to nodes that are started by `start`: remove it when using `nodes`"
             }
             _ if self.members.add.is_empty() != self.members.remove.is_empty() => {
                 "`[members]` needs both `add` and `remove`, or neither"
@@ -94,13 +95,13 @@ impl File {
                  both `status` and `signal`"
             }
             (false, _) if !self.log_patterns.is_empty() => {
-                "`log_patterns` is for nodes that are started by `start`"
+                "`log_patterns` applies only to nodes that are started by `start`: remove it when using `nodes`"
             }
             (false, _) if self.expected_exits.iter().any(ExpectedExit::needs_process) => {
                 "for nodes that are already running, `expected_exits` can only have `during`"
             }
             _ if self.lacks_version() => {
-                "`{version}` comes from a read: give its location in `[read]`, as in \
+                "a write uses `{version}`, so `[read]` must locate the version in its response, as in \
                  `version = \"/version\"`"
             }
             _ if self.retries_without_id() => {
@@ -128,7 +129,8 @@ impl File {
             && !self.writes().all(|request| request.has("id"))
     }
 
-    /// Whether all nodes are confined. A node that runs a container image always is.
+    /// Whether all nodes run in a file system sandbox, as they do with `confine = true` or with a
+    /// container image.
     fn is_confined(&self) -> bool {
         let has_images =
             !self.roles.is_empty() && self.numbered_roles().all(|(role, _)| role.image.is_some());
@@ -164,12 +166,12 @@ impl File {
             || members.chain(leader_command).chain(&self.sql).any(|it| it.has("hostname"));
         Err(match () {
             () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
-                "`name` may have letters, digits, hyphens, underscores and dots".into()
+                "`name` may contain only letters, digits, hyphens, underscores and dots".into()
             }
             () if needs_start && !self.starts_nodes() => {
-                "`init`, `image`, `run_as_root`, `host_names` and `after_restart` are for nodes that are started by `start`".into()
+                "`init`, `image`, `run_as_root`, `host_names` and `after_restart` apply only to nodes that are started by `start`".into()
             }
-            () if self.start.is_some() && !self.roles.is_empty() => "with `[[roles]]`, each role has its own `start`: remove the one at the top".into(),
+            () if self.start.is_some() && !self.roles.is_empty() => "with `[[roles]]`, each role has its own `start`: remove the top-level `start`".into(),
             () if !self.roles.is_empty() && self.members.steps().next().is_some() => "`[members]` cannot be used with `[[roles]]`".into(),
             () if self.numbered_roles().map(|(role, _)| u32::from(role.count)).sum::<u32>() > NODES_MAX => {
                 format!("the roles may have at most {NODES_MAX} nodes in total")
@@ -177,9 +179,9 @@ impl File {
             () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
             () if uses_hostname && !self.host_names => "`{hostname}` needs `host_names = true`".into(),
             () if after_restart.chain(&self.after_restart).any(|step| step.nodes != NodeSelector::First) => {
-                "a step of `after_restart` is for the node that was restarted: remove `for`".into()
+                "an `after_restart` step always runs on the restarted node: remove `for`".into()
             }
-            () if !self.custom_faults.keys().all(|name| is_name(name)) => format!("the name of a custom fault may only have {NAME_CHARACTERS}"),
+            () if !self.custom_faults.keys().all(|name| is_name(name)) => format!("the name of a custom fault may contain only {NAME_CHARACTERS}"),
             () => return Ok(()),
         })
     }
@@ -195,7 +197,7 @@ impl File {
             None if uses_sql => "`isolation` and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
             Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` must begin with postgres:// or mysql://",
             Some(_) if self.client.is_none() && (self.reads().is_some() || self.writes().next().is_some() || !self.workloads.is_empty()) => {
-                "with `sql`, clients run the built-in workloads in SQL: remove the requests and `[workloads]`, or name a `client` program"
+                "with `sql`, clients run the built-in workloads in SQL: remove the HTTP requests and `[workloads]`, or name a `client` program"
             }
             _ if leader.is_some_and(|it| !it.has_one_method()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
             _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
@@ -208,7 +210,8 @@ impl File {
         .to_owned())
     }
 
-    /// Validates the roles, operations and workloads. Errors carry their line in `text`.
+    /// Validates the roles, operations and workloads. Each error has the number of the offending
+    /// line of `text`.
     pub(super) fn check_tables(&self, text: &str) -> Result<(), FileError> {
         for (index, role) in self.roles.iter().enumerate() {
             let (name, at) = (&role.get_ref().name, |message| {
@@ -232,16 +235,16 @@ impl File {
             if name.is_empty()
                 || !name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
             {
-                return at("its name may have letters, digits, hyphens and underscores".to_owned());
+                return at("the operation name may contain only letters, digits, hyphens and underscores".to_owned());
             }
             if self.table_for(name).is_some() {
-                return at(format!("it is also defined by `[{name}]`: keep one of the two"));
+                return at(format!("the operation is also defined by the table `[{name}]`: remove one definition"));
             }
         }
         for (name, workload) in &self.workloads {
             let checked = match is_name(name) && name != "all" {
                 true => workload.get_ref().check(self),
-                false => Err(format!("its name may have {NAME_CHARACTERS}, and must not be `all`")),
+                false => Err(format!("the workload name may contain only {NAME_CHARACTERS}, and must not be `all`")),
             };
             checked.map_err(|message| {
                 FileError::at(workload.span().start, text, format!("workload {name}: {message}"))

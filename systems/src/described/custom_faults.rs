@@ -27,7 +27,8 @@ pub(super) struct CustomFault {
     pub(super) heal: Template<NodeScope>,
 }
 
-/// The faults that may be active, by name and node. Clones share them.
+/// The custom faults that were injected and not yet healed, by fault name and node. Clones share
+/// the same map.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ActiveFaults(Arc<Mutex<BTreeMap<(String, Node), Target>>>);
 
@@ -63,11 +64,12 @@ impl Store {
         Ok(())
     }
 
-    /// Heals the faults that are still active because the run ended early.
+    /// Heals the custom faults that are still active because the test run ended early.
     pub(super) async fn heal_faults(&self) {
         let active = std::mem::take(&mut *self.active.lock());
         for ((name, _), target) in active {
-            // The run is over, and has already reported any heal that failed.
+            // Ignore errors: the test run is over, and has already reported any earlier failure to
+            // heal.
             let _ = self.set_fault(&name, target, false).await;
         }
     }

@@ -15,7 +15,8 @@ use super::generator::PLACEHOLDERS;
 use super::response::{Condition, Pointer};
 use super::template::{OperationScope, Template};
 
-/// A custom operation. If it has no request, the client program performs it.
+/// An operation that the store file defines. If it has no HTTP request, the user's client program
+/// performs it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Fields")]
 pub(super) struct CustomOperation {
@@ -136,7 +137,8 @@ fn default_weight() -> u16 {
 }
 
 impl Workload {
-    /// Returns the commands of the workload's generator and model programs.
+    /// Returns the shell commands that start the workload's operation generator and its model, if
+    /// these are external programs.
     pub(super) fn commands(&self) -> impl Iterator<Item = &String> {
         self.program.iter().chain(&self.model_program)
     }
@@ -153,7 +155,8 @@ impl Workload {
         functions
     }
 
-    /// Returns the workload's definition for the harness. Its model program runs in `directory`.
+    /// Converts the workload to the test harness's definition of a custom workload. If the model is
+    /// an external program, it runs in `directory`.
     pub(super) fn definition(&self, name: &str, file: &File, directory: &Path) -> Custom {
         let mut custom = match &self.model_program {
             Some(command) => Custom::with_program(name, ModelProgram::new(command, directory)),
@@ -177,7 +180,7 @@ impl Workload {
         }
         if self.program.is_some() && (self.keys.is_some() || self.operations_per_key.is_some()) {
             return Err(
-                "the `program` chooses the keys: remove `keys` and `operations_per_key`".into()
+                "with `program`, that program chooses the keys: remove `keys` and `operations_per_key`".into()
             );
         }
         if self.operations.iter().any(|it| it.weight == 0) || self.operations_per_key == Some(0) {
@@ -187,7 +190,7 @@ impl Workload {
         let functions = self.functions(file);
         if functions.is_empty() {
             return Err(
-                "declare the operations that its program generates, as in `[operations.acquire]`"
+                "declare the operations that `program` generates, as in `[operations.acquire]`"
                     .into(),
             );
         }
@@ -205,7 +208,8 @@ impl Workload {
         let subject = self.model.as_deref().map(str::parse::<Subject>).transpose();
         if let Some(Subject::Object(model)) = subject.map_err(|error| error.to_string())? {
             let known = Model::operations(model.name());
-            // A program may use only some of the declared operations.
+            // The operations of a generator program are not checked here, because it may use only
+            // some of the declared operations.
             let mut used = self.operations.iter().map(|it| &it.f).chain(&self.final_read);
             if let Some(f) = used.find(|f| !known.contains(&f.as_str())) {
                 let (model, known) = (model.name(), known.join(", "));
@@ -234,7 +238,7 @@ fn check_placeholders(value: &Value) -> Result<(), String> {
     }
 }
 
-/// Returns the entries of a table of tables in the order of the file.
+/// Returns the named TOML `tables` in the order in which they appear in the file.
 pub(super) fn in_order<T>(
     tables: &BTreeMap<String, toml::Spanned<T>>,
 ) -> Vec<(&str, &toml::Spanned<T>)> {

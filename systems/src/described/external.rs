@@ -1,7 +1,7 @@
-//! A cluster of external nodes, which are already running. The only [`faults`](super::faults) are
-//! those for which the store file has commands.
+//! A cluster of external nodes, which are already running and which Rashomon does not start. Only
+//! the [`faults`](super::faults) for which the store file defines commands can be injected.
 //!
-//! The nodes keep their data between runs, so every run uses its own key prefix.
+//! The nodes keep their data between test runs, so every run uses its own key prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -27,13 +27,13 @@ use super::traffic::Traffic;
 use crate::api::{Api, ClusterHandle, Connection, Endpoint};
 use crate::monitor::Rules;
 
-/// A cluster that the run did not start.
+/// A cluster that was already running before the test.
 pub(super) struct ExternalCluster<A> {
     handle: ClusterHandle<A>,
     faults: Faults,
     traffic: Traffic,
     ports: PortWatch,
-    /// The task that probes ports. Dropping the set ends it.
+    /// The background task that probes the nodes' ports. Dropping the `JoinSet` aborts the task.
     _prober: JoinSet<()>,
     /// The active faults, by id.
     active: BTreeMap<u64, ActiveFault>,
@@ -41,11 +41,11 @@ pub(super) struct ExternalCluster<A> {
 
 struct ActiveFault {
     action: Action,
-    /// A description of the commands that were run.
+    /// A description of the commands that were run to inject the fault.
     description: String,
-    /// The target nodes of a shutdown whose ports were open before it.
+    /// For a kill or stop fault, the target nodes whose ports were open before the fault.
     open_before: Vec<Endpoint>,
-    /// The observed effect, once there is one.
+    /// A description of the fault's effect, once one has been observed.
     effect: Option<String>,
 }
 
@@ -109,7 +109,8 @@ impl<A: Api> ExternalCluster<A> {
         Ok(Applied { took_effect, observed: description, ended, lost: Vec::new() })
     }
 
-    /// Returns the observed effect of a fault that is about to be healed.
+    /// Stops tracking the fault `id`, which is about to be healed, and reports whether it had an
+    /// observable effect.
     async fn conclude(&mut self, id: u64) -> Option<Ended> {
         let ActiveFault { action, description, open_before, effect } = self.active.remove(&id)?;
         let mut effect = effect.or_else(|| self.traffic.effect(id));
@@ -132,8 +133,9 @@ impl<A: Api> ExternalCluster<A> {
         Some(Ended { fault: id, took_effect, observed })
     }
 
-    /// Returns the nodes that the active faults and `next` may make unreachable. A `cut` command may block
-    /// clients too.
+    /// Returns the nodes that may be unreachable because of the active faults or the action `next`.
+    /// During a partition these are all nodes, because the user's `cut` command may block clients
+    /// too.
     fn faulted(&self, next: Option<&Action>) -> BTreeSet<Node> {
         let mut nodes = self.faults.unresponsive();
         if let Some(Action::Shutdown(_, targets) | Action::Node(_, targets)) = next {
@@ -223,14 +225,14 @@ impl<A: Api> Cluster for ExternalCluster<A> {
     }
 }
 
-/// Returns a key prefix for a new run, based on the current time.
+/// Returns a key prefix for a new test run, based on the current time.
 pub(super) fn prefix() -> Arc<str> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     format!("{:x}-", now.as_millis()).into()
 }
 
-/// Returns a random first request id, because the nodes may remember the ids of other runs. It is below 2³⁰,
-/// so that clients can keep ids in a signed 32-bit integer.
+/// Returns a random first request id, because the nodes may remember the ids of earlier test runs.
+/// The id is below 2³⁰, so that clients can keep ids in a signed 32-bit integer.
 pub(super) fn first_request_id() -> u64 {
     RandomState::new().hash_one(SystemTime::now()) >> 34
 }
@@ -264,7 +266,8 @@ impl Prefixed {
                 };
                 Attempt::Done(with_keys(&value, original_key))
             }
-            // A watch covers all keys, including those of earlier runs.
+            // A watch reports events for all keys, so drop the events for the keys of earlier test
+            // runs.
             Attempt::Done(value) if &*operation.f == "watch" => {
                 let original_key =
                     |key: &Value| key.as_text()?.strip_prefix(&*self.prefix).map(Value::text);

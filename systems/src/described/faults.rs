@@ -29,9 +29,11 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of attempts for a command that heals a fault, and the delay between attempts.
 const HEAL_ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Number of attempts for a healing command while the cluster stops, which must be quick.
+/// Number of attempts for a command that heals a fault at the end of the test run, when there is
+/// little time for retries.
 const SHUTDOWN_HEAL_ATTEMPTS: u32 = 2;
-/// Time that a drop waits for healing commands. They continue in the background after that.
+/// Time for which `Drop` waits for the commands that heal faults. After that, the commands continue
+/// in the background.
 const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The `[faults]` table: command templates that each act on one node.
@@ -72,8 +74,9 @@ pub(super) struct FaultCommands {
     logs: Option<Template<NodeScope>>,
 }
 
-/// The default `cut` command, which drops packets from another node in a dedicated nftables table.
-/// The SSH port stays open, because the other node may be this machine.
+/// The default `cut` command, which drops the packets from another node with a rule in a dedicated
+/// nftables table. The SSH port stays open, because the other node may be the machine that runs
+/// Rashomon.
 const CUT: &str = r#"case {from} in *:*) IP=ip6;; *) IP=ip;; esac; SSH=${SSH_CONNECTION##* }
 PATH=$PATH:/usr/sbin:/sbin nft "add table inet rashomon
 add chain inet rashomon input { type filter hook input priority -10; }
@@ -83,7 +86,8 @@ const HEAL: &str =
     "PATH=$PATH:/usr/sbin:/sbin nft 'add table inet rashomon; delete table inet rashomon'";
 const DROPPED: &str = r"PATH=$PATH:/usr/sbin:/sbin nft list table inet rashomon | sed -n 's/.*counter packets \([0-9]*\).*/\1/p'";
 
-/// Waits until the processes have exited, so that a restart finds their ports and files released.
+/// Shell code that waits until the processes `$PIDS` have exited, so that their ports and files are
+/// free for a restart.
 const WAIT_FOR_EXIT: &str =
     "for PID in $PIDS; do while ps -o stat= -p $PID | grep -qv Z; do sleep 0.05; done; done";
 
@@ -168,7 +172,7 @@ pub(super) struct State {
     is_cut: bool,
     down: BTreeSet<Node>,
     paused: BTreeSet<Node>,
-    /// Whether the cluster is stopping.
+    /// Whether the test run is ending.
     is_stopping: bool,
 }
 
@@ -232,7 +236,8 @@ impl Faults {
         }
     }
 
-    /// Returns the number of packets that cuts have dropped at `nodes`. A command that fails counts as none.
+    /// Returns the number of packets that partitions have dropped at `nodes`. If the `dropped`
+    /// command fails at a node, that node counts as zero.
     pub(super) async fn dropped(&self, nodes: &BTreeSet<Node>) -> u64 {
         let Some(command) = &self.commands.dropped else { return 0 };
         let mut running = JoinSet::new();
@@ -247,7 +252,7 @@ impl Faults {
         text.split_whitespace().filter_map(|word| word.parse().ok()).fold(0, u64::saturating_add)
     }
 
-    /// Returns the number of attempts for a healing command.
+    /// Returns the number of attempts for a command that heals a fault.
     fn heal_attempts(&self) -> u32 {
         if self.state.is_stopping { SHUTDOWN_HEAL_ATTEMPTS } else { HEAL_ATTEMPTS }
     }
@@ -477,7 +482,8 @@ impl Drop for Faults {
     }
 }
 
-/// Returns a shell in its own process group, so that Ctrl-C reaches neither it nor a node that it starts.
+/// Returns a command that runs `script` in a new process group, so that Ctrl-C interrupts neither
+/// the script nor a node that the script starts.
 fn shell(script: &str, directory: &Path) -> std::process::Command {
     let mut command = std::process::Command::new("/bin/sh");
     command.args(["-c", script]).current_dir(directory).stdin(Stdio::null()).process_group(0);
@@ -489,7 +495,8 @@ async fn output(script: &str, directory: &Path) -> Result<Vec<u8>, String> {
     let mut command = Command::from(shell(script, directory));
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(|error| error.to_string())?;
-    // A command that times out or is cancelled must not inject its fault later.
+    // Kill the process group if the command times out or is cancelled, so that it cannot inject its
+    // fault later.
     let group = ProcessGroup::of(&child);
     let output = tokio::time::timeout(COMMAND_TIMEOUT, child.wait_with_output()).await;
     let output = output.map_err(|_| format!("timed out after {COMMAND_TIMEOUT:?}"))?;
@@ -509,7 +516,8 @@ mod tests {
     use super::super::template::tests::endpoints;
     use super::*;
 
-    /// Returns an injector for three nodes, whose commands only log their name to a file.
+    /// Returns a fault injector for three nodes. Its commands inject nothing, and only log their
+    /// name to a file.
     fn faults(directory: &Path) -> Faults {
         let note = |text: &str| format!("\"echo {text} >> done\"\n");
         let mut text = "nodes = [\"[::1]:1\"]\nclient = \"x\"\n[faults]\n".to_owned();

@@ -429,7 +429,7 @@ impl File {
     pub(super) fn read(path: &Path, settings: &[(String, String)]) -> Result<Self, String> {
         let name = path.display();
         let text = rashomon_harness::text_file::read(path).map_err(|error| {
-            format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
+            format!("cannot read {name}: {error}; `rashomon init store.toml` creates a store file")
         })?;
         let file = Self::parse(&text, settings);
         file.map_err(|FileError { line, message }| match line {
@@ -459,7 +459,7 @@ impl File {
         top_level.chain(self.admin.values().flatten()).chain(from_roles)
     }
 
-    /// Whether the run starts the nodes.
+    /// Whether Rashomon starts the nodes, instead of connecting to nodes that are already running.
     pub(super) fn starts_nodes(&self) -> bool {
         self.start.is_some() || !self.roles.is_empty()
     }
@@ -470,7 +470,7 @@ impl File {
         self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
     }
 
-    /// Whether the function `f` leaves the store unchanged.
+    /// Whether the operation named `f` is read-only.
     pub(super) fn is_read(&self, f: &str) -> bool {
         self.operations
             .get(f)
@@ -495,7 +495,8 @@ impl File {
         [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(custom)
     }
 
-    /// Returns the commands that start nodes and clients, and those of steps.
+    /// Returns the templates of the shell commands that start nodes and clients, run steps, and
+    /// inject or heal custom faults.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Template<NodeScope>> {
         let from_roles =
             self.numbered_roles().flat_map(|(role, _)| role.init.iter().chain([&role.start]));
@@ -504,14 +505,15 @@ impl File {
         top_level.chain(self.steps().flat_map(|step| &step.run)).chain(faults)
     }
 
-    /// Returns the text of every command, with those of workloads, models and `[leader]`.
+    /// Returns the text of every command in [`Self::commands`], and of the commands for workload
+    /// generators, models and `[leader]`.
     pub(super) fn command_texts(&self) -> Vec<String> {
         let leader = self.leader.iter().flat_map(|it| &it.run).map(Template::text);
         let programs = self.workloads.values().flat_map(|it| it.get_ref().commands()).cloned();
         self.commands().map(Template::text).chain(leader).chain(programs).collect()
     }
 
-    /// Returns the rules by which the nodes are monitored.
+    /// Returns the log patterns and expected exits with which the nodes are monitored.
     pub(super) fn rules(&self) -> Rules {
         Rules {
             log_patterns: self.log_patterns.clone(),
@@ -548,7 +550,7 @@ impl File {
         }
     }
 
-    /// Returns the request in the table that is named after the function `f`.
+    /// Returns the HTTP request in the top-level table named `f`, such as `[read]`.
     pub(super) fn table_for(&self, f: &str) -> Option<&Request> {
         let request = match f {
             "read" => &self.read,
@@ -564,14 +566,16 @@ impl File {
         request.as_ref()
     }
 
-    /// Returns the operations that clients can perform. A client program gets all of them unless
-    /// `[operations]` lists them, and must reject those that it does not support. `cas` is included
-    /// whenever `write` is, and fails if the store lacks it.
+    /// Returns the names of the operations that clients can perform. A client program is assumed to
+    /// support all operations unless `[operations]` lists them, and must reject the unsupported
+    /// ones. `cas` is included whenever `write` is, and always fails if the store does not support
+    /// it.
     pub(super) fn functions(&self) -> Vec<&str> {
         let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
         let allows_any = self.client.is_some() && self.operations.is_empty();
         let is_supported = |f: &&str| {
-            // The client protocol cannot express taking a lock or keeping a watch open.
+            // The line protocol of client programs cannot express taking a lock or keeping a watch
+            // open.
             allows_any && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
                 || self.sql.is_some() && self.client.is_none() && SQL_FUNCTIONS.contains(f)
                 || self.request_for(f).is_some()
@@ -599,7 +603,7 @@ impl From<String> for FileError {
 }
 
 impl FileError {
-    /// Creates an error with the message `message` at the byte `offset` of `text`.
+    /// Creates an error with `message`, at the line of `text` that contains the byte `offset`.
     pub(super) fn at(offset: usize, text: &str, message: String) -> Self {
         let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
         FileError { line: Some(line), message }
@@ -710,7 +714,7 @@ request = "PUT /{key}"
             ("start = 'x'\n[admin]\na = [{ run = 'x', for = 'all' }]", None, "remove `for`"),
             ("start = 'x'\n[admin]\na = [{}]", None, "exactly one of"),
             (read, None, "the command that starts a node"),
-            (&format!("start = \"./store\"\nnodes = [\"[::1]:1\"]\n{read}"), None, "exclude"),
+            (&format!("start = \"./store\"\nnodes = [\"[::1]:1\"]\n{read}"), None, "exclusive"),
             (&format!("start = \"./store\"\nsetup = [{{}}]\n{read}"), None, "exactly one of"),
             (
                 &format!("start = \"x\"\nretries_safe = true\n{read}[add]\nrequest = \"PUT /\""),

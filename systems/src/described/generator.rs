@@ -28,9 +28,10 @@ const KEYS: u16 = 4;
 const OPERATIONS_PER_KEY: u32 = 200;
 
 const EXPECTED_RESPONSE: &str =
-    r#"an operation, as in {"f":"acquire","key":"x0","value":null}, or null for none now"#;
+    r#"an operation, as in {"f":"acquire","key":"x0","value":null}, or null if the client should wait"#;
 
-/// Returns the generator of `workload`. A program runs in `directory`, and writes its standard error to `log`.
+/// Returns the operation generator of `workload`. If the generator is an external program, it runs
+/// in `directory`, and writes its standard error to `log`.
 pub(super) fn of(
     workload: &Workload,
     plan: &Plan,
@@ -59,7 +60,7 @@ pub(super) fn of(
 struct WeightedGenerator {
     operations: Vec<WeightedOperation>,
     keys: Option<Keys>,
-    /// The last value of `{unique}`.
+    /// The last number that was substituted for the placeholder `{unique}`.
     unique: i64,
 }
 
@@ -143,7 +144,8 @@ impl ProgramGenerator {
 }
 
 impl Generator for ProgramGenerator {
-    /// Live runs call [`Self::next_for`], which can report a failure.
+    /// Returns the next operation, or a read if the program fails. The test runner calls
+    /// [`Self::next_for`] instead, which can report the failure.
     fn next(&mut self, _: &mut ChaCha8Rng) -> Operation {
         self.request_next(0)
             .ok()

@@ -1,5 +1,5 @@
-//! Container images as the root file system of nodes. `skopeo` fetches an image and `umoci` unpacks it, once, without
-//! a daemon or root.
+//! Provides container images as the root file system of nodes. Each image is fetched with `skopeo`,
+//! unpacked with `umoci` and cached, without a daemon or root privileges.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -67,7 +67,7 @@ fn cache() -> Result<PathBuf, String> {
     let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
     let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
     let cache = cache
-        .ok_or("set HOME or XDG_CACHE_HOME, under which images are cached")?
+        .ok_or("cannot find a directory for the image cache; set HOME or XDG_CACHE_HOME")?
         .join("rashomon/images");
     fs::create_dir_all(&cache).map_err(|error| {
         format!("cannot create {}: {error}; set XDG_CACHE_HOME", cache.display())
@@ -75,7 +75,8 @@ fn cache() -> Result<PathBuf, String> {
     Ok(cache)
 }
 
-/// Unpacks the first of `sources` that can be read. `bundle` appears only when it is complete.
+/// Fetches the image from the first of `sources` that can be read, and unpacks it into the
+/// directory `bundle`. The directory appears only when it is complete.
 fn fetch(sources: &[String], bundle: &Path) -> Result<(), String> {
     let cache = bundle.parent().unwrap_or(bundle);
     let scratch = tempfile::tempdir_in(cache)
@@ -83,7 +84,7 @@ fn fetch(sources: &[String], bundle: &Path) -> Result<(), String> {
     let copy = |source: &String| {
         let mut skopeo = Command::new("skopeo");
         skopeo.args(["copy", "--quiet"]);
-        // As Docker does, a registry on this machine is trusted without a certificate.
+        // Like Docker, do not require a TLS certificate from a registry on localhost.
         if ["docker://localhost:", "docker://127.0.0.1:"].iter().any(|it| source.starts_with(it)) {
             skopeo.arg("--src-tls-verify=false");
         }

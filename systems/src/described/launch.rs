@@ -1,4 +1,4 @@
-//! Starts the nodes of a store file, each on its own virtual host.
+//! Starts the nodes that a store file describes, each in its own network namespace.
 
 use std::ffi::OsString;
 use std::io;
@@ -18,7 +18,8 @@ use crate::hosted::{self, Database, MembershipRequest, MembershipResult};
 use crate::monitor::Rules;
 use crate::restarts::Progress;
 
-/// Runs a command as `nobody`, a user that nearly every system and image knows by name.
+/// The command prefix that runs a program as `nobody`, a user that exists in nearly every system
+/// and container image.
 const AS_USER: [&str; 4] = ["unshare", "--user", "--map-user=65534", "--map-group=65534"];
 
 impl Store {
@@ -87,7 +88,8 @@ impl Database for Store {
     }
 
     fn confinement(&self, endpoint: Endpoint, launch: &Launch) -> Option<Confinement> {
-        // `launch` has already reported a missing image.
+        // An error can be ignored here, because `launch` has already reported that the image is
+        // missing.
         let image = self.image(endpoint.node).ok().flatten();
         (self.file.confine || image.is_some()).then(|| {
             let mut confinement = hosted::confinement(launch, &self.directory);

@@ -20,8 +20,9 @@ use crate::api::{Endpoint, Endpoints, NodeStatus};
 
 /// Timeout of a leader query by command or client program.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
-/// A command's output is cached for this multiple of its running time, up to [`REUSE_MAX`].
-/// Otherwise ten commands per second and node would take CPU time from the store.
+/// The output of the leader query command is cached for this multiple of the command's running
+/// time, up to [`REUSE_MAX`]. Without the cache, ten commands per second and node would take CPU
+/// time from the store.
 const REUSE_FACTOR: u32 = 5;
 const REUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -65,15 +66,15 @@ impl Leader {
     }
 }
 
-/// The per-node state that is kept between leader queries. Clones share it.
+/// The per-node state that is kept between leader queries. Clones share the same state.
 #[derive(Clone, Default)]
 pub(super) struct LeaderCache(Arc<Mutex<BTreeMap<Node, NodeCache>>>);
 
 #[derive(Default)]
 struct NodeCache {
-    /// The expiry time and the cached output of the command.
+    /// The expiry time and the cached output of the leader query command.
     response: Option<(Instant, Option<Response>)>,
-    /// An idle client program.
+    /// The idle client program that is reused for leader queries.
     programs: Option<ClientProcesses>,
 }
 

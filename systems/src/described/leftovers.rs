@@ -1,5 +1,6 @@
-//! Hides the data of the smoke test from the run, in the two workloads where a reserved key is not enough: a
-//! queue has no keys, and a watch covers all of them.
+//! Hides the data that the smoke test wrote from the workload's clients. Most workloads never touch
+//! the smoke test's reserved key, but two would see its data: a queue has no keys, and a watch
+//! covers all keys.
 
 use std::time::Duration;
 
@@ -84,7 +85,8 @@ pub(super) fn map_events(result: &Value, rename: impl Fn(&Value) -> Option<Value
             let events =
                 value.as_list().filter(|it| name.as_text() == Some("events") && !it.is_empty());
             let value = match events.map(|it| it.iter().filter_map(event).collect::<Vec<_>>()) {
-                // A message without events would be mistaken for a progress notification.
+                // Drop a watch message whose events were all removed, because it would be mistaken
+                // for a progress notification.
                 Some(events) if events.is_empty() => return None,
                 Some(events) => Value::list(events),
                 None => value.clone(),

@@ -86,7 +86,8 @@ pub(crate) fn is_file(text: &str) -> bool {
     rashomon_harness::text_file::is_toml(split(text).0)
 }
 
-/// Splits a name into the file and its settings. The directories of an absolute path may contain colons.
+/// Splits a name such as `store.toml:stale=true` into the file path and the settings. The
+/// directories of an absolute path may contain colons.
 fn split(text: &str) -> (&str, &str) {
     let colon = match text.starts_with('/') {
         true => text.to_ascii_lowercase().find(".toml:").map(|at| at + EXTENSION.len()),
@@ -102,8 +103,9 @@ impl Described {
     /// When the file cannot be read or is invalid.
     pub(crate) fn open(text: &str) -> Result<Self, String> {
         let (path, settings) = split(text);
-        // Discard a `name=` setting, because the file defines the name. It is split off first, as
-        // it may follow a client command whose quotes the shell has removed.
+        // Discard a `name=` setting, because the store file defines the name. Remove it before
+        // parsing the other settings: an unquoted `client=` command extends to the end of the text,
+        // and would swallow it.
         let named =
             settings.rsplit_once(Plan::NAME_SETTING).filter(|(_, name)| !name.contains(','));
         let mut settings =
@@ -113,7 +115,8 @@ impl Described {
         let file = File::read(Path::new(path), &settings)?;
         let absolute_path =
             std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
-        // A copy of the file in a run directory runs its commands in the original's directory.
+        // If this is the copy of the store file that an earlier test run saved, run its commands in
+        // the directory of the original file.
         let original = inputs::original_directory(&absolute_path);
         let directory = original.as_deref().or(absolute_path.parent()).unwrap_or(&absolute_path);
         // Leaking is fine: there are few systems, and each lives until the process exits.
@@ -143,7 +146,8 @@ impl System for Described {
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        // Checked here and not when the file is read, because `--client` is applied in between.
+        // This is checked here instead of when the file is read, because `--client` can add a
+        // client program after the file is read.
         let mut without_request =
             self.file.operations.iter().filter(|(_, it)| it.get_ref().request.is_none());
         if let Some((f, _)) = without_request.next().filter(|_| self.file.client.is_none()) {
@@ -209,7 +213,8 @@ impl System for Described {
         self.file.admin.keys().cloned().collect()
     }
 
-    /// Without a `[delete]` request, a deletion is a write of `null`, which many stores reject.
+    /// Excludes the `delete` workload if the file has no `[delete]` request. A deletion is then
+    /// sent as a write of `null`, which many stores reject.
     fn is_unsuited_to(&self, workload: &str) -> bool {
         workload == "delete" && self.file.deletes_by_writing()
     }
@@ -245,7 +250,8 @@ impl System for Described {
         Box::pin(async {
             self.prepare()?;
             let store = Store::new(&self.file, &self.directory, plan, directory)?;
-            // Mistakes in the programs of a workload are reported before any node starts.
+            // Try a custom workload's model and generator programs first, so that their errors are
+            // reported before any node starts.
             if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
                 model.validate().map_err(|error| SystemError::Missing(error.to_string()))?;
             }
@@ -256,8 +262,8 @@ impl System for Described {
             } else {
                 self.connect_external(store, plan, directory).await?
             };
-            // Skip the smoke test: after a crash during the first start, an unresponsive store
-            // indicates a bug in the store, not in the store file.
+            // Skip the smoke test if the schedule crashes a node during its first start. An
+            // unresponsive store then indicates a bug in the store, not in the store file.
             #[cfg(target_os = "linux")]
             if crate::first_start::FirstStart::of(plan).is_some() {
                 return Ok(cluster);
@@ -291,7 +297,7 @@ async fn start(
 #[cfg(not(target_os = "linux"))]
 async fn start(_: Store, _: &Plan, _: &RunDir) -> Result<Box<dyn Cluster>, SystemError> {
     let message =
-        "nodes can be started on Linux only: start them yourself, and name them with `nodes`";
+        "Rashomon can start nodes only on Linux: start them yourself, and list them in `nodes`";
     Err(SystemError::Missing(message.into()))
 }
 

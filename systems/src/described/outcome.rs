@@ -7,9 +7,9 @@ use rashomon_harness::workload::WorkloadName;
 
 /// Returns the outcome of a successful operation whose response contained `value`.
 ///
-/// The value is used for reads, transactions, operations that take messages, and writes that return
-/// a position. All other operations return their argument. In a custom workload the value is always
-/// used, and a write without one returns its argument.
+/// `value` is the result of reads, transactions, `dequeue`, `drain`, and writes that return a
+/// revision or offset. The result of every other operation is its own argument. In a custom
+/// workload, the result is always `value`, or the argument if a write has no `value`.
 ///
 /// # Errors
 /// When `value` is missing or has the wrong shape for the operation.

@@ -1,7 +1,7 @@
 //! Detects crashes of external nodes by probing their ports, since their processes are not visible.
 //!
 //! A port is probed only after a request to the node has failed, because some databases block a
-//! host that often connects without logging in.
+//! client machine that often connects without logging in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -20,15 +20,15 @@ use crate::api::{Endpoint, Endpoints};
 use crate::monitor::{Circumstances, Rules};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-/// Number of consecutive refused probes that count as a crash. One is not enough, because a proxy
-/// that reloads closes its port briefly.
+/// Number of consecutive refused connections that count as a crash. One is not enough, because a
+/// proxy closes its port briefly while it reloads.
 const REFUSALS_FOR_CRASH: u32 = 3;
 
 /// The state of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Port {
     Open,
-    /// The host is reachable, but refuses the connection.
+    /// The node's machine is reachable, but refuses the connection.
     Closed,
     Unreachable,
 }
@@ -41,7 +41,7 @@ pub(super) async fn probe(address: SocketAddr) -> Port {
     }
 }
 
-/// Watches the ports of a cluster. Clones share their state.
+/// Detects node crashes by probing the ports of a cluster. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PortWatch(Arc<Mutex<State>>);
 
@@ -81,8 +81,9 @@ impl PortWatch {
         std::mem::take(&mut self.state().findings)
     }
 
-    /// Whether the port of a node that is about to be stopped is open. If it is closed, this waits until the
-    /// crash is confirmed, so that the fault does not hide it.
+    /// Returns whether a node's port is open, just before a fault stops the node. If the port is
+    /// closed, keeps probing until a crash is confirmed or ruled out, so that the fault does not
+    /// hide an earlier crash.
     pub(super) async fn is_open_before_fault(&self, endpoint: Endpoint) -> bool {
         loop {
             let port = probe(endpoint.address).await;
@@ -130,7 +131,7 @@ impl State {
         self.absent.insert(node);
         if !self.rules.allow_any_failure(&self.circumstances.of(node, Instant::now())) {
             let message = format!(
-                "{node} stopped accepting connections at {address}, and no fault stopped it"
+                "{node} stopped accepting connections at {address}, although no fault was injected to stop it"
             );
             self.findings.push(Finding::new(FindingKind::Crash, message));
         }

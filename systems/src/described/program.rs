@@ -42,10 +42,11 @@ use crate::process_group::ProcessGroup;
 /// Extra time for a program's first response, because starting can be slow on a busy machine.
 const STARTUP_ALLOWANCE: Duration = Duration::from_secs(10);
 
-/// The prefix of every error that is caused by the client program itself.
+/// The prefix of every error message that blames the user's client program rather than the store.
 pub(super) const CLIENT_ERROR_PREFIX: &str = "the client program ";
 
-/// The processes of one client: one for each node that it has contacted.
+/// The client program processes that belong to one client: one process for each node that the
+/// client has contacted.
 pub(super) struct ClientProcesses {
     shell: Shell,
     endpoints: Endpoints,
@@ -53,8 +54,9 @@ pub(super) struct ClientProcesses {
     running: BTreeMap<Node, Program>,
     /// The node that served the last operation, if the response named it.
     reported_node: Option<Node>,
-    /// The time limit of the operation's first attempt. Later attempts get it too: a program that runs out of time is
-    /// restarted, which on a busy machine makes others run out of time.
+    /// The timeout of the current operation's first attempt. Retries get the same timeout rather
+    /// than the remaining time, because a client program that times out is restarted, and on a busy
+    /// machine restarts cause more timeouts.
     limit: Option<Duration>,
     /// The log file that receives the processes' standard error.
     stderr_log: PathBuf,
@@ -63,20 +65,21 @@ pub(super) struct ClientProcesses {
     request_id: u64,
 }
 
-/// Client processes that were started ahead of the run. Starting many at once takes seconds on a
-/// busy machine, which must not count towards the run.
+/// Client processes that were started before the workload. Starting many at once takes seconds on a
+/// busy machine, which must not count towards the test's duration.
 #[derive(Clone, Default)]
 pub(super) struct Pool(Arc<Mutex<Vec<(Node, ClientProcesses)>>>);
 
 impl Pool {
-    /// Removes and returns the processes of a client whose home node is `home`.
+    /// Takes from the pool the processes of one client that is assigned to the node `home`.
     pub(super) fn take(&self, home: Node) -> Option<ClientProcesses> {
         let mut waiting = self.0.lock().expect("the lock is not poisoned");
         let index = waiting.iter().position(|(node, _)| *node == home)?;
         Some(waiting.swap_remove(index).1)
     }
 
-    /// Sends each process a read, waits for any response, and adds the process to the pool.
+    /// Warms up each of the `started` processes by sending it a read and waiting for any response,
+    /// then adds it to the pool.
     pub(super) async fn fill(&self, started: Vec<(Endpoint, ClientProcesses)>) {
         let mut tasks = JoinSet::new();
         for (home, mut programs) in started {
@@ -113,7 +116,8 @@ impl Program {
 }
 
 impl ClientProcesses {
-    /// Starts the process for the client's home node, so that it is ready when the workload begins.
+    /// Starts the client program for the node `home`, which the client contacts first, so that the
+    /// process is ready when the workload begins.
     pub(super) fn new(
         shell: Shell,
         (home, endpoints): (Endpoint, &Endpoints),
@@ -144,8 +148,8 @@ impl ClientProcesses {
     fn start(&self, endpoint: Endpoint) -> io::Result<Program> {
         let stderr_log = OpenOptions::new().create(true).append(true).open(&self.stderr_log)?;
         let mut command = self.shell.command(endpoint, &self.endpoints);
-        // A separate process group shields the client from Ctrl-C, because the final reads still
-        // need it.
+        // A separate process group shields the client from Ctrl-C, because the client still has to
+        // perform the final reads after an interrupt.
         #[cfg(unix)]
         command.process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr_log).kill_on_drop(true);
@@ -162,7 +166,8 @@ impl ClientProcesses {
         })
     }
 
-    /// Performs a read outside the workload, and returns its value.
+    /// Performs a read that is not part of the workload, such as a leader query, and returns its
+    /// value.
     pub(super) async fn query(
         &mut self,
         endpoint: Endpoint,
@@ -189,8 +194,8 @@ impl ClientProcesses {
         match self.exchange(endpoint, operation, timeout).await {
             Ok(attempt) => attempt,
             Err(why) => {
-                // Restart immediately, so that the process is ready for the next operation. If the
-                // restart fails, that operation reports the error.
+                // Restart the client program immediately, so that it is ready for the next
+                // operation. If the restart fails, the next operation reports the error.
                 let restarted = self.start(endpoint);
                 self.running.extend(restarted.ok().map(|program| (endpoint.node, program)));
                 // A read has no side effects, so an indeterminate one can be recorded as failed.
@@ -252,7 +257,7 @@ impl ClientProcesses {
         Ok(attempt)
     }
 
-    /// Returns the node with this name, address or host.
+    /// Returns the node whose name, socket address, IP address or host name is `text`.
     fn resolve_node(&self, text: &str) -> Option<Node> {
         let names = ["node", "address", "host", "hostname"];
         let is_match = |endpoint: &&Endpoint| {
@@ -305,13 +310,15 @@ struct Response {
     kind: String,
     #[serde(default, deserialize_with = "present")]
     value: Option<Value>,
-    /// Detects a likely mistake: workload and model programs call the value `result`.
+    /// Parsed only to detect a likely mistake: sending `result`, the field name that generator and
+    /// model programs use, instead of `value`.
     result: Option<Json>,
     error: Option<Json>,
     text: Option<String>,
     code: Option<i64>,
     leader: Option<String>,
-    /// The node that the client reached. Ignored unless it is a string.
+    /// The node that served the request, according to the client program. Ignored unless it is a
+    /// string.
     node: Option<Json>,
     in_reply_to: Option<u64>,
 }
@@ -325,7 +332,8 @@ fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<V
 const RESPONSE_FORMATS: &str =
     r#"{"type":"ok","value":5}, or "fail", "info" or "elsewhere" with an "error""#;
 
-/// Parses a response line into the attempt's outcome and the node that it names.
+/// Parses a client program's response line. Returns the attempt's outcome and, if the response
+/// names it, the node that served the request.
 fn parse_response(
     workload: WorkloadName,
     (operation, request_id): (&Operation, u64),

@@ -1,8 +1,8 @@
 //! HTTP clients that send the requests defined in a store file.
 //!
-//! A response that the file does not classify is indeterminate, never failed. Two rules hold for
-//! every store: a request without a connection did not arrive, and a redirect sends the client to
-//! another node.
+//! A response that matches none of the file's conditions is indeterminate, never failed. Two rules
+//! hold for every store: a request did not arrive if the connection could not be opened, and a
+//! redirect sends the client to another node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -63,7 +63,7 @@ impl Http {
         self.exchange_with(endpoint, (method, target), (HeaderMap::new(), body), timeout).await
     }
 
-    /// Like [`Self::exchange`], with `headers` that replace those of the same names.
+    /// Like [`Self::exchange`], with extra `headers` that override the store file's common headers.
     async fn exchange_with(
         &self,
         endpoint: Endpoint,
@@ -115,11 +115,12 @@ pub(super) struct Requests {
     /// The shared counter of request ids, by which the store can deduplicate retries.
     next_id: Arc<AtomicU64>,
     request_id: u64,
-    /// The version that an indeterminate attempt of the current operation sent. Retries send it again: a new
-    /// read could return the operation's own write.
+    /// The key version that an indeterminate attempt of the current conditional write sent. Retries
+    /// send the same version, because reading it again could return the version of the operation's
+    /// own write.
     pending_version: Option<String>,
-    /// The expected value of the smoke test's last compare-and-set, and the version that was sent
-    /// with it.
+    /// The expected value of the smoke test's last compare-and-set, and the key version that was
+    /// sent with that request.
     smoke_test_version: Option<(Value, String)>,
 }
 
@@ -149,7 +150,7 @@ impl Requests {
     ) -> Attempt {
         let file = Arc::clone(&self.http.file);
         let Some(request) = file.request(operation) else {
-            return Attempt::Refused(format!("the store file has no [{}]", operation.f));
+            return Attempt::Refused(format!("the store file has no [{}] table", operation.f));
         };
         let started = Instant::now();
         let mut version = String::new();
@@ -185,8 +186,9 @@ impl Requests {
         attempt
     }
 
-    /// Returns the version for a conditional write. When the smoke test expects the same value
-    /// twice, the old version is sent again, so that the store itself has to reject the write.
+    /// Returns the key version to send with a conditional write. When the smoke test repeats a
+    /// compare-and-set with the same expected value, this returns the earlier, now stale version,
+    /// to test that the store itself rejects the write.
     async fn version_to_send(
         &mut self,
         endpoint: Endpoint,
@@ -219,7 +221,7 @@ impl Requests {
         let key = operation.key.clone().unwrap_or_default();
         let read = Operation::read("read", key);
         let Some(request) = self.http.file.reads() else {
-            return Err(Attempt::Refused("the store file has no [read]".into()));
+            return Err(Attempt::Refused("the store file has no [read] table".into()));
         };
         let (response, _) = match self.send_once(endpoint, (&read, request), "", timeout).await {
             Ok(received) => received,
@@ -259,7 +261,7 @@ impl Requests {
         };
         let line = (&request.request.method, request.request.target.fill_url(name));
         let padded = |word: &str| match (word, name(word), self.workload.value_size()) {
-            // JSON parsers skip the spaces.
+            // Pad the value to the configured size with spaces, which JSON parsers skip.
             ("value" | "old" | "new", json, Some(size)) if !operation.value.is_nil() => {
                 json.clone() + &" ".repeat(size.saturating_sub(json.len()))
             }
@@ -322,7 +324,7 @@ fn classify(
     let mut value = request.value.value(response);
     if is_custom && !workload.is_read(operation) {
         if value.is_none() {
-            return Some(indeterminate("an operation without its `value`"));
+            return Some(indeterminate("nothing at the location that `value` names"));
         }
         value.take_if(|it| request.value.is_whole() && it.as_text() == Some(""));
     }

@@ -51,7 +51,7 @@ pub(super) struct Pointer {
     base64: bool,
 }
 
-/// The prefix of a pointer that selects a header.
+/// The prefix of a response location that selects a header, as in `header ETag`.
 const HEADER: &str = "header ";
 
 impl Pointer {
@@ -127,7 +127,7 @@ enum BodyTest {
     Has(Pointer),
     Lacks(Pointer),
     Equals(Pointer, Template<MemberScope>),
-    /// Two locations hold the same value.
+    /// Two locations in the response hold the same value.
     Same(Pointer, Pointer),
 }
 

@@ -56,7 +56,8 @@ fn default_count() -> u16 {
     1
 }
 
-/// Deserializes a node count from a number or from a string, which allows a setting's placeholder.
+/// Deserializes a node count from a number or a string. A string is allowed so that the count can
+/// be a placeholder such as `"{shards}"`.
 fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
     let value = toml::Value::deserialize(deserializer)?;
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -113,7 +114,7 @@ impl File {
         })
     }
 
-    /// Returns the groups of nodes that start together, in order.
+    /// Returns the groups of nodes that start together, in start order.
     pub(super) fn stages(&self, nodes: u16) -> Vec<Vec<Node>> {
         if self.roles.is_empty() {
             return vec![Node::first(nodes).collect()];

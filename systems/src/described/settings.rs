@@ -7,7 +7,8 @@ use std::fmt::Write;
 use super::file::FileError;
 use super::template::{NodeScope, OperationScope, Scope};
 
-/// The setting that replaces the client program of any file.
+/// The name of the `client=` setting, which every store file accepts and which overrides its client
+/// program.
 const CLIENT: &str = "client";
 
 /// Parses settings such as `reads=local,client='./client.py {address}'`.
@@ -21,10 +22,11 @@ pub(crate) fn read(text: &str) -> Result<Vec<(String, String)>, String> {
             Some(quoted) => {
                 let end = quoted
                     .split_once('\'')
-                    .ok_or_else(|| format!("a quote is missing in {after}"))?;
+                    .ok_or_else(|| format!("the closing quote is missing in {after}"))?;
                 (end.0, end.1.strip_prefix(',').unwrap_or(end.1))
             }
-            // The shell has removed the quotes, so the command extends to the end.
+            // The shell has removed the quotes, so the client command extends to the end of the
+            // text.
             None if name == CLIENT => (after, ""),
             None => after.split_once(',').unwrap_or((after, "")),
         };
@@ -52,8 +54,8 @@ pub(crate) fn format(settings: &[(String, String)]) -> String {
     text
 }
 
-/// Substitutes the settings into `text`, with `given` overriding the file's defaults. Also returns
-/// the `client` setting, if given.
+/// Replaces each setting's placeholder in the store file `text` with its value. The settings in
+/// `given` override the file's defaults. Also returns the `client` setting, if given.
 pub(super) fn apply<'a>(
     text: &str,
     given: &'a [(String, String)],
@@ -62,7 +64,8 @@ pub(super) fn apply<'a>(
     let mut values = BTreeMap::new();
     if let Some(settings) = table.get("settings").and_then(toml::Value::as_table) {
         for (name, value) in settings {
-            // Files that predate the `{hostname}` placeholder may define a setting of that name.
+            // `hostname` is not reserved, because store files older than the `{hostname}`
+            // placeholder may define a setting of that name.
             let mut reserved = NodeScope::NAMES
                 .iter()
                 .chain(OperationScope::NAMES)

@@ -15,7 +15,7 @@ use crate::api::{Connection, Endpoint};
 use crate::program::CommonSettings;
 use crate::sql::{Session, SqlClient, url_settings};
 
-/// The functions of one wire protocol.
+/// The client functions for one SQL wire protocol: PostgreSQL's or MySQL's.
 struct Protocol {
     query: for<'a> fn(&'a str, &'a str) -> BoxFuture<'a, Result<String, String>>,
     schema: fn() -> String,
@@ -62,7 +62,7 @@ pub(super) async fn query(
     (protocol(url)?.query)(&url_of(url, endpoint), statement).await
 }
 
-/// Returns the idempotent statements that create the workloads' table.
+/// Returns the idempotent statements that create the key-value table which the workloads use.
 pub(super) fn schema(url: &Template<MemberScope>) -> Result<String, String> {
     Ok((protocol(url)?.schema)())
 }

@@ -1,5 +1,6 @@
-//! Waits for nodes to become ready, and runs the store file's steps: setup, after-restart,
-//! membership changes and admin actions.
+//! Waits for nodes to become ready, and runs the steps (HTTP requests, shell commands or SQL
+//! statements) that the store file defines for setup, restarts, membership changes and admin
+//! actions.
 
 use std::time::{Duration, Instant};
 
@@ -15,15 +16,15 @@ use super::store::Store;
 use super::template::member_placeholder;
 use crate::api::{Endpoint, Endpoints, unknown_action};
 
-/// Timeout for a node to become ready, or for a step to succeed. It is generous, so that a loaded
-/// machine does not fail the store.
+/// Timeout for a node to become ready, or for a step to succeed. It is long, so that a busy machine
+/// does not cause a spurious failure.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of one readiness or status probe.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Waits for all nodes, runs the `setup` steps for those that serve clients, and creates the SQL
-/// table.
+/// Waits until all nodes are ready, runs the `setup` steps for the nodes that serve clients, and
+/// creates the SQL table if clients use SQL.
 pub(super) async fn set_up(store: &Store, endpoints: &Endpoints) -> Result<(), SystemError> {
     wait_for(store, endpoints).await?;
     let serving: Vec<Endpoint> =
@@ -41,7 +42,7 @@ pub(super) async fn set_up(store: &Store, endpoints: &Endpoints) -> Result<(), S
             }
             Err(errors.join("; "))
         };
-        retry_until_ok("the table rashomon.store cannot be created through `sql`", || {
+        retry_until_ok("the table rashomon.store could not be created at the `sql` URL", || {
             Box::pin(create())
         })
         .await?;
@@ -49,8 +50,8 @@ pub(super) async fn set_up(store: &Store, endpoints: &Endpoints) -> Result<(), S
     Ok(())
 }
 
-/// Waits for `nodes`, which were just started. If they are the last of their role, runs the role's
-/// `setup` steps.
+/// Waits until the newly started `nodes` are ready. If all nodes of their role have now started,
+/// runs the role's `setup` steps.
 #[cfg(target_os = "linux")]
 pub(super) async fn finish_stage(
     store: &Store,
@@ -72,8 +73,8 @@ pub(super) async fn finish_stage(
     }
 }
 
-/// Retries each `after_restart` step until it succeeds. There is no timeout, because an active
-/// fault may block it.
+/// Waits until a restarted node is ready, then retries each `after_restart` step until it succeeds.
+/// There is no timeout, because an active fault may block a step.
 #[cfg(target_os = "linux")]
 pub(super) async fn after_restart(
     store: &Store,
@@ -91,7 +92,7 @@ pub(super) async fn after_restart(
     });
     for step in store.file.settings_of(endpoint.node).after_restart {
         let at = first.copied().filter(|_| step.at_first).unwrap_or(endpoint);
-        progress.set("a step is still running".into());
+        progress.set("an `after_restart` step is still running".into());
         while let Err(reason) = run_step(store, step, (at, endpoint), endpoints).await {
             progress.set(reason);
             tokio::time::sleep(PROBE_TIMEOUT).await;
@@ -107,7 +108,8 @@ async fn wait_for(store: &Store, group: &[Endpoint]) -> Result<(), SystemError> 
     Ok(())
 }
 
-/// Runs each of `steps` for the nodes of `group` that it selects, retrying until it succeeds.
+/// Runs each of `steps` on the nodes of `group` that the step's `for` key selects, and retries
+/// until the step succeeds.
 async fn run_steps(
     store: &Store,
     steps: &[Step],
@@ -135,8 +137,8 @@ async fn run_steps(
 async fn ready(store: &Store, endpoint: Endpoint) -> Result<(), String> {
     match store.file.settings_of(endpoint.node).ready {
         _ if store.is_ready(endpoint).await => Ok(()),
-        Some(_) => Err("its `ready` request does not return a 2xx status".into()),
-        None => Err(format!("it accepts no connections at {}: see `port`", endpoint.address)),
+        Some(_) => Err("the node's `ready` request does not return a 2xx status".into()),
+        None => Err(format!("the node accepts no connections at {}: check `port` in the store file", endpoint.address)),
     }
 }
 
@@ -211,7 +213,7 @@ async fn run_step(
     if let Some(statement) = &step.sql {
         let statement = fill(statement);
         let result = tokio::time::timeout(STEP_TIMEOUT, store.query(at, &statement)).await;
-        return result.map_err(|_| format!("it did not end within {STEP_TIMEOUT:?}"))?.map(drop);
+        return result.map_err(|_| format!("the SQL statement did not end within {STEP_TIMEOUT:?}"))?.map(drop);
     }
     let name = |name: &str| member_placeholder(&endpoint, name);
     let Some(request) = &step.request else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! The state of a store file's cluster during one run: its connections, commands and status
+//! The runtime state of a cluster that a store file describes: its connections, commands and status
 //! queries.
 
 use std::path::{Path, PathBuf};
@@ -39,9 +39,10 @@ pub(super) struct Store {
     next_id: Arc<AtomicU64>,
     /// Number of concurrent workload clients.
     clients: u16,
-    /// Client processes that were started ahead of the run.
+    /// Client processes that were started before the workload.
     pool: Pool,
-    /// The prefix of every key on external nodes, which still hold the keys of earlier runs.
+    /// A prefix for every key, unique to this test run. Used only with external nodes, which still
+    /// hold the keys of earlier runs.
     prefix: Option<Arc<str>>,
     /// Request statistics, collected only for external nodes.
     pub(super) traffic: Traffic,
@@ -122,7 +123,7 @@ impl Store {
         if let Some(url) = &self.file.sql {
             return super::sql::query(url, endpoint, statement).await;
         }
-        Err("SQL needs Linux, and a URL in `sql`".into())
+        Err("SQL statements work only on Linux, and need a database URL in the store file's `sql`".into())
     }
 
     pub(super) fn start_programs(
@@ -162,7 +163,8 @@ impl Store {
         endpoints: &Endpoints,
     ) -> Result<Box<dyn Connection>, SystemError> {
         if let Some(command) = &self.file.client {
-            // `{role:NAME}` needs the nodes that serve no clients, too.
+            // Pass all nodes, because the placeholder `{role:NAME}` can list nodes that do not
+            // serve clients.
             let all =
                 self.endpoints.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(endpoints);
             return Ok(Box::new(match self.pool.take(home.node) {

@@ -19,19 +19,19 @@ pub(super) trait Scope {
     const NAMES: &'static [&'static str];
 }
 
-/// The scope of per-node commands, and of requests other than client operations.
+/// The placeholder scope of per-node commands, and of HTTP requests other than client operations.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum NodeScope {}
 
-/// The scope of commands that act on a link to a node.
+/// The placeholder scope of commands that cut the network link from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum LinkScope {}
 
-/// The scope of templates that identify one node, such as an entry in a node list.
+/// The placeholder scope of templates that identify one node, such as an entry in a node list.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum MemberScope {}
 
-/// The scope of requests for client operations.
+/// The placeholder scope of HTTP requests for client operations.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum OperationScope {}
 
@@ -71,14 +71,15 @@ enum Part {
         name: &'static str,
         base64: bool,
     },
-    /// `{role:NAME}` or `{role:NAME|host}`, without the braces.
+    /// A placeholder that lists the nodes of a role: the text of `{role:NAME}` or
+    /// `{role:NAME|host}`, without the braces.
     Role(String),
 }
 
 /// The prefix of a placeholder that lists the nodes of a role.
 const ROLE: &str = "role:";
 
-/// The suffix of a placeholder or pointer whose value is Base64-encoded.
+/// The suffix that marks the value of a placeholder or response location as Base64-encoded.
 pub(super) const BASE64: &str = "|base64";
 
 impl<S: Scope> Template<S> {
@@ -169,7 +170,8 @@ impl<S: Scope> Template<S> {
 }
 
 impl Template<OperationScope> {
-    /// Fills in a URL. Values are percent-encoded, except those that name a node, which may be the URL's host.
+    /// Fills in the placeholders of a URL template. Values are percent-encoded, except for node
+    /// names and addresses, which may form the URL's host part.
     pub(super) fn fill_url(&self, value: impl Fn(&str) -> String) -> String {
         self.fill_escaped(value, |name, text| {
             if MemberScope::NAMES.contains(&name) { text } else { percent_encode(&text) }
@@ -186,8 +188,8 @@ fn percent_encode(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
-/// Splits `role:NAME|host` into the role's name and the optional placeholder that overrides the
-/// role's `member` format.
+/// Splits `role:NAME|host` into the role's name and the optional format after `|`. That format
+/// selects how each node of the role is written.
 fn split_role(inside: &str) -> Option<(&str, Option<&str>)> {
     let rest = inside.strip_prefix(ROLE)?;
     Some(rest.split_once('|').map_or((rest, None), |(role, part)| (role, Some(part))))
@@ -217,7 +219,8 @@ impl<'de, S: Scope> Deserialize<'de> for Template<S> {
 pub(super) struct ListFormat {
     pub(super) member: Template<MemberScope>,
     pub(super) separator: String,
-    /// The name, node numbers and `member` format of each role.
+    /// For each role: its name, its node numbers, and the template that formats one of its nodes in
+    /// a list.
     pub(super) roles: Vec<(String, RangeInclusive<u16>, Template<MemberScope>)>,
 }
 
@@ -236,7 +239,8 @@ impl NodePlaceholders<'_> {
         let ListFormat { member, separator, roles } = self.lists;
         let role = match split_role(name) {
             Some((wanted, _)) => match roles.iter().find(|(role, ..)| role == wanted) {
-                // In a file without roles, this is ordinary text.
+                // The store file has no roles, so `{role:NAME}` is ordinary text and stays
+                // unchanged.
                 None => return format!("{{{name}}}"),
                 role => role,
             },
@@ -282,8 +286,8 @@ pub(super) fn operation_placeholder(
     }
 }
 
-/// Returns the host name of a node. Runs that share a sandbox have different subnets, and all but
-/// the first add the subnet's number to the name.
+/// Returns the DNS host name of a node, such as `n1`. Concurrent test runs in one sandbox use
+/// different subnets, and in every subnet but the first, the name ends with the subnet's number.
 pub(super) fn host_name(endpoint: &Endpoint) -> String {
     match endpoint.address.ip() {
         IpAddr::V4(address) if address.octets()[2] > 0 => {
@@ -311,7 +315,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Returns three nodes on separate hosts.
+    /// Returns the endpoints of three nodes, each with its own IP address.
     pub(in super::super) fn endpoints() -> Endpoints {
         Node::first(3)
             .map(|node| Endpoint { node, address: ([10, 77, 0, node.0 as u8], 80).into() })

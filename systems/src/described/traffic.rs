@@ -1,7 +1,8 @@
 //! Observes requests to external nodes, to determine whether a fault took effect.
 //!
-//! A fault command that succeeds proves nothing. A fault counts as effective if the requests to
-//! some node failed or stalled clearly more often while it was active than while no fault was.
+//! A fault command can succeed without having any effect. A fault therefore counts as effective
+//! only if the requests to some node failed or stalled significantly more often during the fault
+//! than without faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +16,8 @@ use rashomon_nemesis::Node;
 
 use crate::api::{Connection, Endpoint};
 
-/// A request that waits this long has stalled. It is half of the default operation timeout.
+/// A request counts as stalled once it has been pending this long, which is half of the default
+/// operation timeout.
 const STALL_THRESHOLD: Duration = Duration::from_millis(500);
 
 /// Statistics on the requests of all clients. Clones share their state.
@@ -28,11 +30,12 @@ struct State {
     next_request: u64,
     /// Counts of the requests that ran while no fault was active.
     baseline: BTreeMap<Node, Counts>,
-    /// The time at which the last fault was healed. Earlier requests are not part of the baseline.
+    /// The time at which the last fault was healed. Requests sent before then do not count as
+    /// fault-free.
     healed_at: Option<Instant>,
     /// The request counts of each active fault, by fault id.
     windows: BTreeMap<u64, Window>,
-    /// The nodes that failed a request since [`Traffic::take_failing`].
+    /// The nodes at which a request has failed since the last call of [`Traffic::take_failing`].
     failing: BTreeSet<Node>,
 }
 
@@ -55,7 +58,8 @@ impl Counts {
         self.disturbed += u64::from(is_disturbed);
     }
 
-    /// Whether more requests were disturbed than the baseline and chance explain.
+    /// Whether significantly more requests failed or stalled than the fault-free `baseline`
+    /// predicts.
     fn exceeds(self, baseline: Counts) -> bool {
         if baseline.disturbed == 0 {
             return self.disturbed > 0;
@@ -75,20 +79,21 @@ impl Traffic {
         Box::new(Observed { connection, traffic: self.clone() })
     }
 
-    /// Starts counting requests for a fault.
+    /// Starts counting the requests that are made while `fault` is active.
     pub(super) fn begin(&self, fault: u64) {
         let window = Window { began: Instant::now(), counts: BTreeMap::new() };
         self.state().windows.insert(fault, window);
     }
 
-    /// Stops counting requests for a fault.
+    /// Stops counting requests for `fault`, which was healed.
     pub(super) fn end(&self, fault: u64) {
         let mut state = self.state();
         state.windows.remove(&fault);
         state.healed_at = Some(Instant::now());
     }
 
-    /// Describes how requests were disturbed since an active fault began, if they were.
+    /// Describes the requests that failed or stalled during the active `fault`. Returns `None` if
+    /// they are no more frequent than without faults.
     pub(super) fn effect(&self, fault: u64) -> Option<String> {
         let state = self.state();
         let window = state.windows.get(&fault)?;
@@ -104,7 +109,7 @@ impl Traffic {
         Some(format!("{disturbed} of {requests} requests to {node} failed or stalled"))
     }
 
-    /// Returns the nodes that failed a request since the last call.
+    /// Returns the nodes at which a request has failed since the last call.
     pub(super) fn take_failing(&self) -> BTreeSet<Node> {
         std::mem::take(&mut self.state().failing)
     }
@@ -122,7 +127,8 @@ impl Traffic {
         let Some((node, sent)) = state.pending.remove(&request) else { return };
         for Window { began, counts } in state.windows.values_mut() {
             let has_stalled = sent.max(*began).elapsed() >= STALL_THRESHOLD;
-            // An earlier request may have failed because of an earlier fault.
+            // Ignore the failure of a request that was sent before this fault began, because an
+            // earlier fault may have caused it.
             counts.entry(node).or_default().add(has_stalled || has_failed && sent >= *began);
         }
         if state.windows.is_empty() && state.healed_at.is_none_or(|healed| sent >= healed) {
@@ -163,8 +169,8 @@ impl Connection for Observed {
             let attempt = self.connection.send(endpoint, operation, timeout).await;
             let has_failed = match &attempt {
                 Attempt::Done(_) | Attempt::Elsewhere { leader: Some(_), .. } => false,
-                // A healthy store rejects some of the listed operations because of contention, and
-                // may reject custom operations too.
+                // A rejection counts as a failure, except where a healthy store may reject too: for
+                // custom operations, and for the operations below, which fail under contention.
                 Attempt::Refused(_) => {
                     workload::ALL.iter().any(|it| it.functions.contains(&&*operation.f))
                         && !matches!(&*operation.f, "cas" | "txn" | "transfer" | "renew" | "revoke")

@@ -9,21 +9,22 @@ use super::watch::ALL_KEYS;
 use super::{Gateway, number};
 use crate::api::{Endpoint, unknown_action};
 
-/// Returns the available actions. `compact-log` needs frequent snapshots, because otherwise members
-/// do not truncate their log soon enough.
+/// Returns the names of the available admin actions. `compact-log` is available only with
+/// `snapshots=frequent`, because otherwise members do not truncate their Raft log soon enough.
 pub(super) fn actions(has_frequent_snapshots: bool) -> Vec<&'static str> {
     let compact_log = has_frequent_snapshots.then_some("compact-log");
     ["compact", "defragment", "snapshot"].into_iter().chain(compact_log).collect()
 }
 
-/// Number of concurrent requests during `compact-log`.
+/// Number of concurrent writers that the admin action `compact-log` uses to fill the Raft log.
 const WRITERS: usize = 32;
 
-/// Timeout of a request. It exceeds the timeout of the whole action, which therefore expires first.
+/// Timeout of one request of an admin action. It is longer than the timeout of the whole action, so
+/// that the action's timeout expires first.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Gateway {
-    /// Performs one of [`actions`].
+    /// Performs the admin action `action`, which must be one of [`actions`], at the node `at`.
     pub(super) async fn administer(&self, action: &str, at: Endpoint) -> Result<String, String> {
         match action {
             "compact" => {
@@ -37,21 +38,22 @@ impl Gateway {
             "compact-log" => {
                 let _guard =
                     self.compacting.try_lock().map_err(|_| "this action is already running")?;
-                // Write more entries than members retain for slow followers, plus the entries
-                // between two snapshots.
+                // To force log truncation, write more entries than members retain for slow
+                // followers, plus the number of entries between two snapshots.
                 let retains_few_entries =
                     self.tuning.iter().any(|(name, _)| name.ends_with("catchup-entries"));
                 let rounds = if retains_few_entries { 4 } else { 160 };
                 let write = |_| async move {
                     for _ in 0..rounds {
-                        // No client uses this key, so the revision stays the same.
+                        // No client uses this key, so the deletion adds a log entry without
+                        // changing the revision.
                         self.admin_request(at, "kv/deleterange", json!({ "key": ALL_KEYS }))
                             .await?;
                     }
                     Ok::<(), String>(())
                 };
                 try_join_all((0..WRITERS).map(write)).await?;
-                Ok(format!("appended {} log entries that change nothing", rounds * WRITERS))
+                Ok(format!("appended {} no-op log entries", rounds * WRITERS))
             }
             "defragment" => {
                 self.admin_request(at, "maintenance/defragment", json!({})).await?;

@@ -35,7 +35,8 @@ impl Call<'_> {
                 if number::<i64>(&result["TTL"]).is_none_or(|ttl| ttl <= 0) {
                     return Err(Attempt::Refused("lease not found".into()));
                 }
-                // A grant is complete only once its key is attached. A local read needs no quorum.
+                // A grant is complete only once the lease's key has been written, so check that the
+                // key exists. Use a local read, which needs no quorum.
                 let found =
                     self.follow_up("kv/range", json!({ "key": key, "serializable": true })).await?;
                 if !found["kvs"][0].is_object() {

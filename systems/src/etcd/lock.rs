@@ -29,10 +29,11 @@ impl Call<'_> {
     ) -> Result<Value, Attempt> {
         let lease = self.prepare("lease/grant", json!({ "TTL": TTL })).await?["ID"].take();
         let result = self.lock_and_update(&lease, key, txn).await;
-        // If the write may still be in flight, keep the lock until its lease expires.
+        // If the write may still be in flight, do not release the lock: let its lease expire
+        // instead.
         if !matches!(result, Err(Attempt::Unsure(_))) {
             let lease = json!({ "ID": lease });
-            // If this fails, the lease expires.
+            // Errors are ignored, because a lease that is not revoked expires anyway.
             let _ = self.gateway.post(self.endpoint, "lease/revoke", &lease, STATUS_TIMEOUT).await;
         }
         result

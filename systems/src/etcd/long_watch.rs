@@ -1,4 +1,4 @@
-//! A watch that a client keeps open between its operations.
+//! An etcd watch that a client keeps open across its operations.
 //!
 //! Each operation returns a progress message with the revision that the watch had reached, followed
 //! by the next messages of the stream. This lets the checker find events that are skipped or
@@ -20,12 +20,13 @@ use super::{Call, number, transport_error};
 use crate::api::TIMEOUT;
 use crate::stress;
 
-/// Time for which one operation reads the stream.
+/// Time for which one operation reads from the watch stream.
 const READ_DURATION: Duration = Duration::from_millis(30);
-/// Maximum lifetimes of a watch, in seconds. Each client picks one. An expired watch is replaced by
-/// one at a new revision. Short lifetimes test many starts, and long ones span any fault.
+/// Maximum lifetimes of a watch, in seconds. Each client picks one at random. An expired watch is
+/// replaced by a watch at a new revision. Short lifetimes test the creation of watches, and long
+/// ones test watches that stay open across faults.
 const LIFETIMES_S: [u64; 3] = [1, 30, 3_600];
-/// Maximum pause between the reads of a slow watch, in milliseconds.
+/// Maximum pause between two reads of a watch that simulates a slow consumer, in milliseconds.
 const MAX_STALL_MS: u64 = 5_000;
 
 /// A client's current watch.
@@ -43,9 +44,10 @@ pub(super) struct LongWatch {
 /// The position of a watch in the event stream.
 #[derive(Debug, Default)]
 struct Position {
-    /// Every event up to this revision was delivered, or was not requested.
+    /// The revision that the watch has reached. Every event up to it was either delivered or
+    /// precedes the watch's start revision.
     revision: i64,
-    /// Bytes that have been received but not yet returned.
+    /// Bytes received from the watch stream that have not been parsed into messages yet.
     buffer: Vec<u8>,
     /// The oldest available revision, if the watch cannot resume because its next revision was
     /// compacted.
@@ -97,8 +99,9 @@ impl LongWatch {
         Ok((node, messages))
     }
 
-    /// Chooses the start of a new watch: a recent revision, or one up to 16,384 in the future.
-    /// After a compaction, the watch usually starts at the oldest available revision.
+    /// Chooses the start revision of a new watch: a recent revision, or one up to 16,384 revisions
+    /// in the future. After a compaction, the watch usually starts at the oldest available
+    /// revision.
     async fn restart(&mut self, call: &Call<'_>) -> Result<(), Attempt> {
         let reached = match self.position.oldest {
             Some(oldest) if self.rng.random_bool(0.7) => oldest - 1,
@@ -125,7 +128,8 @@ impl LongWatch {
         let from = self.position.revision + 1;
         let create = json!({ "key": ALL_KEYS, "range_end": ALL_KEYS, "start_revision": from });
         let mut body = json!({ "create_request": create }).to_string();
-        // The gateway accepts no further requests on a stream once it has started to respond.
+        // Send the progress request in the same body, because etcd's JSON gateway accepts no
+        // further requests on a stream once it has started to respond.
         if call.gateway.requests_progress {
             body += r#"{"progress_request":{}}"#;
         }
@@ -139,7 +143,8 @@ impl LongWatch {
 }
 
 impl Position {
-    /// Removes the complete lines from the buffer, and returns them as messages of the history.
+    /// Removes the complete lines from the buffer, and converts them to the watch messages that are
+    /// recorded in the history.
     fn take_messages(&mut self) -> Value {
         let progress = |revision: i64| Value::map([("revision".into(), revision.into())]);
         let end = self.buffer.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);

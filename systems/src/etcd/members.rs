@@ -1,10 +1,11 @@
 //! Membership changes and leadership transfers, through etcd's [runtime
 //! reconfiguration](https://etcd.io/docs/v3.4/op-guide/runtime-configuration/).
 //!
-//! A new member can start only after the others know about it, and exits at once unless it is given
-//! the exact member list. Its process therefore waits for a configuration file, which is written
-//! once all responding members know about it. No other change is made until it serves. etcd itself
-//! rejects changes until its members have been connected for five seconds.
+//! A new member can start only after the other members know about it, and exits at once unless it
+//! is given the exact member list. Its process therefore waits for a configuration file, which is
+//! written once all responding members list the new member. No other membership change is made
+//! until the new member serves requests. etcd itself rejects changes until its members have been
+//! connected for five seconds.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -28,8 +29,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_millis(900);
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Shell script that waits for the configuration file, unless the node already has data. It then
-/// replaces itself with etcd, so that signals reach etcd.
+/// Shell script for a joining node. It waits for the configuration file, unless the node already
+/// has data, and then runs etcd with `exec`, so that signals reach etcd.
 const JOIN_SCRIPT: &str = r#"
 [ -d "$2/member" ] || until mv "$1" "$1.taken" 2>/dev/null; do sleep 0.05; done
 exec "$0" --config-file "$1.taken"
@@ -111,7 +112,8 @@ impl Gateway {
                 Some(("maintenance/transfer-leadership", json!({ "targetID": id })))
             }
             (Task::Transfer(_), _) => return MembershipResult::Reply(Reply::Impossible),
-            // An earlier request succeeded, but its response was lost.
+            // The change is already in place: an earlier request succeeded, but its response was
+            // lost.
             (Task::Add(_), Some(_)) | (Task::Remove(_) | Task::Retire(_), None) => None,
         };
         if let Some((path, body)) = call
@@ -129,8 +131,9 @@ impl Gateway {
         matches!(self.post(at, path, body, CHANGE_TIMEOUT).await, Ok((200, _)))
     }
 
-    /// Lets a new member start, and waits until it serves. If its process has exited, the member is
-    /// removed again, because etcd would reject all other changes while a member is missing.
+    /// Writes the configuration file that lets a new member start, and waits until the member
+    /// serves requests. If the member's process has exited, removes the member again, because etcd
+    /// would reject all other changes while a member is missing.
     async fn admit(
         &self,
         request: &MembershipRequest,
@@ -148,8 +151,8 @@ impl Gateway {
         let file = self.configure(target, &members, directory).ok()?;
         while self.status(target).await.is_none() {
             if started.elapsed() > START_TIMEOUT {
-                // A waiting process renames the file at once. If the file still exists, the process
-                // has exited.
+                // The start script renames the configuration file as soon as it appears. If the
+                // file still exists, the script's process has exited.
                 fs::remove_file(&file).ok()?;
                 let id = &members.iter().find(|peer| peer.node == target.node)?.id;
                 let is_gone =
@@ -161,8 +164,8 @@ impl Gateway {
         Some(MembershipResult::Reply(Reply::Done))
     }
 
-    /// Whether all responding members know about `new`, which may contact any of them when it
-    /// starts.
+    /// Whether all responding members list the node `new` as a member. This is required because
+    /// `new` may contact any of them when it starts.
     async fn is_known_to_all(&self, new: Node, endpoints: &Endpoints) -> bool {
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.node != new) {
             let members = self.members(*endpoint).await.unwrap_or_default();

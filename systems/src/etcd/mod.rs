@@ -1,4 +1,4 @@
-//! Tests the locally installed etcd, with each node on its own virtual host.
+//! Tests the locally installed etcd, with each node in its own network namespace.
 //!
 //! Clients use the JSON gateway of etcd's API (`/v3/kv/…`), because the crate `etcd-client` cannot
 //! be built without `protoc`. A compare-and-set is a transaction that compares the value. Reads are
@@ -57,7 +57,7 @@ use version::Version;
 /// The registry entry for etcd.
 pub(crate) const ETCD: SystemEntry = SystemEntry {
     name: "etcd",
-    summary: "etcd as installed here (Debian: etcd-server), linearizable",
+    summary: "the locally installed etcd (Debian: etcd-server), linearizable",
     settings: "reads=linearizable|serializable, fencing=on|off, \
                snapshots=frequent, values=large, progress=requested, program=PATH, config=FILE, upgrade=PATH",
     make: |text| Ok(Arc::new(text.parse::<Etcd>()?)),
@@ -70,7 +70,8 @@ pub(crate) const BINARY: Binary = Binary {
     stresses: &[Stress::Snapshots, Stress::Values, Stress::Progress],
 };
 
-/// The setting that enables the gateway. etcd 3.4 needs it in a file, and older releases reject it as a flag.
+/// The etcd setting that enables the JSON gateway. etcd 3.4 needs it when started with a
+/// configuration file, and older releases reject it as a command-line flag.
 const GATEWAY_SETTING: &str = "enable-grpc-gateway";
 
 const CLIENT_PORT: u16 = 2379;
@@ -107,8 +108,8 @@ impl FromStr for Etcd {
                 _ if etcd.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
-                        "{setting:?}: etcd has the settings reads=linearizable, reads=serializable, \
-                         fencing=on, fencing=off, upgrade=PATH, {}",
+                        "invalid etcd setting {setting:?}; valid settings: reads=linearizable, \
+                         reads=serializable, fencing=on, fencing=off, upgrade=PATH, {}",
                         BINARY.settings()
                     ));
                 }
@@ -140,7 +141,8 @@ impl System for Etcd {
                 hosted::faults().0.into_iter().chain([FaultKind::Membership]).collect(),
             ),
             guarantees: match self.serializable {
-                // A transaction commits only if its reads are still current.
+                // Transactions stay serializable despite stale reads, because one commits only if
+                // the values that it read are still current.
                 true => guarantees_for_size(
                     nodes,
                     Guarantees {
@@ -167,8 +169,8 @@ impl System for Etcd {
         BINARY.variants(&self.name())
     }
 
-    /// A follower campaigns after one to two election timeouts. A third timeout allows for the
-    /// vote.
+    /// Returns the time needed to replace a leader. A follower starts an election after one to two
+    /// election timeouts, and a third timeout allows for the vote.
     fn election_time(&self) -> Duration {
         Duration::from_millis(self.common.configured("election-timeout").unwrap_or(1_000).into())
             * 3
@@ -247,8 +249,9 @@ impl System for Etcd {
     }
 }
 
-/// Returns the settings for `snapshots=frequent`. A follower gets a snapshot if it lags by more than the catch-up
-/// entries, which older releases fix at 5,000. The binary of an `upgrade` gets the same flags.
+/// Returns the etcd flags for `snapshots=frequent`. A follower gets a snapshot if it lags by more
+/// than `snapshot-catchup-entries`, which older releases fix at 5,000. A flag is used only if both
+/// `program` and the `upgrade` binary accept it.
 async fn frequent_snapshots(program: &Path, upgrade: Option<&Path>) -> Vec<(&'static str, String)> {
     let mut settings = vec![("snapshot-count", "50".to_owned())];
     for flag in ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"] {
@@ -263,8 +266,8 @@ async fn frequent_snapshots(program: &Path, upgrade: Option<&Path>) -> Vec<(&'st
     settings
 }
 
-/// Settings that are removed from the user's configuration, because they refer to locations outside
-/// the run or to the user's own cluster.
+/// Settings that are removed from the user's configuration, because they refer to paths outside the
+/// test's directories or to the user's own cluster.
 const REMOVED_SETTINGS: [&str; 10] = [
     "wal-dir",
     "log-outputs",
@@ -278,7 +281,8 @@ const REMOVED_SETTINGS: [&str; 10] = [
     "proxy",
 ];
 
-/// Returns `config` without [`REMOVED_SETTINGS`], and with `settings` replacing its own values.
+/// Returns the YAML `config` without [`REMOVED_SETTINGS`], and with the values in `settings`
+/// overriding those in `config`.
 fn merge_config(config: &str, settings: &[(&str, String)]) -> String {
     let is_removed = |name: &str| {
         REMOVED_SETTINGS.contains(&name) || settings.iter().any(|(ours, _)| *ours == name)
@@ -297,28 +301,28 @@ fn merge_config(config: &str, settings: &[(&str, String)]) -> String {
     settings.iter().fold(text, |text, (name, value)| text + &format!("{name}: {value}\n"))
 }
 
-/// The JSON gateway of etcd's API.
+/// A client of etcd's JSON gateway, with the settings of the cluster under test.
 #[derive(Clone, Debug)]
 struct Gateway {
     http: reqwest::Client,
     serializable: bool,
-    /// Whether values are updated under locks.
+    /// Whether clients hold an etcd lock while they update a key.
     locks: bool,
     /// Whether writes under a lock check that the lock is still held.
     fences: bool,
-    /// The size to which values are padded.
+    /// The size to which written values are padded, in bytes.
     value_size: usize,
-    /// Whether long watches request a progress report.
+    /// Whether long-lived watches request a progress notification when they start.
     requests_progress: bool,
     program: PathBuf,
     upgrade: Option<Upgrade>,
     version: Version,
     config: Option<Configuration>,
-    /// Settings that every member has in addition to its addresses.
+    /// Extra etcd settings for every member, such as the snapshot interval.
     tuning: Vec<(&'static str, String)>,
-    /// Held during a membership change.
+    /// A lock that is held during a membership change, so that only one runs at a time.
     membership_lock: Arc<Mutex<()>>,
-    /// Held during the action `compact-log`, which makes many requests.
+    /// A lock that is held during the admin action `compact-log`, so that only one runs at a time.
     compacting: Arc<Mutex<()>>,
     revisions: Arc<Revisions>,
 }
@@ -340,7 +344,8 @@ impl Database for Gateway {
         Box::pin(self.read_replica(at))
     }
 
-    /// etcd's corruption checks are off by default, and only raise an alarm.
+    /// Allows replicas to differ after file corruption, because etcd's corruption checks are off by
+    /// default, and only raise an alarm.
     fn excused_losses(&self) -> &'static [DataLoss] {
         &[DataLoss::DamagedFiles]
     }
@@ -363,7 +368,7 @@ impl Database for Gateway {
         }
         if self.serializable {
             let caveat = Caveat::stale_reads(
-                "serializable reads may be stale; linearizable ones are not \
+                "serializable reads may be stale; reads=linearizable avoids that \
              (https://etcd.io/docs/v3.4/learning/api_guarantees/)",
             );
             caveats.push(caveat);
@@ -486,7 +491,8 @@ impl Api for Gateway {
 struct EtcdConnection {
     gateway: Gateway,
     watch: LongWatch,
-    /// The node that served the last operation, if it was a read of the long watch.
+    /// The node that served the last operation, if that operation read from the client's long-lived
+    /// watch.
     watch_node: Option<Node>,
 }
 
@@ -562,8 +568,8 @@ impl Call<'_> {
         Ok(response)
     }
 
-    /// Sends a request that precedes the write. If it fails, the operation has had no effect and
-    /// can be retried.
+    /// Sends a request that precedes an operation's first write. If the request fails, the
+    /// operation has had no effect and can be retried.
     async fn prepare(&self, path: &str, body: Json) -> Result<Json, Attempt> {
         self.request(path, body).await.map_err(|attempt| match attempt {
             Attempt::Unsure(why) => Attempt::Elsewhere { leader: None, why },
@@ -571,8 +577,8 @@ impl Call<'_> {
         })
     }
 
-    /// Sends a request that follows the first write. If it fails, the operation has partly taken
-    /// effect and is indeterminate.
+    /// Sends a request that follows an operation's first write. If the request fails, the operation
+    /// has partly taken effect and is indeterminate.
     async fn follow_up(&self, path: &str, body: Json) -> Result<Json, Attempt> {
         self.request(path, body).await.map_err(|attempt| match attempt {
             Attempt::Elsewhere { why, .. } => Attempt::Unsure(why),
@@ -581,11 +587,11 @@ impl Call<'_> {
     }
 }
 
-/// Returns the body of a successful response. Every error is indeterminate, because none is trusted
-/// to prove that a write was not proposed.
+/// Returns the body of a successful response. Every error counts as indeterminate, because no etcd
+/// error is trusted to prove that a write was never proposed.
 fn check_response(status: u16, response: Json) -> Result<Json, Attempt> {
-    // Every response has a header. Streams wrap theirs in `result`, and report errors with HTTP
-    // status 200.
+    // Every successful response has a `header` field, which streaming responses wrap in `result`.
+    // The status is not enough, because streams report errors with HTTP status 200.
     if status == 200 && (response["header"].is_object() || response["result"].is_object()) {
         return Ok(response);
     }
@@ -652,7 +658,8 @@ impl Gateway {
         })
     }
 
-    /// Encodes a value as padded JSON, in the base64 that the gateway expects.
+    /// Encodes a value as JSON, pads it to the configured size, and Base64-encodes it for etcd's
+    /// JSON gateway.
     fn encode(&self, value: &Value) -> String {
         let json = serde_json::to_vec(value).expect("a value has a JSON form");
         STANDARD.encode(stress::padded(&json, self.value_size))
@@ -665,14 +672,14 @@ fn decode(response: &Json) -> Option<Value> {
     serde_json::from_slice(&STANDARD.decode(value).ok()?).ok()
 }
 
-/// Decodes a value that was read before a write. The operation fails if the value is not valid
-/// JSON, because no client can have written it.
+/// Decodes the value of `key` from the range response `found`, before an update. The operation
+/// fails if the value is not valid JSON, because clients write only JSON.
 fn value_of(key: &str, found: &Json) -> Result<Value, Attempt> {
     let why = || format!("{key} has a value that no client wrote: {found}");
     decode(found).ok_or_else(|| Attempt::Refused(why()))
 }
 
-/// Parses a number, which the gateway encodes as a string.
+/// Parses a number, which etcd's JSON gateway encodes as a string.
 fn number<N: FromStr>(value: &Json) -> Option<N> {
     value.as_str()?.parse().ok()
 }
@@ -684,7 +691,7 @@ fn outcome_of(operation: &Operation, response: &Json) -> Attempt {
             None => Attempt::Unsure(format!("the response has an invalid value: {response}")),
         };
     }
-    // The gateway omits fields that are false.
+    // etcd's JSON gateway omits fields whose value is false.
     if operation.expected_and_new().is_some() && response["succeeded"] != true {
         let found = decode(&response["responses"][0]["response_range"]).unwrap_or_default();
         return Attempt::Refused(format!("{MISMATCH}{found}"));

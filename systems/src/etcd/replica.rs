@@ -1,4 +1,5 @@
-//! Checks on the data of etcd's members, based on revisions and hashes.
+//! Consistency checks of etcd's members: their revisions must not decrease, and their key-value
+//! hashes must match.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,10 +29,12 @@ impl Gateway {
         (status == 200 && response["header"].is_object()).then_some(response)
     }
 
-    /// Returns a member's status with an exact applied index, and no term.
+    /// Returns a member's status with an exact applied index, and with the term set to 0.
     ///
-    /// After installing a snapshot, a member reports its old index and term until the next entry. A linearizable
-    /// read proves that it has applied all committed entries, and the index of a committed entry implies its term.
+    /// After installing a snapshot, a member reports its old index and term until it applies the
+    /// next entry. A successful linearizable read proves that the member has applied all committed
+    /// entries. The term need not be compared, because the index of a committed entry determines
+    /// its term.
     pub(super) async fn exact_status(&self, at: Endpoint) -> Option<NodeStatus> {
         let status = self.query(at, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?;
         let (mut exact, committed) = (parse_status(&status)?, number(&status["raftIndex"])?);
@@ -48,7 +51,9 @@ impl Gateway {
     pub(super) async fn read_replica(&self, at: Endpoint) -> Replica {
         let all = json!({ "key": ALL_KEYS, "range_end": ALL_KEYS, "keys_only": true, "serializable": true });
         let keys = self.query(at, "kv/range", &all, SCAN_TIMEOUT).await.unwrap_or_default();
-        // The gateways of older releases do not have this path. Members of two releases may hash differently.
+        // Older releases do not serve `hashkv` through the JSON gateway, so a failed request is
+        // ignored. During an upgrade the hash is skipped, because two releases may hash
+        // differently.
         let hash = match self.upgrade {
             None => self.query(at, "maintenance/hashkv", &json!({}), SCAN_TIMEOUT).await,
             Some(_) => None,
@@ -71,7 +76,8 @@ fn replica(keys: &Json, hash: &Json) -> Replica {
         let name = format!("digest of the keys and their versions at revision {revision}");
         replica.insert(name, format!("{:08x}", hasher.finish() >> 32));
     }
-    // The hash covers the history since the last compaction.
+    // The HashKV hash covers only the revisions since the last compaction, so put that range in the
+    // property's name.
     if let Some(revision) = number::<i64>(&hash["header"]["revision"])
         && let Some(compacted) = number::<i64>(&hash["compact_revision"])
     {
@@ -103,8 +109,8 @@ impl Revisions {
         self.state().highest
     }
 
-    /// Checks a response from `node`. `floor` is the result of [`Self::highest`] before the request
-    /// was sent.
+    /// Checks the revision in a response from `node`. `floor` is the highest revision that had been
+    /// seen when the request was sent.
     pub(super) fn observe(&self, floor: Option<(i64, Node)>, node: Node, response: &Json) {
         let Some(revision) = number::<i64>(&response["header"]["revision"]) else { return };
         let mut state = self.state();
@@ -113,8 +119,8 @@ impl Revisions {
             && !std::mem::replace(&mut state.has_reported, true)
         {
             let message = format!(
-                "the revision went back: {node} answered a linearizable request at revision {revision}, after \
-                 {other} had answered one at revision {earlier}"
+                "the revision went backwards: {node} served a linearizable request at revision \
+                 {revision}, after {other} had served one at revision {earlier}"
             );
             let finding = Finding::new(FindingKind::Invariant, message);
             state.finding = Some(finding.named("revision-went-back"));
@@ -126,8 +132,8 @@ impl Revisions {
     }
 }
 
-/// Whether etcd linearizes this request. A transaction is exempt if any of its reads is
-/// serializable.
+/// Whether etcd guarantees linearizability for this request. A transaction is not linearizable if
+/// any of its reads has the `serializable` flag.
 pub(super) fn is_linearizable(path: &str, body: &Json) -> bool {
     let requests =
         ["success", "failure"].into_iter().filter_map(|it| body[it].as_array()).flatten();
@@ -154,7 +160,7 @@ mod tests {
         assert_eq!(revisions.take_finding(), None, "these requests were concurrent");
         revisions.observe(revisions.highest(), Node(3), &at(8));
         let message = revisions.take_finding().unwrap().message;
-        assert!(message.ends_with("at revision 8, after n2 had answered one at revision 9"));
+        assert!(message.ends_with("at revision 8, after n2 had served one at revision 9"));
         revisions.observe(revisions.highest(), Node(3), &at(8));
         assert_eq!(revisions.take_finding(), None, "it is reported once");
     }

@@ -17,7 +17,8 @@ async fn printed_version(program: &Path, flags: &[&str]) -> Option<Version> {
     Version::parse(&String::from_utf8_lossy(&output.stdout))
 }
 
-/// Returns whether `program` accepts `flag`. Its help text does not list all flags.
+/// Returns whether the etcd binary `program` accepts `flag`. This runs the binary with the flag,
+/// because the help text does not list all flags.
 pub(super) async fn accepts(program: &Path, flag: &str) -> bool {
     printed_version(program, &[flag]).await.is_some()
 }
@@ -46,7 +47,7 @@ impl Version {
         Some(Version(numbers.next()??, numbers.next()??))
     }
 
-    /// Returns this release's equivalent of `/v3/{path}`.
+    /// Returns the URL path that this release uses for the API endpoint `/v3/{path}`.
     pub(super) fn path(self, path: &str) -> String {
         match path {
             _ if self >= Self::STABLE_GATEWAY => format!("/v3/{path}"),

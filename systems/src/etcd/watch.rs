@@ -11,9 +11,10 @@ use serde_json::{Value as Json, json};
 
 use super::{Call, number, transport_error};
 
-/// Duration of a watch. etcd lets lagging watches catch up every 100 ms.
+/// Time for which a watch operation collects events. etcd sends missed events to lagging watches
+/// every 100 ms, so this must be longer.
 const WATCH_DURATION: Duration = Duration::from_millis(250);
-/// Number of recent revisions that a watch covers if it has no start revision.
+/// Number of past revisions that a watch replays if the operation gives no start revision.
 const RECENT_REVISIONS: i64 = 100;
 /// A zero byte in base64. As both ends of a range, it selects all keys.
 pub(super) const ALL_KEYS: &str = "AA==";
@@ -47,7 +48,7 @@ impl Call<'_> {
             WatchResult::Messages(messages) => Ok(messages),
             WatchResult::Compacted(oldest) if is_latest => match self.watch_from(oldest).await? {
                 WatchResult::Messages(messages) => Ok(messages),
-                WatchResult::Compacted(_) => Err(Attempt::Unsure("compacted again".into())),
+                WatchResult::Compacted(_) => Err(Attempt::Unsure("the watch's start revision was compacted twice in a row".into())),
             },
             WatchResult::Compacted(oldest) => {
                 Err(Attempt::Refused(format!("compacted up to revision {oldest}")))
@@ -80,12 +81,13 @@ enum WatchResult {
     Compacted(i64),
 }
 
-/// Returns the oldest available revision, if `line` cancels a watch because of a compaction.
+/// Returns the oldest available revision, if the stream message `line` cancels a watch because of a
+/// compaction.
 pub(super) fn compacted(line: &Json) -> Option<i64> {
     number(&line["result"]["compact_revision"]).filter(|revision| *revision > 0)
 }
 
-/// Returns the complete messages at the start of a stream.
+/// Parses the complete JSON messages at the start of a watch stream.
 pub(super) fn lines(bytes: &[u8]) -> impl Iterator<Item = Json> {
     serde_json::Deserializer::from_slice(bytes).into_iter().map_while(Result::ok)
 }
@@ -95,7 +97,8 @@ pub(super) fn revision(response: &Json) -> Result<i64, Attempt> {
     revision.ok_or_else(|| Attempt::Unsure(format!("the response has no revision: {response}")))
 }
 
-/// Returns the messages that contain events. The stream may be truncated at any byte.
+/// Parses a watch stream, and returns the messages that contain events. The stream may be truncated
+/// at any byte.
 fn messages(bytes: &[u8]) -> Result<Value, Attempt> {
     let mut lines = lines(bytes);
     let first = lines.next().unwrap_or_default();
@@ -105,14 +108,15 @@ fn messages(bytes: &[u8]) -> Result<Value, Attempt> {
     Ok(Value::list(lines.filter_map(|line| events(&line))))
 }
 
-/// Converts a line to a history message, if it contains events.
+/// Converts one message of the watch stream to the form recorded in the history. Returns `None` if
+/// it has no events.
 pub(super) fn events(line: &Json) -> Option<Value> {
     let events = line["result"]["events"].as_array().filter(|events| !events.is_empty())?;
     Some(Value::map([("events".into(), Value::list(events.iter().map(event)))]))
 }
 
-/// Converts an event to `[revision, key, value]`. An undecodable event is kept, so that the checker
-/// sees an event that no client caused.
+/// Converts a watch event to `[revision, key, value]`. An undecodable event is kept, so that the
+/// checker reports it as an event that no client caused.
 fn event(event: &Json) -> Value {
     let entry = &event["kv"];
     let text = |name: &str| {

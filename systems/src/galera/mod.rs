@@ -40,7 +40,7 @@ use session::Session;
 /// The registry entry for Galera.
 pub(crate) const GALERA: SystemEntry = SystemEntry {
     name: "galera",
-    summary: "MariaDB Galera Cluster as installed here (Debian: mariadb-server, galera-4), all nodes take writes",
+    summary: "the locally installed MariaDB Galera Cluster (Debian: mariadb-server, galera-4), multi-primary",
     settings: "wsrep_sync_wait=0..15, isolation=read-committed|repeatable-read|serializable, \
                snapshots=frequent, statements=varied, connections=short, program=PATH, \
                config=FILE",
@@ -62,13 +62,13 @@ const SERVER_DIRS: [&str; 2] = ["/usr/sbin", "/usr/libexec"];
 const LIBRARY_DIRS: [&str; 4] =
     ["/usr/lib/galera", "/usr/lib/galera-4", "/usr/lib64/galera-4", "/usr/lib64/galera"];
 
-/// MariaDB's default.
+/// MariaDB's default isolation level.
 const REPEATABLE_READ: &str = "repeatable-read";
 
-/// The isolation that each level guarantees across nodes. `repeatable-read` guarantees little,
-/// because a transaction that writes rows changed since its snapshot "might see the table in a
-/// state that never existed in the database" (dev.mysql.com, "Consistent Nonlocking Reads"). The
-/// locks of `serializable` are local to one node.
+/// Each MariaDB isolation level, with the isolation that it actually guarantees across nodes.
+/// `repeatable-read` guarantees little, because a transaction that writes rows changed since its
+/// snapshot "might see the table in a state that never existed in the database" (dev.mysql.com,
+/// "Consistent Nonlocking Reads"). The locks of `serializable` are local to one node.
 const LEVELS: [(&str, Isolation); 3] = [
     ("read-committed", Isolation::ReadCommitted),
     (REPEATABLE_READ, Isolation::ReadUncommitted),
@@ -78,8 +78,8 @@ const LEVELS: [(&str, Isolation); 3] = [
 /// The settings of a Galera cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Galera {
-    /// Bit mask of the statement types that wait until the node has applied all transactions
-    /// committed in the cluster.
+    /// The `wsrep_sync_wait` setting: a bit mask of the statement types that first wait for the
+    /// node to apply all transactions committed in the cluster.
     sync_wait: Option<u8>,
     /// The isolation level of the servers.
     level: Option<&'static str>,
@@ -105,8 +105,8 @@ impl FromStr for Galera {
                 galera.level = Some(level);
             } else if !galera.common.parse_setting(setting, &BINARY)? {
                 return Err(format!(
-                    "{setting:?}: galera has the settings wsrep_sync_wait=0 to 15, isolation=read-committed, \
-                     repeatable-read or serializable, {}",
+                    "invalid galera setting {setting:?}; valid settings: wsrep_sync_wait=0..15, \
+                     isolation=read-committed|repeatable-read|serializable, {}",
                     BINARY.settings()
                 ));
             }
@@ -156,8 +156,9 @@ impl System for Galera {
         BINARY.variants(&self.name())
     }
 
-    /// Galera has no leader. Nodes evict a silent node after `evs.suspect_timeout`, and then agree
-    /// on a new view.
+    /// Returns the time needed to exclude an unreachable node, since Galera has no leader to elect.
+    /// Nodes evict a silent node after `evs.suspect_timeout`, and then agree on a new membership
+    /// view.
     fn election_time(&self) -> Duration {
         Duration::from_secs(
             u64::from(self.common.configured("evs.suspect_timeout").unwrap_or(5)) + 3,
@@ -191,10 +192,10 @@ impl System for Galera {
 /// Shell script that starts a node.
 ///
 /// On the first start, the first node initialises its data and the others copy it. A restarted node
-/// first recovers its position, as Debian's service does, so that it can fetch what it missed. If
-/// all nodes were down, they form the cluster again. Paths and addresses in the user's
-/// configuration are overridden. The script runs as an unprivileged user, because root cannot
-/// receive a state transfer (by rsync) in a sandbox.
+/// first recovers its replication position, as Debian's service does, so that it can fetch the
+/// transactions that it missed. If all nodes were down, they form the cluster again. Paths and
+/// addresses in the user's configuration are overridden. The script runs as an unprivileged user,
+/// because root cannot receive a state transfer (by rsync) in a sandbox.
 const START_SCRIPT: &str = r#"
 server=$1 library=$2 own=$3 all=$4 config=$5
 shift 5
@@ -237,12 +238,13 @@ exec "$server" "$@"
 
 /// Timeout of a status query.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for all nodes to start. The first initialises its data, and the others copy it one at a
-/// time.
+/// Timeout for all nodes to start. The first node initialises its data directory, and the other
+/// nodes copy that data one at a time.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Galera {
-    /// Returns a copy with the server binary and library located, and the configuration loaded.
+    /// Returns a copy of these settings with the paths of the server binary and the Galera library
+    /// filled in, and the user's configuration loaded.
     fn resolved(&self) -> Result<Self, SystemError> {
         let paths = |names: &[&str]| names.iter().map(PathBuf::from).collect();
         let program = BINARY.find(&self.common, paths(&SERVER_DIRS))?;
@@ -251,8 +253,8 @@ impl Galera {
         Ok(Galera { config: common.configuration()?, common, library, ..self.clone() })
     }
 
-    /// Returns the server options for these settings. Without a user configuration, files are
-    /// smaller than by default, because they are kept in memory.
+    /// Returns the server's command-line options. Without a user configuration, the redo log and
+    /// the write-set cache are smaller than by default, because the data directory is in memory.
     fn options(&self) -> Vec<OsString> {
         let mut options = Vec::new();
         let mut provider = match &self.config {
@@ -263,8 +265,9 @@ impl Galera {
             }
         };
         if self.common.has(Stress::Snapshots) {
-            // The last value of an option wins. A node that has missed more than the cache holds
-            // gets a snapshot.
+            // Shrink the redo log (a repeated option overrides the earlier one) and the write-set
+            // cache. A node that has missed more transactions than the cache holds gets a full
+            // state transfer.
             options.push("--innodb-log-file-size=4M".into());
             let others =
                 provider.split(';').filter(|it| !it.is_empty() && !it.starts_with("gcache."));
@@ -274,8 +277,8 @@ impl Galera {
                 .join(";");
         }
         if !provider.contains("pc.wait_prim_timeout") {
-            // By default a node without a primary component exits after 30 s, and would have to be
-            // restarted.
+            // By default, a node that cannot reach a primary component (a quorum) exits after 30 s,
+            // and would have to be restarted.
             provider += if provider.is_empty() { "" } else { ";" };
             provider += "pc.wait_prim_timeout=PT3600S";
         }
@@ -287,7 +290,8 @@ impl Galera {
     }
 }
 
-/// Returns the last `wsrep_provider_options` of a configuration, without TLS and addresses.
+/// Returns the value of the last `wsrep_provider_options` line in `config`, without the options for
+/// TLS and network addresses.
 fn provider_options(config: &str) -> String {
     const OVERRIDDEN: [&str; 5] =
         ["base_", "gmcast.listen_addr", "gmcast.mcast_", "ist.recv_", "socket.ssl"];
@@ -303,7 +307,8 @@ fn provider_options(config: &str) -> String {
 }
 
 impl Database for Galera {
-    /// A server aborts by design if it finds no primary component, or if its state transfer is interrupted.
+    /// Returns the monitoring rules. An exit is expected if the server finds no primary component,
+    /// or if its state transfer is interrupted.
     fn rules(&self) -> Rules {
         Rules::default().expecting(ExpectedExit::after_logging(
             "failed to reach primary view|failed to open gcomm backend|Will never receive state|\
@@ -348,13 +353,14 @@ impl Database for Galera {
         Ok(Launch { program: "unshare".into(), args: args.collect(), data, log })
     }
 
-    /// A server shows no progress during a full state transfer.
+    /// Returns a long recovery timeout, because a server shows no progress during a full state
+    /// transfer.
     fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(90)
     }
 
-    /// Waits until all nodes have joined, then creates the table on the first node, which
-    /// replicates it.
+    /// Waits until all nodes have joined, then creates the key-value table on the first node.
+    /// Galera replicates the table to the other nodes.
     fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
         let (galera, endpoints, started) = (self.clone(), endpoints.clone(), Instant::now());
         Box::pin(async move {
@@ -362,7 +368,7 @@ impl Database for Galera {
                 while galera.status(endpoint).await.is_none() {
                     if started.elapsed() > START_TIMEOUT {
                         let what =
-                            "start all nodes; their logs are in `nodes` of the run's directory";
+                            "start all nodes; their logs are in the run directory, under `nodes`";
                         let seconds = START_TIMEOUT.as_secs_f64();
                         return Err(SystemError::TooLate { what: what.into(), seconds });
                     }
@@ -469,6 +475,6 @@ mod tests {
         assert_eq!((galera.sync_wait, galera.level), (Some(1), Some("serializable")));
         assert_eq!(galera.name(), text);
         let error = "galera:wsrep_sync_wait=16".parse::<Galera>().unwrap_err();
-        assert!(error.contains("wsrep_sync_wait=0 to 15"), "{error}");
+        assert!(error.contains("wsrep_sync_wait=0..15"), "{error}");
     }
 }

@@ -11,12 +11,13 @@ use crate::sql::{self, Dialect, Preparation, ServerError, Style};
 
 pub(super) const ACTIONS: [&str; 2] = ["flush-logs", "optimize"];
 
-/// The index that [`INDEXED`] uses. It depends on the value, so that updates write to it.
+/// The statement that creates the secondary index which [`INDEXED`] uses. The index includes the
+/// value column, so that every update modifies the index.
 const INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON rashomon.store (k, v(64))";
 
 const PLAIN: Dialect = <Session as sql::Session>::DIALECT;
 
-/// Finds rows through a secondary index, and overwrites them with `REPLACE`.
+/// SQL statements that find rows through a secondary index, and overwrite them with `REPLACE`.
 const INDEXED: Dialect = Dialect {
     read: "SELECT v FROM rashomon.store FORCE INDEX (by_key) WHERE k = ?",
     write: "REPLACE INTO rashomon.store VALUES (?, ?)",
@@ -24,31 +25,33 @@ const INDEXED: Dialect = Dialect {
     ..PLAIN
 };
 
-/// The table uses a binary collation, so that `cas` matches only the exact value.
+/// The statement that creates the key-value table. It uses a binary collation, so that `cas`
+/// matches only the exact value.
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS rashomon.store (k VARCHAR(255) PRIMARY KEY, v LONGTEXT NOT NULL) \
                      ENGINE=InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_cluster_status', 'wsrep_ready', \
                       'wsrep_local_state_comment', 'wsrep_cluster_conf_id', 'wsrep_last_committed')";
 
-/// Statements that force a round trip through the cluster, which fails unless the node is in the
-/// primary component.
+/// Statements that force a round trip through the cluster. They fail unless the node is in the
+/// primary component (the partition that has a quorum).
 const BARRIER: [&str; 3] = [
     "SET SESSION wsrep_sync_wait = 1",
     "SELECT 1 FROM rashomon.store LIMIT 1",
     "SET SESSION wsrep_sync_wait = DEFAULT",
 ];
 
-/// Error code for a failed certification, or an abort in favour of another node's transaction. It
-/// can also mask a lost connection to the cluster, if the transaction was aborted while it was
-/// being replicated: see `error_connection_failed` in `certify_commit` of wsrep-lib's
-/// `transaction.cpp`.
+/// MariaDB's deadlock error code, which Galera returns for a failed certification, or for an abort
+/// in favour of another node's transaction. Galera also returns it if the node loses contact with
+/// the cluster while the aborted transaction is being replicated: see `error_connection_failed` in
+/// `certify_commit` of wsrep-lib's `transaction.cpp`.
 const DEADLOCK: u16 = 1213;
 /// Error code of a node that has lost contact with the cluster, or has not joined it yet.
 const NOT_READY: u16 = 1047;
 /// Error code of a read-only server, such as a replica.
 const READ_ONLY: u16 = 1290;
 
-/// Returns the statements that create the table in a user's server.
+/// Returns the statements that create the key-value table on a server that the user specifies by
+/// URL.
 pub(crate) fn url_schema() -> String {
     format!("CREATE DATABASE IF NOT EXISTS rashomon; {TABLE}")
 }
@@ -67,7 +70,8 @@ pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> 
     first.await.map_err(|error: Error| error.to_string())
 }
 
-/// Performs one of [`ACTIONS`]. Galera runs it on every node.
+/// Performs the admin action `action`, which must be one of [`ACTIONS`]. Galera replicates the
+/// statement to every node.
 pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
     let statement = match action {
         "flush-logs" => "FLUSH LOGS",
@@ -116,8 +120,8 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a statement in the transaction's style. Returns the first value of the result, and the
-    /// number of affected rows.
+    /// Runs a statement with the preparation mode that was chosen for the current transaction.
+    /// Returns the first value of the result, and the number of affected rows.
     async fn run(
         &mut self,
         statement: &'static str,
@@ -132,7 +136,7 @@ impl Session {
         let found = self.connection.exec_first(prepared.clone(), values).await?;
         let changed = self.connection.affected_rows();
         if self.style.preparation == Preparation::Fresh {
-            // This also removes it from the connection's cache.
+            // Closing the statement also removes it from the connection's statement cache.
             self.connection.close(prepared).await?;
         }
         Ok((found, changed))
@@ -171,8 +175,8 @@ impl sql::Session for Session {
         swap: "UPDATE rashomon.store SET v = ? WHERE k = ? AND v = ?",
     };
 
-    /// `settings` is either empty, because the run configures its own servers, or comes from
-    /// [`sql::url_settings`].
+    /// Opens a connection. `settings` is empty for a server that Rashomon has started and
+    /// configured. Otherwise it holds an isolation level and a URL, from [`sql::url_settings`].
     async fn open(address: SocketAddr, settings: &str) -> Result<Self, Error> {
         let options = match sql::level_and_url(settings) {
             Some((level, url)) => OptsBuilder::from_opts(Opts::from_url(url)?)
@@ -182,7 +186,8 @@ impl sql::Session for Session {
                 .tcp_port(address.port())
                 .user(Some("root")),
         };
-        // Count matched rows, so that a row that already has the new value counts too.
+        // Count matched rows instead of changed rows, so that a compare-and-set to the same value
+        // succeeds.
         let connection = Conn::new(options.client_found_rows(true).prefer_socket(false)).await?;
         let style = Style { dialect: &PLAIN, preparation: Preparation::Cached };
         let mut session = Session { connection, is_closed: false, style, component: None };
@@ -226,8 +231,9 @@ impl sql::Session for Session {
         }
     }
 
-    /// [`DEADLOCK`] is final if the node has stayed in one primary component. The barrier comes first, because the
-    /// status may lag behind a lost connection.
+    /// Returns whether a [`DEADLOCK`] error proves that the commit failed. It does if the node has
+    /// stayed in the same primary component. A round trip through the cluster is forced first,
+    /// because the status variables may not show a lost connection yet.
     async fn confirm_rejection(&mut self) -> bool {
         for statement in BARRIER {
             if self.command(statement).await.is_err() {

@@ -23,7 +23,8 @@ pub(super) struct Caller {
     router: Router,
     inbox: mpsc::UnboundedReceiver<Message>,
     last_msg_id: u64,
-    /// The last body received during the latest call that was not its response.
+    /// The body of the last message that arrived during the latest call but did not answer the
+    /// request. Used in error messages.
     pub(super) ignored: Option<Json>,
 }
 
@@ -59,7 +60,8 @@ impl Caller {
             loop {
                 match self.inbox.recv().await.map(|message| message.body()) {
                     Some(Ok(body)) if body["in_reply_to"] == id => return body,
-                    // Usually a late response to an earlier request.
+                    // Ignore any other message. It is usually a late response to an earlier
+                    // request.
                     Some(other) => self.ignored = other.ok(),
                     None => std::future::pending().await,
                 }
@@ -75,12 +77,12 @@ impl Drop for Caller {
     }
 }
 
-/// A client of a node.
+/// A workload client that sends its operations to one Maelstrom node.
 pub(super) struct NodeClient {
     pub(super) session: Session,
     pub(super) protocol: Protocol,
     pub(super) home: Node,
-    /// The node's name in messages.
+    /// The name under which the client's node is addressed in messages, such as `n0`.
     pub(super) address: String,
     pub(super) timeout: Duration,
     pub(super) observations: Arc<Mutex<Observations>>,

@@ -3,8 +3,8 @@
 use super::setup::Setup;
 
 impl Setup {
-    /// Sets [`args`](Self::args). Characters that a setting cannot contain are escaped as code
-    /// points, such as `%{20}` for a space.
+    /// Encodes `arguments` into [`args`](Self::args). Whitespace, quotes and other special
+    /// characters are escaped as code points, such as `%{20}` for a space.
     pub fn set_arguments(&mut self, arguments: &[String]) {
         let escape = |argument: &String| -> String {
             let escape = |it: char| {

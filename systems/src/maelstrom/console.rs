@@ -17,7 +17,8 @@ use super::journal::{Consumer, Entry, Filter};
 const QUEUE_BYTES: usize = 8 << 20;
 /// Maximum number of bytes read from a log at once. A longer line is printed in parts.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Maximum number of chunks printed from each log after the nodes have stopped.
+/// Maximum number of chunks of [`CHUNK_BYTES`] that are printed from each node's log after the
+/// nodes have stopped.
 const LAST_CHUNKS: usize = 8;
 
 /// Options for printing messages and logs during a run.
@@ -40,7 +41,8 @@ impl Console {
         Console { sent: false, received: false, stderr: false, print }
     }
 
-    /// Returns the system with this name, such as `maelstrom:bin=./node`, whose runs print to this console.
+    /// Returns the Maelstrom system that `name` specifies, such as `maelstrom:bin=./node`. Its test
+    /// runs print their messages and logs to this console.
     ///
     /// # Errors
     /// When the settings in `name` are invalid.
@@ -65,7 +67,7 @@ impl Console {
                 text.extend([verb, &envelope.to_line()]);
             }
             if batch.dropped > 0 {
-                text += &format!("({} lines skipped: the output is too slow)\n", batch.dropped);
+                text += &format!("({} lines skipped, because printing could not keep up)\n", batch.dropped);
             }
             for log in &mut logs {
                 if is_last {
@@ -85,7 +87,7 @@ impl Console {
 struct LogTail {
     node: String,
     path: PathBuf,
-    /// `None` until the node has been started.
+    /// The open log file, or `None` until the node has been started.
     file: Option<File>,
     /// The incomplete last line.
     partial: Vec<u8>,

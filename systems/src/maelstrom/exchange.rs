@@ -11,7 +11,7 @@ use super::kafka::KafkaClient;
 use super::network::Router;
 use super::protocol::Protocol;
 
-/// The next step of an exchange.
+/// The client's next step in the request-response exchange of an operation.
 #[derive(Debug, PartialEq)]
 pub(super) enum ExchangeStep {
     /// Send this request.
@@ -55,7 +55,7 @@ pub(super) struct Session {
     caller: Caller,
     protocol: Protocol,
     exchange: Box<dyn Exchange>,
-    /// A warning about the latest response that was usable but that Maelstrom would reject.
+    /// A warning for the latest response, if Rashomon accepted it but Maelstrom would reject it.
     pub(super) warning: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Passes network events to the message record and to the console.
+//! Passes network events to the file that records all messages, and to the console.
 //!
 //! The network only appends to bounded queues. Each queue has a thread that formats and writes its
 //! entries, so a slow disk or terminal does not delay messages. Events that are dropped because a
@@ -18,11 +18,11 @@ use super::network::Envelope;
 use super::processes::Incidents;
 use super::wire;
 
-/// Interval at which a queue is drained.
+/// Interval at which a consumer thread drains its queue of network events.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
-/// Maximum size of the entries waiting to be recorded, in bytes.
+/// Maximum size of the network events that are waiting to be written to the message file, in bytes.
 const RECORD_QUEUE_BYTES: usize = 64 << 20;
-/// Approximate size of an entry without its body, in bytes.
+/// Approximate size of a queued network event without its message body, in bytes.
 const ENTRY_BYTES: usize = 128;
 /// Length to which message types are truncated, in bytes.
 const TYPE_BYTES: usize = 64;
@@ -30,24 +30,26 @@ const TYPE_BYTES: usize = 64;
 /// A network event.
 #[derive(Clone, Debug)]
 pub(super) enum Entry {
-    /// The start of the history. Maps its node names to the names in messages.
+    /// The start of the operation history. Maps each node's name in the history to its name in
+    /// Maelstrom messages.
     Begin(BTreeMap<String, String>),
-    /// A message was sent, with the actual sender if that is not its `src`.
+    /// A message was sent. The second field is the actual sender, if that differs from the
+    /// message's `src`.
     Sent(Envelope, Option<String>),
     Received(Envelope),
     Lost(u64, &'static str),
 }
 
-/// The entries that are waiting for a queue's consumer thread.
+/// The network events that are waiting for a queue's consumer thread.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) entries: Vec<(Instant, Entry)>,
-    /// Number of later entries that were dropped because the queue was full.
+    /// Number of events after `entries` that were dropped because the queue was full.
     pub(super) dropped: usize,
     bytes: usize,
 }
 
-/// A bounded queue of entries.
+/// A bounded queue of network events.
 #[derive(Debug)]
 pub(super) struct Queue {
     batch: Mutex<Batch>,
@@ -56,7 +58,7 @@ pub(super) struct Queue {
     is_closed: AtomicBool,
 }
 
-/// Selects the entries of a queue.
+/// Selects which network events a queue accepts.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Filter {
     All,
@@ -79,7 +81,8 @@ impl Queue {
             return;
         }
         let mut batch = self.batch();
-        // `Begin` is never dropped, because it relates the record's timestamps to the history.
+        // `Begin` is never dropped, because it is needed to align message timestamps with the
+        // operation history.
         if batch.bytes >= self.capacity && !matches!(entry, Entry::Begin(_)) {
             batch.dropped += 1;
             return;
@@ -92,7 +95,8 @@ impl Queue {
     }
 }
 
-/// The thread that drains a queue. Dropping it blocks until the queue has been written.
+/// The thread that drains a queue of network events. Dropping it blocks until all queued events
+/// have been written.
 #[derive(Debug)]
 pub(super) struct Consumer {
     pub(super) queue: Arc<Queue>,
@@ -133,21 +137,21 @@ impl Drop for Consumer {
     }
 }
 
-/// Starts writing the message record. If the record becomes incomplete, the run continues with a
-/// warning.
+/// Starts recording all messages to a file in the run directory. If some cannot be recorded, the
+/// test continues with a warning.
 pub(super) fn record(directory: &RunDir, incidents: Incidents) -> io::Result<Consumer> {
     let (mut writer, origin) = (Some(Writer::create(directory)?), Instant::now());
     Consumer::spawn(Filter::All, RECORD_QUEUE_BYTES, move |batch, _| {
         let Some(open) = &mut writer else { return };
         let overflow = (batch.dropped > 0)
-            .then(|| "messages were sent faster than they were written".to_owned());
+            .then(|| "messages were sent faster than they could be recorded".to_owned());
         let events = batch.entries.into_iter().map(|(at, entry)| event(at - origin, entry));
         let mut events = events.chain(overflow.clone().map(|reason| Event::Gap { reason }));
         let problem = match events.try_for_each(|it| open.write(&it)).and_then(|()| open.flush()) {
             Ok(()) => open.cut_off().or(overflow),
             Err(error) => {
                 writer = None;
-                Some(format!("it cannot be written: {error}"))
+                Some(format!("the file cannot be written: {error}"))
             }
         };
         if let Some(problem) = problem {

@@ -92,8 +92,8 @@ impl KafkaClient {
         let before = last_offset(&self.collected);
         self.collected.extend(messages);
         let last = last_offset(&self.collected);
-        // Stop when the offset does not advance, or a node that repeats itself would be polled
-        // forever.
+        // Stop when the last offset does not advance. Otherwise a node that keeps returning the
+        // same messages would be polled forever.
         if last <= before {
             return Ok(ExchangeStep::Complete(Outcome::Ok(Value::list(std::mem::take(
                 &mut self.collected,
@@ -110,7 +110,8 @@ impl KafkaClient {
         for key in operation.value.as_list().unwrap_or_default() {
             let offset = committed.get(&log_name(key)).map_or(Some(0), Json::as_i64);
             let offset = offset.ok_or(", where an offset is not an integer")?;
-            // Some nodes return -1 for a log without a commit. Maelstrom never polls below 0.
+            // Some nodes return -1 for a log without a committed offset. Clamp it, because
+            // Maelstrom never polls below offset 0.
             self.next.insert(key.clone(), offset.max(0));
         }
         Ok(offsets_value(&self.next))
@@ -241,7 +242,7 @@ mod tests {
         let value = serde_json::from_str("[[0,1],[3,2],[5,3]]").expect("a log");
         let client = &mut KafkaClient::default();
         assert_eq!(perform(client, "read x1", &whole), Ok(Outcome::Ok(value)));
-        // A log that was never written, and a node that repeats its response.
+        // The read also ends if the log was never written, or if the node repeats its response.
         let unknown = [(&*first, r#"{"type":"error","code":20,"text":"no such log"}"#)];
         assert_eq!(perform(client, "read x1", &unknown), Ok(Outcome::Ok(Value::list([]))));
         let again = perform(client, "read x1", &[(&first, &some), (&second, &some)]);

@@ -105,13 +105,13 @@ pub const NODES_MAX: u16 = 1_000;
 /// Timeout for a node's response to `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time for which the final check polls logs before it reports its progress to the run. There may
-/// be thousands of logs.
+/// Maximum time for which one call of the final check polls the `kafka` workload's logs before it
+/// returns to report progress. There may be thousands of logs.
 const POLLING_SLICE: Duration = Duration::from_secs(2);
 
 struct Maelstrom {
     setup: Setup,
-    /// The names that the user chose, if any.
+    /// The node names that the user chose, if any.
     names: Option<Names>,
     console: Option<Console>,
     options: WorkloadOptions,
@@ -130,7 +130,7 @@ impl Maelstrom {
         }
         let setup = Setup::from_settings(others)?;
         if !options.models.is_empty() && setup.workload.functions() != ["txn"] {
-            return Err(format!("consistency-models: {} has no transactions", setup.workload));
+            return Err(format!("consistency-models cannot be used with the workload {}, which has no transactions", setup.workload));
         }
         Ok(Maelstrom { setup, names, options, console: None })
     }
@@ -156,7 +156,8 @@ impl System for Maelstrom {
             faults: FaultKinds(faults.iter().copied().collect()),
             guarantees: match self.options.models.is_empty() {
                 true => self.setup.workload.guarantees(nodes),
-                // The checker takes the consistency models from the settings.
+                // Claim only the weakest model here. The checker reads the models to check from the
+                // `consistency-models` setting.
                 false => Guarantees {
                     linearizable: false,
                     ..Guarantees::isolated(ConsistencyModel::WEAKEST)
@@ -183,7 +184,8 @@ impl System for Maelstrom {
         stricter::annotate(self.setup.workload, judged);
         let results = &mut judged.results;
         if results.plan.rate == 0.0 {
-            // `rashomon test` cannot express a run without operations.
+            // `rashomon test` cannot express a rate of zero operations, so suggest `rashomon again`
+            // for reproducing the run.
             results.reproduce = format!("rashomon again {}", quote(results.run.display()));
         }
     }
@@ -196,7 +198,7 @@ impl System for Maelstrom {
         Box::pin(async {
             let (planned, supported) = (plan.workload.name, self.setup.workload.workload());
             if planned != supported {
-                let why = format!("{} runs the workload {supported}, not {planned}", self.name());
+                let why = format!("{} supports only the workload {supported}, not {planned}", self.name());
                 return Err(Unsuitable(why).into());
             }
             let names = self.names.clone().unwrap_or_else(|| Names::numbered(plan.nodes));
@@ -208,13 +210,13 @@ impl System for Maelstrom {
     }
 }
 
-/// Returns how the run ends. As in Maelstrom (`core.clj`), only some workloads wait and then
-/// perform final reads.
+/// Returns whether and how final reads are performed after the workload. As in Maelstrom
+/// (`core.clj`), only some workloads wait for recovery and then perform final reads.
 fn ending(setup: &Setup, plan: &Plan) -> Ending {
     let wait = Duration::from_secs(setup.recovery_s.into());
     let expects = |guarantee: &str| plan.expected && plan.guarantees.names().contains(guarantee);
     if setup.workload == Protocol::Kafka {
-        // The final polls continue until they have caught up.
+        // The final polls are repeated until they return all acknowledged messages.
         Ending::ReadUntilAgreed(wait)
     } else if setup.workload.is_eventual() || expects("convergence") || expects("no-lost-writes") {
         Ending::ReadOnce(wait)
@@ -235,21 +237,21 @@ struct MaelstromCluster {
     timeout: Duration,
     router: Router,
     processes: Processes,
-    /// The service tasks, which are aborted on drop.
+    /// The tasks that run Maelstrom's services, such as `lin-kv`. They are aborted on drop.
     _services: JoinSet<()>,
     faults: Faults<Router>,
     incidents: Incidents,
-    /// Whether a finding has been reported: a crash, or a failure of the test itself.
+    /// Whether a node crash, or a failure of the test itself, has been reported.
     has_findings: AtomicBool,
-    /// Number of (node, log) pairs that the final check has found complete. They are not polled
-    /// again.
+    /// Number of (node, log) pairs in which the final check has found all acknowledged messages.
+    /// These pairs are not polled again.
     complete_logs: AtomicUsize,
     observations: Arc<Mutex<Observations>>,
     /// The fraction of operations that must succeed, if any.
     availability: Option<f64>,
     recovery_timeout: Duration,
     ending: Ending,
-    /// The faults that affected at least one link.
+    /// The ids of the active network faults that cover at least one link.
     link_faults: BTreeSet<u64>,
     remarks: PathBuf,
 }
@@ -367,7 +369,8 @@ impl MaelstromCluster {
     /// Describes an acknowledged message that is missing from a node's logs, if there is one. Only
     /// the `kafka` workload has logs to poll.
     async fn find_missing(&self, nodes: &BTreeSet<Node>) -> Option<String> {
-        // A protocol violation or an exit already decides the verdict.
+        // Skip the check if a node has violated the protocol or exited, because that already
+        // decides the verdict.
         if !self.incidents.is_empty() {
             return None;
         }
@@ -377,7 +380,7 @@ impl MaelstromCluster {
         let (started, all) = (Instant::now(), names.len() * reads.len());
         for index in self.complete_logs.load(Ordering::Relaxed)..all {
             if started.elapsed() > POLLING_SLICE {
-                return Some(format!("{index} of {all} logs were polled"));
+                return Some(format!("the final check has polled only {index} of {all} logs"));
             }
             let (name, read) = (&names[index / reads.len()], &reads[index % reads.len()]);
             if let Some(missing) = self.missing_at(name, read).await {
@@ -402,8 +405,8 @@ impl MaelstromCluster {
         }
     }
 
-    /// Returns the statistics that Maelstrom challenges ask for, and the first violation of
-    /// Maelstrom's rules.
+    /// Returns message and latency statistics, as used in Maelstrom's challenges, and the first
+    /// violation of Maelstrom's protocol or availability rules.
     fn collect_remarks(&self) -> Remarks {
         let (messages, observations) = (
             self.router.server_messages(),
@@ -424,8 +427,8 @@ impl MaelstromCluster {
         figures.extend(self.router.overload_warning());
         figures.extend(self.incidents.warnings());
         let successes = &observations.successes;
-        // A finding explains failed operations better, and a run that was stopped early had too few
-        // attempts.
+        // Do not blame failed operations if a crash or test failure already explains them. If the
+        // run was stopped early, an operation may not have been tried often enough to succeed.
         let is_unexplained = !self.has_findings.load(Ordering::Relaxed);
         let is_complete = is_unexplained && Instant::now() >= self.work_ends;
         let broken = (self.incidents.violation())
@@ -438,7 +441,7 @@ impl MaelstromCluster {
 
 impl Cluster for MaelstromCluster {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
-        // As in Maelstrom, the first client belongs to the first of `node_ids`.
+        // As in Maelstrom, clients are assigned to nodes in the order of `node_ids`.
         let listed = self.names.node(&self.names.ids()[usize::from(number % self.nodes)]);
         let home =
             listed.filter(|_| process < FINAL_READERS).unwrap_or(Node(number % self.nodes + 1));
@@ -468,8 +471,9 @@ impl Cluster for MaelstromCluster {
             if matches!(action, Action::Link(_, grudge) if !grudge.is_empty()) {
                 self.link_faults.extend(fault);
             }
-            // Every message passes through the router, so a link fault takes effect even if no
-            // message uses the link. Nodes that do not need these links have tolerated the fault.
+            // Every message passes through the router, so a network fault is known to have been in
+            // force even if no message used its links. Count it as effective: nodes that do not
+            // need these links have tolerated the fault.
             for ended in &mut applied.ended {
                 if self.link_faults.remove(&ended.fault) && !ended.took_effect {
                     ended.took_effect = true;

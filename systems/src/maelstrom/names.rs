@@ -1,4 +1,4 @@
-//! Maps between the plan's nodes and the names that nodes have in messages.
+//! Maps between Rashomon's node numbers and the node names in Maelstrom messages.
 
 use rashomon_nemesis::Node;
 
@@ -6,33 +6,34 @@ use super::network::is_client;
 
 const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
-/// The names of all nodes.
+/// The names that the nodes have in Maelstrom messages.
 #[derive(Clone, Debug)]
 pub(super) struct Names {
-    /// The names, in the order of `node_ids`.
+    /// The node names, in the order in which the `init` message lists them in `node_ids`.
     ids: Vec<String>,
-    /// The index in `ids` of the plan's n1.
+    /// The index in `ids` of the node that Rashomon calls n1.
     first: usize,
 }
 
 impl Names {
-    /// Returns Maelstrom's names for `--node-count`. Maelstrom counts from n0 and plans count from
-    /// n1, so n0 is the plan's last node and all other names match.
+    /// Returns Maelstrom's default names for a cluster of `nodes` nodes. Maelstrom counts from n0
+    /// and Rashomon from n1, so Maelstrom's n0 is Rashomon's last node and all other names match.
     pub(super) fn numbered(nodes: u16) -> Self {
         Names { ids: (0..nodes).map(|number| format!("n{number}")).collect(), first: 1 }
     }
 
-    /// Parses names separated by `+`. The first is the plan's n1.
+    /// Parses node names separated by `+`. The first name belongs to the node that Rashomon calls
+    /// n1.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let ids: Vec<String> = text.split('+').map(str::to_owned).collect();
         for (index, id) in ids.iter().enumerate() {
-            // A name is also the name of the node's directory.
+            // Restrict the characters, because the name is also used for the node's directory.
             let is_plain = id.starts_with(|it: char| it.is_ascii_alphanumeric())
                 && id.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
             let problem = if !is_plain {
-                "must be letters and digits, with `-`, `_` or `.` after the first"
+                "must start with a letter or digit, and contain only those, `-`, `_` and `.`"
             } else if is_client(id) || SERVICES.contains(&id.as_str()) {
-                "belongs to a client or a service; choose another"
+                "is reserved for a client or a service; choose another name"
             } else if ids[..index].contains(id) {
                 "is given twice"
             } else {

@@ -26,17 +26,19 @@ use super::wire;
 /// A message between nodes, clients and services.
 #[derive(Debug)]
 pub(super) struct Message {
-    /// The message's number in the run, assigned when it is sent.
+    /// The message's sequence number in the test run, assigned when it is sent.
     id: u64,
     pub(super) src: String,
     pub(super) dest: String,
     /// The body, exactly as the sender wrote it.
     text: Arc<str>,
-    /// The message's reservation in the backlog, which is released when it is delivered or lost.
+    /// The message's share of the memory budget for undelivered messages. It is released when the
+    /// message is delivered or lost.
     pub(super) reservation: Option<OwnedSemaphorePermit>,
 }
 
-/// A copy of a message that shares its body and has no reservation in the backlog.
+/// A copy of a message for logging. It shares the body with the original, and does not count
+/// towards the memory budget for undelivered messages.
 #[derive(Clone, Debug)]
 pub(super) struct Envelope {
     pub(super) id: u64,
@@ -125,12 +127,13 @@ struct State {
     server_messages: u64,
     /// Number of messages from one node to another.
     node_messages: u64,
-    /// The queues that are notified of every message.
+    /// The event queues, for the message file and the console, that are notified of every message.
     queues: Vec<Arc<Queue>>,
     lateness: Lateness,
 }
 
-/// Counts the delayed messages that a busy machine delivered much later than their latency.
+/// Counts how many messages were delivered much later than their simulated latency, because the
+/// machine was busy.
 #[derive(Clone, Copy, Debug, Default)]
 struct Lateness {
     all: u64,
@@ -181,7 +184,8 @@ impl LinkFaults {
             LinkFault::Slow(by) => self.latency = by,
             LinkFault::Lose(chance) => self.loss = Some(chance),
             LinkFault::Limit(rate) => self.limit = Some(rate),
-            // There are no connections, so a fault that would break one drops a message instead.
+            // The simulated network has no connections, so a fault that would break a connection
+            // drops one message instead.
             LinkFault::Reset | LinkFault::Strand => self.drops_next = true,
         }
     }
@@ -280,7 +284,8 @@ impl Router {
         self.state().queues.push(queue);
     }
 
-    /// Records that the history of a cluster of `nodes` nodes begins at `origin`.
+    /// Records that the operation history begins at the time `origin`, together with the names of
+    /// the cluster's `nodes` nodes.
     pub(super) fn begin(&self, origin: std::time::Instant, nodes: u16) {
         let names = Node::first(nodes).map(|node| (node.to_string(), self.name(node)));
         let entry = Entry::Begin(names.collect());
@@ -321,8 +326,7 @@ impl Router {
         self.state().lateness.warning()
     }
 
-    /// Whether no node has sent a message to another node, in which case no partition can affect
-    /// them.
+    /// Whether no node has sent a message to another node, in which case a partition has no effect.
     pub(super) fn has_no_peer_traffic(&self) -> bool {
         self.state().node_messages == 0
     }
@@ -346,7 +350,8 @@ impl Router {
         let via = (from != message.src).then(|| from.to_owned());
         state.record(&Entry::Sent(message.envelope(), via));
         match state.inboxes.get(&message.dest) {
-            // The client has stopped waiting.
+            // The destination is a client that has closed, so the message is dropped without an
+            // error.
             None if is_client(&message.dest) => {
                 state.record_receiver_gone(message.id, &message.dest);
                 return Ok(());

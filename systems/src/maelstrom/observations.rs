@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::successes::Successes;
 
-/// The acknowledged writes, and the reads that missed them.
+/// The acknowledged writes, and the times of the reads that did not return them.
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     pub(super) successes: Successes,
@@ -22,7 +22,7 @@ pub(super) struct Observations {
 #[derive(Debug)]
 struct Element {
     acknowledged: Instant,
-    /// Invocation time of the last read that missed the element.
+    /// Invocation time of the last read that did not return this set element.
     missed: Option<Instant>,
 }
 
@@ -65,8 +65,8 @@ impl Observations {
         missing.map(|missing| format!("{missing} in the log {}", key.name()))
     }
 
-    /// Returns the distribution of the time from an element's acknowledgement to the last read that
-    /// missed it.
+    /// Returns the distribution of propagation delays. An element's delay is the time from the
+    /// acknowledgement of its `add` to the last read that did not return it.
     pub(super) fn delays(&self) -> Option<Latency> {
         let delay = |element: &Element| {
             let missed = element.missed?;

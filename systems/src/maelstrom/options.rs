@@ -16,7 +16,7 @@ const TXN_LENGTH_MAX: u32 = 100_000;
 pub struct WorkloadOptions {
     /// The number of keys, the length of transactions, and the number of writes per key.
     pub keys: KeyOptions,
-    /// The models that transactions must satisfy; strict serializability if empty.
+    /// The consistency models that transactions must satisfy; strict serializability if empty.
     pub models: Vec<ConsistencyModel>,
 }
 

@@ -30,11 +30,11 @@ use crate::process_group::ProcessGroup;
 /// Time that nodes get to exit after their input is closed.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Maximum time for which messages from other nodes are held until a node responds to `init`. It is
-/// limited because the node may be waiting for such a message.
+/// Maximum time for which messages from other nodes are buffered while a node has not responded to
+/// `init`. There is a limit because the node may need such a message to finish its initialisation.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Maximum number of warnings that a run reports.
+/// Maximum number of warnings that a test run reports.
 const WARNINGS_MAX: usize = 5;
 
 /// Maximum number of characters quoted from a panic message.
@@ -42,7 +42,8 @@ const PANIC_WIDTH: usize = 300;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The protocol violations and exits of nodes: the first of each kind for each node.
+/// The protocol violations and process exits of Maelstrom nodes. Only the first violation and the
+/// first exit of each node are kept.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Incidents(Arc<Mutex<IncidentLog>>);
 
@@ -50,14 +51,16 @@ pub(super) struct Incidents(Arc<Mutex<IncidentLog>>);
 struct IncidentLog {
     violations: BTreeMap<String, String>,
     exits: BTreeMap<String, String>,
-    /// Findings about exits and message floods that have not been reported yet.
+    /// Unreported findings about nodes that exited, or that exceeded the memory limit for
+    /// undelivered messages.
     unreported: Vec<Finding>,
     has_flooded: bool,
-    /// Mistakes that do not affect the verdict, each with the first node that made it.
+    /// Warnings about protocol mistakes that do not affect the verdict, each with the first node
+    /// that made the mistake.
     warnings: BTreeMap<String, String>,
     /// The nodes whose output ends in the middle of a line.
     unfinished: BTreeSet<String>,
-    /// The reason why the message record is incomplete, if it is.
+    /// The reason why some messages are missing from the message file, if any are.
     incomplete_record: Option<String>,
 }
 
@@ -71,7 +74,7 @@ impl Incidents {
         self.lock().violations.entry(node.to_owned()).or_insert(what);
     }
 
-    /// Records a mistake that does not affect the verdict.
+    /// Records a warning about a protocol mistake of `node` that does not affect the verdict.
     pub(super) fn warn(&self, node: &str, what: String) {
         let warnings = &mut self.lock().warnings;
         if warnings.len() < WARNINGS_MAX {
@@ -91,7 +94,7 @@ impl Incidents {
             .collect()
     }
 
-    /// Records why the message record is incomplete.
+    /// Records why some messages are missing from the message file.
     pub(super) fn note_incomplete_record(&self, why: String) {
         self.lock().incomplete_record = Some(why);
     }
@@ -115,12 +118,13 @@ impl Incidents {
         record.unreported.push(finding);
     }
 
-    /// Records that `node` sent a message while the backlog was full. This ends the run.
+    /// Records that a message from `node` exceeded the memory limit for undelivered messages. This
+    /// ends the test run.
     fn note_flood(&self, node: &str) {
         let mut record = self.lock();
         if !std::mem::replace(&mut record.has_flooded, true) {
             let message = format!(
-                "{node} sends messages faster than they are read: {} MiB are waiting for delivery",
+                "{node} sends messages faster than their receivers read them: {} MiB are waiting for delivery",
                 BACKLOG_MAX >> 20
             );
             record.unreported.push(Finding::new(FindingKind::RunFailed, message));
@@ -152,14 +156,14 @@ impl Incidents {
         self.lock().violations.iter().next().map(|(node, what)| format!("{node} {what}"))
     }
 
-    /// Returns the findings for the exits and floods since the last call.
+    /// Returns the findings since the last call about nodes that exited or sent too many messages.
     pub(super) fn take_findings(&self) -> Vec<Finding> {
         std::mem::take(&mut self.lock().unreported)
     }
 }
 
-/// Returns the last Go or Rust panic, or uncaught Java exception, in `log`. These print the reason
-/// before the stack trace, so it is not in the last line.
+/// Returns the message of the last Go or Rust panic, or uncaught Java exception, in `log`. The last
+/// line of the log would not do, because these languages print a stack trace after the message.
 fn panic_line(log: &str) -> Option<String> {
     let lines: Vec<&str> = log.lines().collect();
     let reason = lines.iter().enumerate().rev().find_map(|(index, line)| {
@@ -180,7 +184,8 @@ pub(super) struct Processes {
     logs: Vec<PathBuf>,
     log_limit: SizeLimit,
     tasks: JoinSet<()>,
-    /// The writers of the message record and the console, which finish after the nodes have stopped.
+    /// The threads that write messages to the message file and the console. They finish after the
+    /// nodes have stopped.
     _consumers: Vec<Consumer>,
 }
 
@@ -260,7 +265,8 @@ fn spawn(
     let mut command = Command::new(&setup.bin);
     command.args(setup.arguments()).envs(journal.mark());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).kill_on_drop(true);
-    // A separate process group shields the node from Ctrl-C, because the final reads still need it.
+    // A separate process group shields the node from Ctrl-C, because the node still has to serve
+    // the final reads after an interrupt.
     #[cfg(unix)]
     command.process_group(0);
     let what = format!("cannot start {name}: {} must be an executable", setup.bin);
@@ -274,8 +280,8 @@ struct NodeRelay {
     router: Router,
     incidents: Incidents,
     backlog: Backlog,
-    /// Notified when the node sends a message to a client or another node, which shows that it
-    /// knows its name.
+    /// Notified when the node first sends a message to a client or another node, which shows that
+    /// it has processed `init`.
     initialized: Notify,
 }
 
@@ -307,7 +313,7 @@ impl NodeRelay {
         }
     }
 
-    /// Sends each line of the node's output until the output ends.
+    /// Forwards each line of the node's standard output to the network, until the output ends.
     async fn read_output(&self, output: ChildStdout) -> std::io::Result<()> {
         let mut output = crate::limit::lines(output).into_inner();
         while !output.fill_buf().await?.is_empty() {
@@ -364,14 +370,14 @@ impl NodeRelay {
             Err(Undeliverable::Unknown) => {
                 Err(format!("sent a message to the unknown dest {dest:?}: {excerpt}"))
             }
-            // As on a real network, the sender is not notified.
+            // As on a real network, the sender is not notified that the receiver has exited.
             Ok(()) | Err(Undeliverable::Gone) => Ok(()),
         }
     }
 
-    /// Writes messages to the node until its inbox is closed. Messages from other nodes are held
-    /// until it is initialised. Messages from services are not, because nodes use services while
-    /// they handle `init`.
+    /// Writes messages to the node's standard input until its inbox is closed. Messages from other
+    /// nodes are buffered until the node is initialised. Messages from services are delivered at
+    /// once, because nodes use services while they handle `init`.
     async fn write(&self, mut input: ChildStdin, mut inbox: mpsc::UnboundedReceiver<Message>) {
         let mut held = Vec::new();
         let mut release =
@@ -399,7 +405,8 @@ impl NodeRelay {
 
 async fn write_line(input: &mut ChildStdin, message: &Message) {
     if input.write_all(message.envelope().to_line().as_bytes()).await.is_err() {
-        // The node has closed its input. The task ends when the node's output does.
+        // The node has closed its standard input, so stop writing. The relay ends when the node's
+        // standard output closes.
         std::future::pending::<()>().await;
     }
 }

@@ -55,7 +55,7 @@ const fn shape(
 }
 
 impl Protocol {
-    /// The names that `--workload` accepts.
+    /// The workload names that `--workload` accepts.
     pub const NAMES: [(&'static str, Protocol); 10] = [
         ("echo", Protocol::Echo),
         ("unique-ids", Protocol::UniqueIds),
@@ -113,7 +113,7 @@ impl Protocol {
     pub(super) fn unexpected_field(self, response: &Json) -> Option<String> {
         let kind = response["type"].as_str()?;
         let result = match kind {
-            // Maelstrom has no schema for these.
+            // Maelstrom has no schema for these message types, so any field is allowed.
             "error" | "init_ok" => return None,
             "topology_ok" | "broadcast_ok" | "add_ok" | "commit_offsets_ok" => None,
             "send_ok" => Some("offset"),
@@ -271,8 +271,8 @@ pub(super) fn excerpt(body: &Json) -> String {
     if start.len() < text.len() { start + "…" } else { start }
 }
 
-/// Returns the outcome for an error response. Only certain codes are definite failures, and all
-/// others are indeterminate.
+/// Returns the outcome for an error response. Only the error codes that Maelstrom defines as
+/// definite are failures; all other codes are indeterminate.
 pub(super) fn error_outcome(operation: &Operation, body: &Json) -> Outcome {
     let code = body["code"].as_i64();
     let text = body["text"].as_str().unwrap_or("no text");

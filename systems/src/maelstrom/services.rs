@@ -42,7 +42,7 @@ fn serve(
     let (router, incidents, mut inbox) = (router.clone(), incidents.clone(), router.open(name));
     tasks.spawn(async move {
         while let Some(request) = inbox.recv().await {
-            // A body that cannot be parsed was reported when the node wrote it.
+            // Skip a body that cannot be parsed. It was already reported when the node sent it.
             let Ok(body) = request.body() else { continue };
             let Message { src, reservation, .. } = request;
             if !service.requests().iter().any(|known| body["type"] == *known) {
@@ -59,7 +59,7 @@ fn serve(
             }
             let mut reply = Message::new(name, &src, &response);
             reply.reservation = reservation;
-            // The node may have exited.
+            // The error is ignored, because the requesting node may have exited.
             let _ = router.send(name, reply);
         }
     });
@@ -104,16 +104,17 @@ impl Service for Linearizable {
     }
 }
 
-/// Number of recent states that a node may observe.
+/// Number of recent versions of the `seq-kv` store that a stale read may observe.
 const MAX_LAG: u64 = 32;
 
-/// A sequentially consistent store. Writes are totally ordered, and each node only moves forward in
-/// that order. A request that changes nothing may see an earlier state.
+/// The `seq-kv` service: a sequentially consistent store. Writes are totally ordered, and each
+/// node's view only moves forward in that order. A request that changes nothing may see an earlier
+/// version of the store.
 struct Sequential {
-    /// The recent values of each key, each with the number of the state in which it was written.
+    /// The recent values of each key, each with the store version at which it was written.
     values: BTreeMap<String, VecDeque<(u64, Json)>>,
     latest: u64,
-    /// The latest state that each node has observed.
+    /// The latest store version that each node has observed.
     observed: BTreeMap<String, u64>,
     rng: ChaCha8Rng,
 }
@@ -147,7 +148,7 @@ impl Service for Sequential {
             self.latest += 1;
             let values = self.values.entry(key).or_default();
             values.push_back((self.latest, value));
-            // Keep the oldest value until its successor is visible in every observable state.
+            // Drop a key's oldest value once no stale read can return it any more.
             while values.get(1).is_some_and(|(since, _)| since + MAX_LAG <= self.latest) {
                 values.pop_front();
             }
@@ -157,9 +158,9 @@ impl Service for Sequential {
     }
 }
 
-/// Two independent replicas, of which a random one handles each request. Maelstrom's documentation
-/// describes five replicas that merge, but its code has two, discards their merge, and ignores
-/// `create_if_not_exists` (`service.clj`).
+/// The `lww-kv` service: two independent replicas, of which a random one handles each request.
+/// Maelstrom's documentation describes five replicas that merge, but its code has two, discards
+/// their merge, and ignores `create_if_not_exists` (`service.clj`).
 struct LastWriteWins {
     replicas: [Linearizable; 2],
     rng: ChaCha8Rng,
@@ -233,7 +234,8 @@ mod tests {
         }
     }
 
-    /// No node goes back in time, and a writer sees its own write. Other nodes may lag.
+    /// Checks that each node's reads are monotonic, that a writer reads its own write, and that
+    /// other nodes sometimes read stale values.
     #[test]
     fn a_sequential_store_may_be_behind_but_never_goes_back() {
         let mut store = Sequential::new(rng());

@@ -11,7 +11,8 @@ use super::protocol::Protocol;
 use super::topology::Topology;
 use crate::described::settings;
 
-/// The default wait before the final reads, in seconds: the same as Maelstrom's.
+/// The default time to wait for recovery before the final reads, in seconds. Maelstrom has the same
+/// default.
 pub const RECOVERY_S: u16 = 10;
 
 /// Parses a fraction of operations: `total`, or a number from 0 to 1.
@@ -39,14 +40,15 @@ pub struct Setup {
     pub topology: Topology,
     /// The fraction of operations that must succeed, if any.
     pub availability: Option<f64>,
-    /// The wait before the final reads, in seconds.
+    /// The time to wait for recovery between the end of the workload and the final reads, in
+    /// seconds.
     pub recovery_s: u16,
 }
 
 /// The latency of messages between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Latency {
-    /// The mean, in milliseconds.
+    /// The mean latency, in milliseconds.
     pub mean_ms: u32,
     /// The distribution around the mean.
     pub spread: LatencyDistribution,
@@ -55,7 +57,7 @@ pub struct Latency {
 /// A distribution of latencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LatencyDistribution {
-    /// Always the mean.
+    /// The latency is always the mean.
     #[default]
     Constant,
     /// Uniform between zero and twice the mean.
@@ -65,7 +67,7 @@ pub enum LatencyDistribution {
 }
 
 impl LatencyDistribution {
-    /// The names that `--latency-dist` accepts.
+    /// The distribution names that `--latency-dist` accepts.
     pub const NAMES: [(&'static str, LatencyDistribution); 3] = [
         ("constant", LatencyDistribution::Constant),
         ("uniform", LatencyDistribution::Uniform),
@@ -185,7 +187,7 @@ impl Setup {
                         format!("recovery={value}: expected a whole number of seconds")
                     })?;
                 }
-                _ => return Err(format!("maelstrom has no setting {name:?}")),
+                _ => return Err(format!("unknown maelstrom setting {name:?}")),
             }
         }
         if setup.bin.is_empty() {
@@ -210,13 +212,13 @@ mod tests {
         ] {
             let setup: Setup = text.parse().expect(text);
             assert_eq!(setup.to_string(), text);
-            // A shell removes the quotes.
+            // The settings must also parse after a shell has removed the quotes.
             assert_eq!(text.replace('\'', "").parse(), Ok(setup));
         }
         for (text, expected) in [
             ("maelstrom", "specify the node binary"),
             ("maelstrom:bin=x,workload=kv", "known: echo, unique-ids"),
-            ("maelstrom:bin=x,speed=3", "no setting \"speed\""),
+            ("maelstrom:bin=x,speed=3", "unknown maelstrom setting \"speed\""),
         ] {
             let error = text.parse::<Setup>().unwrap_err();
             assert!(error.contains(expected), "{error}");

@@ -1,5 +1,5 @@
-//! Explains violations that Maelstrom does not check for, so that a user whose node passes there
-//! knows why it fails here, and what to change.
+//! Explains violations that Maelstrom does not check for. A user whose node passes Maelstrom but
+//! fails Rashomon then knows why, and what to change.
 
 use std::time::Duration;
 
@@ -19,7 +19,8 @@ use super::protocol::Protocol;
 /// Time limit for rechecking whether Maelstrom would accept a register history.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The end of the sentence "Maelstrom does not check ...", and the fix.
+/// Advice for a violation: the words that complete the sentence "Maelstrom does not check ...", and
+/// a suggested fix.
 type Advice = (String, &'static str);
 
 /// Adds advice for the reported violation, if Maelstrom does not check for it.
@@ -39,7 +40,8 @@ fn advice(protocol: Protocol, Judged { results, history }: &Judged) -> Option<Ad
             let fix = "make every node serve reads, with all its data, once the network is healed";
             return Some(("that every node completes its final reads".into(), fix));
         }
-        // A violated guarantee is reported even if another finding decides the verdict.
+        // Give advice on the first violated guarantee, even if a finding of another kind decides
+        // the verdict.
         _ => results.first_violated()?,
     };
     if let Some(violation) = &row.transactions {
@@ -60,7 +62,8 @@ fn advice(protocol: Protocol, Judged { results, history }: &Judged) -> Option<Ad
     Some((unchecked.into(), fix))
 }
 
-/// Maelstrom ignores reads that find no value, so the advice applies if the history is linearizable without them.
+/// Returns advice if the register history is linearizable without the reads that found no value.
+/// Maelstrom ignores such reads, so it would accept that history.
 fn register_advice(
     results: &Results,
     proof: &[Operation<'_>],
@@ -98,13 +101,13 @@ fn log_advice(
         && proof.iter().any(|it| was_read(history, it))
     {
         let fix = "make a poll at any node return every acknowledged message";
-        Some(("that each node has a message, as long as some client polls it", fix))
+        Some(("that a message reaches every node, only that some client polls it", fix))
     } else {
         None
     }
 }
 
-/// Whether `send` is the send of a message that some client has read.
+/// Whether the operation `send` sent a message that some client has read.
 fn was_read(history: &History, send: &Operation<'_>) -> bool {
     let (Some(key), "send") = (send.key(), send.f()) else { return false };
     let pair = send.output();
@@ -130,7 +133,8 @@ fn convergence_advice(
     if proof.iter().any(has_duplicates) {
         return Some(DUPLICATES);
     }
-    // Maelstrom accepts any sum that the acknowledged and some of the indeterminate additions could give.
+    // Maelstrom accepts any counter value that is the sum of all acknowledged additions and some of
+    // the indeterminate ones, even if the nodes disagree.
     let is_counter = matches!(protocol, Protocol::GCounter | Protocol::PnCounter);
     let has_indeterminate =
         history.operations().any(|operation| operation.outcome() == Outcome::Info);
@@ -141,12 +145,12 @@ fn convergence_advice(
 }
 
 const DUPLICATES: (&str, &str) =
-    ("for duplicates in a read", "keep the elements in a set, so that a read has each one once");
+    ("for duplicates in a read", "keep the elements in a set, so that a read returns each element once");
 
 fn set_advice(row: &Row) -> Option<(&'static str, &'static str)> {
     (row.guarantee == "no-values-from-nowhere").then_some((
         "for elements that no client added",
-        "return only the elements that clients added, as the numbers that they sent",
+        "return only the elements that clients added, and keep them as numbers",
     ))
 }
 
@@ -157,7 +161,7 @@ fn counter_advice(
     let is_in_proof = |read: &Operation<'_>| proof.iter().any(|it| it.id() == read.id());
     let is_read = |it: &Operation<'_>| matches!(it.output(), Value::Int(_)) && it.f() == "read";
     history.working_operations().filter(is_read).any(|read| is_in_proof(&read)).then_some((
-        "the reads of a counter before the final ones",
+        "counter reads other than the final reads",
         "count each addition once, even while it is being replicated",
     ))
 }
@@ -219,7 +223,8 @@ fn elle_prohibits(model: &str, anomaly: Anomaly) -> bool {
         }
         "consistent-view" | "forward-consistent-view" | "repeatable-read" => !is_internal,
         "update-serializable" => !is_internal && !matches!(anomaly, WriteSkew | G2Item),
-        // Elle prohibits nothing for view serializability and the models of single objects.
+        // For view serializability and for the single-object consistency models, Elle reports no
+        // anomaly.
         _ => false,
     }
 }

@@ -1,5 +1,5 @@
-//! Maelstrom's rules on how many operations must succeed: every echo, one of each kind, and the
-//! fraction that `--availability` requires.
+//! Maelstrom's rules on how many operations must succeed: every echo request, at least one
+//! operation of each kind, and the fraction that `--availability` requires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use rashomon_harness::operation::{Operation, Outcome};
 
 use super::protocol::Protocol;
 
-/// Counts operations as Maelstrom does.
+/// Counts of successful and failed operations, using Maelstrom's definition of an operation.
 #[derive(Debug, Default)]
 pub(super) struct Successes {
     operations: u64,
@@ -29,11 +29,13 @@ impl Successes {
     pub(super) fn add(&mut self, protocol: Protocol, operation: &Operation, outcome: &Outcome) {
         let is_ok = matches!(outcome, Outcome::Ok(_));
         match (protocol, &*operation.f) {
-            // In Maelstrom, a commit is part of the preceding poll.
+            // In Maelstrom, a commit is part of the preceding poll operation, so a failed commit
+            // makes that poll count as failed.
             (Protocol::Kafka, "commit") => {
                 self.succeeded = self.succeeded.saturating_sub((!is_ok).into());
             }
-            // Maelstrom reads all logs in a few final polls, rather than with one operation each.
+            // Do not count the final reads: Maelstrom reads all logs in a few final polls, rather
+            // than with one operation per log.
             (Protocol::Kafka, "read") => return,
             _ => {
                 self.operations += 1;
@@ -43,7 +45,8 @@ impl Successes {
         let counts = self.by_function.entry(operation.f.clone()).or_default();
         match outcome {
             Outcome::Ok(_) => counts.succeeded += 1,
-            // A correct node returns these errors when the expected value does not match.
+            // A compare-and-set that finds another value or no key is not counted as a failure,
+            // because a correct node returns these errors too.
             Outcome::Fail(why)
                 if &*operation.f == "cas"
                     && (why.starts_with(MISMATCH) || why.starts_with("error 20:")) => {}
@@ -68,7 +71,7 @@ impl Successes {
         ))
     }
 
-    /// Describes a kind of operation that failed and never succeeded, if there is one.
+    /// Describes a kind of operation that was tried but never succeeded, if there is one.
     pub(super) fn describe_always_failed(&self) -> Option<String> {
         let mut never = self.by_function.iter().filter(|(_, counts)| counts.succeeded == 0);
         never.find_map(|(f, Counts { failed, first_error, .. })| {

@@ -11,7 +11,7 @@ pub enum Topology {
     /// A square grid, in which each node has up to four neighbours.
     #[default]
     Grid,
-    /// A line.
+    /// A line, in which each node is connected to the previous and the next node.
     Line,
     /// A fully connected graph.
     Total,
@@ -20,7 +20,7 @@ pub enum Topology {
 }
 
 impl Topology {
-    /// The names that `--topology` accepts.
+    /// The topology names that `--topology` accepts.
     pub const NAMES: [(&'static str, Topology); 7] = [
         ("grid", Topology::Grid),
         ("line", Topology::Line),
@@ -51,13 +51,13 @@ impl Topology {
         let id = |index: u16| ids[usize::from(index)].clone();
         let are_neighbours = |a: u16, b: u16| a != b && self.connects(a.min(b), a.max(b), nodes);
         if self == Topology::Line && nodes < 2 {
-            // Maelstrom's line has no entry for a single node.
+            // For a line of one node, Maelstrom sends an empty topology map.
             return json!({});
         }
         let neighbours_of = |a: u16| {
             let mut neighbours: Vec<u16> = (0..nodes).filter(|b| are_neighbours(a, *b)).collect();
             if self == Topology::Grid {
-                // Maelstrom's order is below, above, right, left.
+                // Maelstrom lists the neighbours in a grid in the order below, above, right, left.
                 neighbours.sort_by_key(|b| Reverse((b.abs_diff(a), *b)));
             }
             neighbours.into_iter().map(id).collect()

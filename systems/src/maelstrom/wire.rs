@@ -47,7 +47,8 @@ pub(super) fn parse(text: &str) -> serde_json::Result<Json> {
     serde_json::from_str(&(tagged + rest))
 }
 
-/// Returns JSON for `number` that `serde_json` reads without loss.
+/// Returns JSON for `number` that `serde_json` parses without losing precision: a plain number if
+/// possible, and otherwise `{"$number": "…"}`.
 fn tag_if_lossy(number: &str) -> String {
     if number.parse::<i64>().is_ok() || number.parse::<u64>().is_ok() {
         return number.to_owned();
@@ -66,14 +67,16 @@ fn tag_if_lossy(number: &str) -> String {
     format!(r#"{{"{NUMBER_TAG}":"{literal}"}}"#)
 }
 
-/// Serializes a value from [`parse`], restoring its tagged numbers.
+/// Serializes a value from [`parse`], converting each `{"$number": "…"}` wrapper back to a plain
+/// number.
 pub(super) fn write(json: &Json) -> String {
     let text = json.to_string();
     let opening = format!(r#"{{"{NUMBER_TAG}":""#);
     let (mut plain, mut rest) = (String::with_capacity(text.len()), &*text);
     while let Some((before, after)) = rest.split_once(&opening) {
         plain.push_str(before);
-        // A node's own object may have a field of this name.
+        // A node's own JSON object may have a `$number` field too, so unwrap only what `parse`
+        // could have wrapped.
         let is_tagged = |(number, _): &(&str, &str)| {
             number.starts_with(|it: char| it == '-' || it.is_ascii_digit())
                 && serde_json::from_str::<IgnoredAny>(number).is_ok()

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::{Action, FileFault, Node, NodeFault, Part, Shutdown};
 use serde::Deserialize;
 
-/// Grace period during which a healed fault still explains an exit. A node may notice a failed
-/// write or an expired lease late.
+/// Grace period after a fault is healed, during which a node's exit is still attributed to that
+/// fault. A node may notice a failed write or an expired lease late.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A situation in which a node may exit by design.
@@ -38,13 +38,13 @@ pub(crate) enum Circumstance {
     FailedCall,
 }
 
-/// The circumstances of all nodes. Each value is the end of the grace period, or `None` while the
-/// fault is active.
+/// The fault conditions that affect each node. Each value is `None` while the fault is active, and
+/// the end of the grace period once it is healed.
 #[derive(Debug, Default)]
 pub(crate) struct Circumstances(BTreeMap<(Node, Circumstance), Option<Instant>>);
 
 impl Circumstances {
-    /// Records an action that was applied.
+    /// Updates the nodes' fault conditions after `action` has injected or healed a fault.
     pub(crate) fn note(&mut self, action: &Action) {
         use Circumstance::*;
         let (circumstance, nodes) = match action {
@@ -82,7 +82,8 @@ impl Circumstances {
         self.0.insert((node, circumstance), None);
     }
 
-    /// Starts the grace period of the selected circumstances.
+    /// Marks the fault conditions that `is_selected` accepts as healed, which starts their grace
+    /// period.
     pub(crate) fn end(&mut self, is_selected: impl Fn(Node, Circumstance) -> bool) {
         for (_, until) in self.0.iter_mut().filter(|((node, it), _)| is_selected(*node, *it)) {
             until.get_or_insert_with(|| Instant::now() + GRACE_PERIOD);
@@ -94,7 +95,8 @@ impl Circumstances {
         self.0.get(&(node, Circumstance::Partition)) == Some(&None)
     }
 
-    /// Returns the circumstances of `node` that are active or in their grace period at `now`.
+    /// Returns the fault conditions of `node` that are active at `now`, or were healed less than
+    /// [`GRACE_PERIOD`] earlier.
     pub(crate) fn of(&self, node: Node, now: Instant) -> Vec<Circumstance> {
         let applies = |until: &Option<Instant>| until.is_none_or(|until| now < until);
         let current = self.0.iter().filter(|((of, _), until)| *of == node && applies(until));

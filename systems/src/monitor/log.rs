@@ -7,19 +7,21 @@ use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 
-/// Maximum number of bytes that one call reads. Older output is skipped.
+/// Maximum number of bytes that are read from a log at once. Older output is skipped.
 const READ_LIMIT: u64 = 4 << 20;
 /// Number of bytes at the end of a log that are searched for the reason for an exit.
 const TAIL_BYTES: u64 = 32 << 10;
-/// Maximum number of lines that a finding quotes, and maximum number of characters per line.
+/// Maximum number of log lines that are quoted in a report, and maximum number of characters per
+/// line.
 const QUOTED_LINES: usize = 10;
 const QUOTED_WIDTH: usize = 300;
 
-/// The initial size limit of a log, in bytes, and its increase per second of the run.
+/// The initial size limit of a node's log, in bytes, and the amount by which the limit grows each
+/// second.
 const SIZE_MAX: u64 = 1 << 30;
 const SIZE_PER_SECOND: u64 = 1 << 20;
 
-/// Ends a run before a log fills the disk.
+/// A limit on the size of a node's log, which ends the test run before the log fills the disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SizeLimit {
     since: Instant,
@@ -32,7 +34,7 @@ impl Default for SizeLimit {
 }
 
 impl SizeLimit {
-    /// Returns the finding that ends the run if the log of `node` is too large.
+    /// Returns a finding that fails the test run if the log of `node` is too large.
     pub(crate) fn check(self, node: impl std::fmt::Display, log: &Path) -> Option<Finding> {
         let limit = SIZE_MAX + SIZE_PER_SECOND * self.since.elapsed().as_secs();
         (length_of(log) > limit).then(|| {
@@ -46,12 +48,12 @@ impl SizeLimit {
     }
 }
 
-/// A position in a log.
+/// A read position in a node's log file.
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
     /// The offset of the first byte that was not returned yet.
     offset: u64,
-    /// The length of the log at the last call.
+    /// The length of the log file at the previous read.
     length: u64,
 }
 
@@ -98,7 +100,7 @@ pub(super) fn read_end(log: &Path) -> Vec<u8> {
     read(log, length.saturating_sub(READ_LIMIT), length)
 }
 
-/// Returns a range of a log. A log that cannot be read is empty.
+/// Returns the bytes of a log file from `start` to `end`, or nothing if the file cannot be read.
 fn read(log: &Path, start: u64, end: u64) -> Vec<u8> {
     let mut text = Vec::new();
     if start < end
@@ -110,12 +112,12 @@ fn read(log: &Path, start: u64, end: u64) -> Vec<u8> {
     text
 }
 
-/// Returns the first lines of `text`, for the details of a finding.
+/// Returns the first lines of `text`, shortened for quoting in a report.
 pub(super) fn first_lines(text: &[u8]) -> Vec<String> {
     lines(text).take(QUOTED_LINES).collect()
 }
 
-/// Returns the last lines of `text`, for the details of a finding.
+/// Returns the last lines of `text`, shortened for quoting in a report.
 pub(super) fn last_lines(text: &[u8]) -> Vec<String> {
     let mut last: Vec<String> = lines(text).rev().take(QUOTED_LINES).collect();
     last.reverse();

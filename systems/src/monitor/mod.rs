@@ -54,7 +54,8 @@ struct State {
     rules: Rules,
     circumstances: Circumstances,
     nodes: BTreeMap<Node, WatchedNode>,
-    /// Nodes whose state is unknown, because an action on them failed or was cancelled.
+    /// Nodes that are not monitored, because a fault action on them is in progress, failed or was
+    /// cancelled, so that their state is unknown.
     ignored: BTreeSet<Node>,
     terms: terms::Terms,
     #[cfg(target_os = "linux")]
@@ -72,10 +73,12 @@ struct WatchedNode {
     size_limit: log::SizeLimit,
     /// The length of the log when the current process was started.
     start_offset: u64,
-    /// The indices of the patterns that were reported. Each is reported once per node.
+    /// The indices of the log patterns that have already matched. Each pattern is reported once per
+    /// node.
     matched: BTreeSet<usize>,
     has_flooded: bool,
-    /// The exit of a start command whose server kept running.
+    /// The exit status of the node's start command, if that command exited but left the server
+    /// running in the background.
     detached: Option<ExitStatus>,
     /// Whether the node made an expected exit, after which an operator would restart it.
     needs_restart: bool,
@@ -95,7 +98,8 @@ impl Monitor {
         self.state().nodes.insert(node, WatchedNode { log, address, ..WatchedNode::default() });
     }
 
-    /// Stops watching a node that was retired, or whose failed start is reported as an error.
+    /// Stops watching a node, because it was permanently removed or its failure to start is already
+    /// reported as an error.
     pub(crate) fn forget(&self, node: Node) {
         self.state().nodes.remove(&node);
     }
@@ -110,13 +114,14 @@ impl Monitor {
         }
     }
 
-    /// Records that a disk call of a node is about to fail. The node may exit then, and is restarted.
+    /// Records that an I/O error is about to be injected into a system call of `node`. An exit of
+    /// the node is then expected, and the node is restarted afterwards.
     #[cfg(target_os = "linux")]
     pub(crate) fn expect_failure(&self, node: Node) {
         self.state().circumstances.begin(node, Circumstance::FailedCall);
     }
 
-    /// Ignores the targets of an action until [`Monitor::after`] is called.
+    /// Suspends monitoring of the nodes that `action` targets, until [`Monitor::after`] is called.
     pub(crate) fn before(&self, action: &Action) {
         let mut state = self.state();
         if let Action::Shutdown(_, nodes) | Action::Node(_, nodes) | Action::Restart(nodes) = action
@@ -130,7 +135,7 @@ impl Monitor {
         }
     }
 
-    /// Records what an action did.
+    /// Resumes monitoring after a fault action, and records which nodes the action affected.
     pub(crate) fn after(&self, outcome: &Outcome) {
         let mut state = self.state();
         state.ignored.clear();
@@ -158,14 +163,15 @@ impl Monitor {
         }
     }
 
-    /// Whether this kind of fault was injected into any node.
+    /// Whether a data-destroying fault of the kind `loss` was injected into any node.
     #[cfg(target_os = "linux")]
     pub(crate) fn has_had(&self, loss: DataLoss) -> bool {
         self.state().losses.contains(&loss)
     }
 
-    /// Records a finding about the replicas' data. It is waived after a fault in `excused`, which the store does
-    /// not claim to survive.
+    /// Records a finding about the replicas' data. `excused` lists the faults that the store does
+    /// not claim to survive. If one of them was injected, the finding is reported but does not
+    /// affect the verdict.
     #[cfg(target_os = "linux")]
     pub(crate) fn report(&self, mut finding: Finding, excused: &[DataLoss]) {
         let mut state = self.state();
@@ -173,16 +179,17 @@ impl Monitor {
             finding.waived = true;
             finding.message += match loss {
                 DataLoss::DamagedFiles => "; the store does not claim to survive damaged files",
-                DataLoss::PowerLoss => "; these settings do not claim to survive a power loss",
+                DataLoss::PowerLoss => "; with these settings, the store does not claim to survive a power loss",
             };
         }
         state.findings.push(finding);
     }
 
-    /// Compares replicas that have applied the same log, and [reports](Self::report) a stable difference.
+    /// Compares replicas that have applied the same log, and [reports](Self::report) a difference
+    /// that has persisted.
     ///
     /// # Errors
-    /// Describes a difference that may still go away.
+    /// Describes a difference that is too recent to report, and may still go away.
     #[cfg(target_os = "linux")]
     pub(crate) fn compare(
         &self,
@@ -198,14 +205,16 @@ impl Monitor {
         Ok(())
     }
 
-    /// Checks the term of `leader`, which was returned by a query sent at `sent_at`.
+    /// Checks that the term of `leader` is not lower than an earlier leader's. `sent_at` is the
+    /// time at which the leader query was sent.
     pub(crate) fn observe_leader(&self, leader: Leader, sent_at: Instant) {
         let State { circumstances, terms, findings, .. } = &mut *self.state();
         let is_partitioned = circumstances.is_partitioned(leader.node);
         findings.extend(terms.observe(leader, is_partitioned, (sent_at, Instant::now())));
     }
 
-    /// Examines the exits that no kill, stop or power loss caused, and the new lines of all logs.
+    /// Checks the new lines of all logs for bug patterns, and checks whether `exits` are crashes.
+    /// `exits` are the process exits that no kill, stop or power loss caused.
     pub(crate) fn poll(&self, exits: &[(Node, ExitStatus)]) {
         let State { rules, circumstances, nodes, ignored, findings, .. } = &mut *self.state();
         for (node, watched) in nodes.iter_mut().filter(|(node, _)| !ignored.contains(node)) {
@@ -229,7 +238,7 @@ impl Monitor {
         self.state().nodes.iter_mut().filter_map(take).collect()
     }
 
-    /// Returns the nodes that are in `circumstance`.
+    /// Returns the nodes that the fault condition `circumstance` currently affects.
     pub(crate) fn nodes_in(&self, circumstance: Circumstance) -> BTreeSet<Node> {
         let (state, now) = (self.state(), Instant::now());
         let is_in = |node: &Node| state.circumstances.of(*node, now).contains(&circumstance);
@@ -285,8 +294,8 @@ impl WatchedNode {
         self.detached = None;
         let tail = log::tail(&self.log, self.start_offset);
         if rules.expect(status, circumstances, &tail) {
-            // In the `FATAL` circumstances, the injector restarts the node, or it is meant to stay
-            // down.
+            // Under one of the `FATAL` fault conditions, no restart is needed here: either the
+            // fault injector restarts the node, or the node is meant to stay down.
             self.needs_restart = !circumstances.iter().any(|it| rules::FATAL.contains(it));
             return None;
         }
@@ -301,8 +310,8 @@ impl WatchedNode {
 
 /// Returns the finding for an exit that no fault caused. `log` is the end of the node's log.
 ///
-/// SIGINT, SIGTERM and SIGHUP come from outside, as when a job scheduler signals every process of a
-/// job. They invalidate the run, but prove nothing about the store.
+/// SIGINT, SIGTERM and SIGHUP come from outside the test, as when a job scheduler signals every
+/// process of a job. They invalidate the test run, but prove nothing about the store.
 pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Finding {
     let external = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
     let (kind, message) = match status.code() {
@@ -356,7 +365,8 @@ mod tests {
         monitor.watch(N1, PathBuf::new(), server.local_addr().ok());
         assert_eq!(messages(&monitor, &[(N1, ExitStatus::from_raw(0))]), [""; 0]);
         drop(server);
-        // A child that another test is spawning holds the socket for a moment.
+        // Poll repeatedly, because a child process that another test is spawning can inherit the
+        // socket and keep the port open for a moment.
         let polls = (0..200).map(|_| {
             std::thread::sleep(Duration::from_millis(10));
             messages(&monitor, &[])

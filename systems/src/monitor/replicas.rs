@@ -1,7 +1,7 @@
-//! Compares the state that replicas report of themselves, once they have applied the same log.
+//! Compares the state that each replica reports, once all replicas have applied the same log.
 //!
-//! Nodes answer at different moments, and may still be installing a snapshot. A difference therefore counts only
-//! if no value changes for [`STABLE_FOR`].
+//! Nodes respond at different moments, and may still be installing a snapshot. A difference
+//! therefore counts only if no value changes for [`STABLE_FOR`].
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,17 +9,17 @@ use std::time::{Duration, Instant};
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
-/// Time for which a difference must stay unchanged before it is reported.
+/// Time for which a difference between replicas must stay unchanged before it is reported.
 const STABLE_FOR: Duration = Duration::from_secs(3);
-/// Number of times that a difference must be observed, so that a stall of the whole machine does
-/// not count as stability.
+/// Number of times that a difference between replicas must be observed before it is reported.
+/// Elapsed time alone is not enough, because the whole machine may have stalled.
 const MIN_OBSERVATIONS: u32 = 5;
 
-/// A replica's properties by name, such as its revision. Only properties of the same name are compared, so a name
-/// includes whatever else the value depends on.
+/// A replica's properties by name, such as its revision. Only properties with the same name are
+/// compared, so a name includes the context of its value, as in "message count at sequence 9".
 pub(crate) type Replica = BTreeMap<String, String>;
 
-/// The result of one comparison.
+/// The result of comparing the replicas once.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
     /// The replicas are equal, or a difference was reported before.
@@ -63,7 +63,7 @@ impl Replicas {
     }
 }
 
-/// Describes each property that has more than one value.
+/// Describes each property on which the replicas disagree.
 fn difference(replicas: &BTreeMap<Node, Replica>) -> Option<String> {
     let mut properties: BTreeMap<&str, BTreeMap<&str, Vec<String>>> = BTreeMap::new();
     for (node, replica) in replicas {
@@ -83,8 +83,9 @@ fn difference(replicas: &BTreeMap<Node, Replica>) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// Plays observations that are `seconds` apart, each with one digit per node, or `-` for no value. Returns
-    /// the results, and the message of the finding.
+    /// Feeds a sequence of observations, `seconds` apart, to the replica comparison. Each
+    /// observation has one digit per node, or `-` for no value. Returns one character per result,
+    /// and the message of the finding.
     fn play(steps: &str, seconds: u64) -> (String, Option<String>) {
         let (mut replicas, start, mut message) = (Replicas::default(), Instant::now(), None);
         let observe = |(index, step): (u64, &str)| {

@@ -9,11 +9,12 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 
 use super::Circumstance;
 
-/// The first line of a panic or of a fatal runtime error in a Go program.
+/// Patterns that match the first line of a panic or of a fatal runtime error in a Go program.
 #[cfg(target_os = "linux")]
 pub(crate) const GO_PANICS: &[&str] = &["^panic: ", "^fatal error: "];
 
-/// Circumstances in which any exit is expected, unless a rule for the circumstance is more specific.
+/// Fault conditions under which any exit of a node is expected, unless the store has a more
+/// specific rule for that condition.
 pub(super) const FATAL: [Circumstance; 5] = [
     Circumstance::FullDisk,
     Circumstance::LowMemory,
@@ -46,8 +47,9 @@ impl Rules {
         self
     }
 
-    /// Whether a node may fail in any way in these circumstances. Its log is not searched then, because many
-    /// programs stop by a panic.
+    /// Whether any exit or panic of a node is expected under the fault conditions `circumstances`.
+    /// The node's log is then not searched for bug patterns, because many programs stop by
+    /// panicking.
     pub(crate) fn allow_any_failure(&self, circumstances: &[Circumstance]) -> bool {
         circumstances.iter().any(|circumstance| {
             let mut rules =
@@ -95,17 +97,20 @@ pub(crate) struct ExpectedExit {
 }
 
 impl ExpectedExit {
-    /// Creates a rule for exits that the log explains with a line that matches a built-in pattern.
+    /// Creates a rule that expects an exit if a line near the end of the node's log matches
+    /// `pattern`.
     pub(crate) fn after_logging(pattern: &str) -> Self {
         ExpectedExit { log: Some(Pattern::built_in(pattern)), ..ExpectedExit::default() }
     }
 
-    /// Whether the rule refers to the exit status or the log, which only started nodes have.
+    /// Whether the rule refers to the exit status or the log, which are available only for nodes
+    /// that Rashomon starts.
     pub(crate) fn needs_process(&self) -> bool {
         self.status.is_some() || self.signal.is_some() || self.log.is_some()
     }
 
-    /// Whether the rule matches some exits, but not all.
+    /// Whether the rule is valid: it has at least one condition, and does not require both an exit
+    /// status and a signal.
     pub(crate) fn is_meaningful(&self) -> bool {
         (self.needs_process() || self.during.is_some())
             && !(self.status.is_some() && self.signal.is_some())
@@ -148,7 +153,8 @@ impl Pattern {
     fn new(text: &str) -> Result<Self, String> {
         let regex = RegexBuilder::new(text).multi_line(true).crlf(true).build();
         let regex = regex.map_err(|error| {
-            // The lines before the last one repeat the pattern.
+            // Keep only the last line of the regex error, because the earlier lines repeat the
+            // pattern.
             let reason =
                 error.to_string().lines().last().unwrap_or_default().replace("error: ", "");
             format!("{text:?} is not a regular expression: {reason}")
@@ -169,7 +175,8 @@ impl Pattern {
 
     /// Returns the offset of the first line in `text` that matches.
     pub(super) fn find_line(&self, text: &[u8]) -> Option<usize> {
-        // Searching all lines at once is faster, but such a match may span several lines.
+        // First search the whole text, which is fast. A match may span several lines, so confirm it
+        // line by line.
         self.0.find(text)?;
         let mut offset = 0;
         for line in text.split(|byte| *byte == b'\n') {
@@ -205,7 +212,8 @@ mod tests {
             ("during = 'partition'", abort, &[Clock], false),
             ("log = '^lease lost$'", code(1), &[], true),
             ("log = 'starting\\slease'", code(1), &[], false),
-            // A full disk explains any exit, unless a rule for full disks is more specific.
+            // Any exit is expected while the disk is full, unless there is a more specific rule for
+            // a full disk.
             ("status = 3", abort, &[FullDisk], true),
             ("during = 'full-disk'\nstatus = 28", code(28), &[FullDisk], true),
             ("during = 'full-disk'\nstatus = 28", abort, &[FullDisk], false),

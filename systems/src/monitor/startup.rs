@@ -8,12 +8,13 @@ use super::{Pattern, log};
 const QUOTED: usize = 3;
 
 const ERROR: &str = r"(?i)\b(error|fatal|panic|ftl|boot failed)\b|Exception\b| [CE] \| ";
-/// Matches lines below the error level, which may mention harmless errors.
+/// Matches log lines whose level is below error. Such lines may mention harmless errors.
 const HARMLESS: &str =
     r#"(?i)[\[ "](debug|info|inf|note|notice|warn|warning|wrn)[\]: "]| [DINW] \| "#;
-/// The first line of a usage text, which programs print after the line that names the bad argument.
+/// Matches the first line of a usage text, which programs print after the line that names the bad
+/// argument.
 const USAGE: &str = r"(?i)^\s*usage( of \S+)?:";
-/// Frames of Java's and Go's stack traces.
+/// Matches a frame of a Java or Go stack trace.
 const FRAME: &str = r"^\s+(at |\.\.\. \d+ more|/\S+\.go:)|^goroutine \d+ |^[\w./]+\.\S+\(.*\)$";
 
 /// Returns the first errors in `log` and its last lines, without usage texts and stack frames.

@@ -1,7 +1,9 @@
-//! Detects a leader whose term is lower than an earlier leader's, which suggests that nodes forgot their term.
+//! Detects a leader whose term is lower than an earlier leader's, which suggests that nodes forgot
+//! their term.
 //!
-//! A deposed leader legitimately keeps its old term until it hears of the new one. A lower term is therefore
-//! suspicious only in the node that had the higher one, or in a node that was started after the higher one was seen.
+//! A deposed leader legitimately keeps its old term until it hears of the new one. A lower term is
+//! therefore suspicious in only two cases: the same node had reported the higher term, or the node
+//! was restarted after the higher term was seen.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,20 +12,21 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::system::Leader;
 use rashomon_nemesis::Node;
 
-/// Time for which a lower term must persist. Some stores report the term of their last applied
-/// entry, which lags.
+/// Time for which a leader must keep reporting a lower term before that is flagged. Some stores
+/// report the term of their last applied entry, which lags behind the current term.
 const PERSISTENCE: Duration = Duration::from_secs(1);
 
 /// The terms that the leaders of one cluster have reported.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
-    /// The leader with the highest term, and the time of its first response.
+    /// The leader with the highest term seen, and the time at which it was first seen.
     highest: Option<(Leader, Instant)>,
     restarts: BTreeMap<Node, Instant>,
-    /// The leader with a lower term, and the time of its first response.
+    /// A leader whose term is suspiciously lower than the highest one, and the time at which it was
+    /// first seen.
     suspect: Option<(Leader, Instant)>,
-    /// Whether the check is disabled, because it has reported a finding or because data was damaged
-    /// on purpose.
+    /// Whether the check for decreasing terms is disabled, because it has already reported one or
+    /// because a fault has corrupted files.
     is_disabled: bool,
 }
 
@@ -32,14 +35,15 @@ impl Terms {
         self.restarts.insert(node, now);
     }
 
-    /// Disables the check. Once any node has lost its data, a majority may have forgotten a term.
+    /// Disables the check for decreasing terms. Once any node has lost its data, a majority may
+    /// legitimately have forgotten a term.
     pub(super) fn disable(&mut self) {
         self.is_disabled = true;
     }
 
-    /// Checks the response to a leader query that was sent at `sent_at` and returned at `now`. Any
-    /// finding is waived: a store need not guarantee increasing terms, so the verdict is left to
-    /// the history.
+    /// Checks the term in the response to a leader query that was sent at `sent_at` and returned at
+    /// `now`. A finding does not affect the verdict, because a store need not guarantee increasing
+    /// terms.
     pub(super) fn observe(
         &mut self,
         leader: Leader,
@@ -67,7 +71,7 @@ impl Terms {
         }
         self.is_disabled = true;
         let message = format!(
-            "the term went back: {} leads in term {}, although {} had led in term {}; check that terms are \
+            "the term went backwards: {} leads in term {}, although {} had led in term {}; check that terms are \
              stored durably",
             leader.node, leader.term, highest.node, highest.term
         );
@@ -81,8 +85,9 @@ impl Terms {
 mod tests {
     use super::*;
 
-    /// Plays steps that are a second apart, and counts the findings. `2:5` means that n2 leads in term 5; `cut`
-    /// marks a partitioned leader, and `late` an answer to a query from the very beginning.
+    /// Feeds `steps`, a second apart, to the term check, and returns the number of findings. `2:5`
+    /// means that n2 leads in term 5. `cut` marks a partitioned leader, and `late` marks a delayed
+    /// response to a query sent at the start.
     fn findings(steps: &str) -> usize {
         let (mut terms, start) = (Terms::default(), Instant::now());
         let play = |(second, step): (u64, &str)| {
@@ -108,7 +113,7 @@ mod tests {
             ("1:5 1:1 1:1 1:1 1:1", 1),
             ("1:5 restart:2 2:1 2:1", 1),
             ("1:5 restart:1 1:5 2:6 2:6", 0),
-            // A deposed leader.
+            // A deposed leader may keep its old term.
             ("restart:2 2:4 1:5 2:4 2:4 2:4", 0),
             ("1:5 restart:2 2:4,cut 2:4,cut", 0),
             ("1:5 1:4,late 1:4,late 1:4,late", 0),

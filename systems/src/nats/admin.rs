@@ -23,20 +23,22 @@ pub(super) const ACTIONS: [&str; 10] = [
     "rescale",
 ];
 
-/// The name of a stream, a subject and a consumer that clients do not use.
+/// The name of the temporary stream, subject and consumer that admin actions create. Workload
+/// clients do not use this name.
 const SCRATCH: &str = "scratch";
 
-/// Time for which the consumer waits for a message.
+/// Time for which the admin action `consumer` waits for a message.
 const PULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Time that a stream gets to elect a leader after a step-down.
 const ELECTION_PAUSE: Duration = Duration::from_millis(300);
 
-/// Replicas snapshot their state and truncate their Raft log once it exceeds 8 MiB (`compactSizeMin` in
-/// nats-server's `jetstream_cluster.go`).
+/// Number of bytes that the admin action `compact-log` writes. Replicas snapshot their state and
+/// truncate their Raft log once it exceeds 8 MiB (`compactSizeMin` in nats-server's
+/// `jetstream_cluster.go`).
 const LOG_BYTES: usize = 9 << 20;
 
-/// Performs one of [`ACTIONS`].
+/// Performs the admin action `action`, which must be one of [`ACTIONS`], at the server `at`.
 pub(super) async fn perform(
     action: &str,
     at: Endpoint,
@@ -79,8 +81,8 @@ pub(super) async fn perform(
             api(&client, "LEADER.STEPDOWN", stream, Json::Null).await?;
             Ok("the stream's leader stepped down".into())
         }
-        // Only recent releases can name a successor, so step down until the right node leads. The
-        // caller applies the timeout.
+        // Only recent NATS releases can choose the next leader, so make leaders step down until the
+        // node `at` is elected. The caller applies the timeout.
         "transfer-leader" => loop {
             let info = servers.peers.info(&client).await.unwrap_or_default();
             match info["cluster"]["leader"].as_str().filter(|it| !it.is_empty()) {
@@ -134,7 +136,8 @@ async fn consumer(client: &Client, stream: &str) -> Result<String, String> {
     let create = json!({ "stream_name": stream, "config": config });
     request(client, subject("DURABLE.CREATE"), create).await?;
     let next = encode(&json!({ "batch": 1, "no_wait": true }));
-    // A delivered message keeps its own subject, so the client would not match it to a request.
+    // Subscribe to an inbox instead of sending a request: a delivered message keeps its original
+    // subject, so the client library would not recognise it as the reply.
     let inbox = client.new_inbox();
     let mut messages = client.subscribe(inbox.clone()).await.map_err(|error| error.to_string())?;
     let pulled = client.publish_with_reply(subject("MSG.NEXT"), inbox, next.into()).await;

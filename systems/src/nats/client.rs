@@ -43,16 +43,16 @@ const WRONG_SEQUENCE: [i64; 2] = [10071, 10164];
 /// The error code for a key that has never been written.
 const NO_MESSAGE: i64 = 10037;
 
-/// The key that holds all data of multi-key transactions. NATS updates only one key atomically, so
-/// that data must be a single value.
+/// The single key under which the data of all multi-key transactions is stored, because NATS can
+/// update only one key atomically.
 const TRANSACTIONS_KEY: &str = "transactions";
 
-/// A client's connection.
+/// A client's connection to one NATS server.
 #[derive(Debug)]
 pub(super) struct NatsConnection {
-    /// Whether any replica may serve reads.
+    /// Whether reads use JetStream's direct get, which any replica may serve.
     is_direct: bool,
-    /// The size to which values are padded.
+    /// The size to which written values are padded, in bytes.
     value_size: usize,
     /// The last offset read from each log, if the workload uses logs.
     pub(super) offsets: Option<BTreeMap<String, u64>>,
@@ -155,7 +155,7 @@ impl NatsConnection {
         }
     }
 
-    /// Performs an operation on one key.
+    /// Performs a read-modify-write operation on one key.
     async fn update(
         &mut self,
         key: &str,
@@ -168,12 +168,12 @@ impl NatsConnection {
         self.commit(key, &found, new, output).await
     }
 
-    /// Performs an operation on several keys.
+    /// Performs a multi-key transaction as a read-modify-write of [`TRANSACTIONS_KEY`].
     async fn transact(&mut self, txn: OptimisticTransaction<'_>) -> Result<Attempt, Failure> {
         let found = self.read(TRANSACTIONS_KEY).await?;
         let mut state: State = serde_json::from_slice(&found.json).unwrap_or_default();
         let (changed, output) = txn.perform(&mut state);
-        // Reading a missing key leaves a nil entry in `state`.
+        // Remove the nil entries that reads of missing keys have added to `state`.
         state.retain(|_, value| !value.is_nil());
         let new = if changed.is_empty() { None } else { Some(encode(&state)) };
         self.commit(TRANSACTIONS_KEY, &found, new, output).await
@@ -200,7 +200,8 @@ impl NatsConnection {
         };
         client.send_request(subject, request).await.map_err(|error| match error.kind() {
             RequestErrorKind::NoResponders => {
-                // Sent only if no subscriber got the request: `processInboundClientMsg` in `client.go`.
+                // The write definitely had no effect: the server returns "no responders" only if no
+                // subscriber got the request (`processInboundClientMsg` in `client.go`).
                 self.is_writing = false;
                 Failure::Server("no server responds for the stream".into())
             }
@@ -278,13 +279,15 @@ impl NatsConnection {
     }
 }
 
-/// Interprets the acknowledgement of a write. An error means that the outcome is indeterminate.
+/// Returns whether a write was stored, given JetStream's `response`. Returns an error if the
+/// outcome is indeterminate.
 fn is_stored(response: &Json, is_conditional: bool) -> Result<bool, Failure> {
     let error = &response["error"];
     match error["err_code"].as_i64() {
         None if error.is_null() && response["seq"].is_u64() => Ok(true),
         Some(code) if is_conditional && WRONG_SEQUENCE.contains(&code) => Ok(false),
-        // The write may be in a log that a later leader commits.
+        // Any other error is indeterminate: the write may be in a Raft log that a later leader
+        // commits.
         _ => Err(Failure::Server(response.to_string())),
     }
 }
@@ -311,7 +314,8 @@ pub(super) fn decode(json: &[u8]) -> Value {
     serde_json::from_slice(json).unwrap_or_else(|_| Value::text(String::from_utf8_lossy(json)))
 }
 
-/// Connects to this server only, because the run decides which node a client uses.
+/// Connects to the server at `address` and disables failover to other servers, because the test
+/// decides which node a client uses.
 pub(super) async fn connect(address: SocketAddr) -> Result<Client, String> {
     let options = ConnectOptions::new().ignore_discovered_servers().max_reconnects(1);
     let connected =
@@ -319,7 +323,8 @@ pub(super) async fn connect(address: SocketAddr) -> Result<Client, String> {
     connected.map_err(|_| TIMEOUT)?.map_err(|error| error.to_string())
 }
 
-/// Returns the stream configuration that NATS clients use for a bucket without history.
+/// Returns the stream configuration that NATS client libraries use for a key-value bucket that
+/// keeps only the latest value of each key.
 pub(super) fn bucket() -> Json {
     json!({
         "name": STREAM,

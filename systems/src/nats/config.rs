@@ -1,5 +1,5 @@
-//! Builds a server's configuration from the user's, with the run's names, addresses and data
-//! directory.
+//! Builds a NATS server's configuration file from the user's file, with the node names, addresses
+//! and data directory of the test cluster.
 
 use rashomon_nemesis::Node;
 use rashomon_nemesis::parse_duration;
@@ -7,7 +7,8 @@ use rashomon_nemesis::parse_duration;
 use super::{CLIENT_PORT, MONITOR_PORT, ROUTE_PORT};
 use crate::api::Endpoints;
 
-/// The settings that the run overrides: addresses, logs, authentication, and the cluster.
+/// The settings that are removed from the user's configuration, because Rashomon controls them:
+/// addresses, logs, authentication, and the cluster.
 const OVERRIDDEN: [&str; 39] = [
     "accounts",
     "addr",
@@ -86,14 +87,14 @@ pub(super) fn for_node(
     )
 }
 
-/// Removes the [`OVERRIDDEN`] settings and the data directory. Each server gets its directory on
-/// the command line, and refuses to start if the configuration also names one (`parseJetStream` in
-/// `server/opts.go`).
+/// Removes the [`OVERRIDDEN`] settings and the data directory from `config`. Each server gets its
+/// data directory on the command line, and refuses to start if the configuration also names one
+/// (`parseJetStream` in `server/opts.go`).
 fn without_overridden(config: &str) -> String {
     let mut text = String::new();
     for entry in entries(config) {
         match (key(&entry).as_str(), block(&entry)) {
-            // A JSON file is a single block without a key.
+            // A configuration in JSON syntax is a single block without a key.
             ("", Some(body)) => text += &without_overridden(body),
             ("jetstream", Some(body)) => {
                 let mut kept = entries(body);
@@ -108,7 +109,7 @@ fn without_overridden(config: &str) -> String {
     text
 }
 
-/// Returns an entry's key in lower case.
+/// Returns the key of a configuration entry, in lower case.
 fn key(entry: &str) -> String {
     let key = entry.split(|it: char| it.is_whitespace() || ":={".contains(it)).next();
     key.unwrap_or_default().trim_matches(['"', '\'']).to_lowercase()
@@ -119,8 +120,9 @@ fn block(entry: &str) -> Option<&str> {
     Some(entry.strip_suffix('}')?.split_once('{')?.1)
 }
 
-/// Splits a map's body into its entries, without comments. As in NATS's lexer (`conf/lex.go`), quotes and comments
-/// begin only at the start of a token, and a value may be on the line after its key.
+/// Splits the body of a configuration map into its entries, and removes comments. As in NATS's
+/// lexer (`conf/lex.go`), quotes and comments begin only at the start of a token, and a value may
+/// be on the line after its key.
 fn entries(body: &str) -> Vec<String> {
     let is_separator = |it: char| it.is_whitespace() || ":=".contains(it);
     let (mut entries, mut entry, mut depth) = (Vec::new(), String::new(), 0_usize);
@@ -132,7 +134,7 @@ fn entries(body: &str) -> Vec<String> {
         let has_value =
             || entry.trim_matches(is_separator).contains(|it| is_separator(it) || it == '{');
         match character {
-            // After a colon, `//` belongs to a URL.
+            // After a colon, `//` is part of a URL and does not start a comment.
             _ if is_comment && begins_token && last != ':' => {
                 while characters.next_if(|it| *it != '\n').is_some() {}
             }

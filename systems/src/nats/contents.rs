@@ -1,9 +1,9 @@
-//! Reads the messages of one replica. A server's statistics come from an index, and do not reveal
-//! damaged messages.
+//! Reads all messages from one replica of a stream, to detect corruption. A server's statistics
+//! come from an index, and do not reveal damaged messages.
 //!
-//! No request can address a follower. However, a consumer with one replica reads from the server
-//! that it is placed on. NATS chooses that server at random, so consumers are created until one
-//! lands on the right server. Unused consumers expire.
+//! NATS has no request that addresses a specific follower. However, a consumer with one replica
+//! reads from the server that it is placed on. NATS chooses that server at random, so consumers are
+//! created until one lands on the right server. Unused consumers expire.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -16,17 +16,18 @@ use super::admin::request;
 use super::client::connect;
 use crate::api::Endpoint;
 
-/// The largest stream that is read. Delivery has no flow control, so the stream must fit the buffers of server and
-/// client.
+/// Limits on the message count and size of a stream whose contents are compared. Delivery has no
+/// flow control, so the stream must fit the buffers of server and client.
 const MESSAGES_MAX: u64 = 50_000;
 const BYTES_MAX: u64 = 32 << 20;
-/// Maximum number of consumers that are created.
+/// Maximum number of consumers that are created while trying to place one on the target server.
 const MAX_ATTEMPTS: usize = 30;
 /// Timeout for creating a consumer, and for receiving the next message.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the count and a digest of the messages that the replica `at` delivers. `state` is its state of `stream`.
-/// Returns `None` if the stream is too large, or nothing was delivered.
+/// Returns the number and a digest of the messages in the replica of `stream` at the node `at`.
+/// `state` is the stream state that this node reports. Returns `None` if the stream is too large,
+/// or no message was delivered.
 pub(super) async fn digest(at: Endpoint, stream: &str, state: &Json) -> Option<String> {
     let expected = state["messages"].as_u64().filter(|count| (1..=MESSAGES_MAX).contains(count))?;
     state["bytes"].as_u64().filter(|bytes| *bytes <= BYTES_MAX)?;

@@ -37,13 +37,14 @@ impl NatsConnection {
         }
     }
 
-    /// Appends an empty marker message, and reads the log at least up to it. Without the marker, a
-    /// deposed leader could serve the read, and the messages that it lacks would appear lost.
+    /// Reads a whole log. First appends an empty marker message, and requires the read to reach it.
+    /// Without the marker, a deposed leader could serve the read, and the messages that it lacks
+    /// would appear lost.
     async fn read_all(&mut self, subject: &str) -> Result<Value, Failure> {
         let end = self.append(subject, &[]).await?;
         match self.read_after(subject, 0, usize::MAX).await? {
             (messages, last) if last >= end => Ok(messages),
-            _ => Err(Failure::Server("the responding server is behind".into())),
+            _ => Err(Failure::Server("the responding server lacks the latest messages".into())),
         }
     }
 

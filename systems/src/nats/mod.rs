@@ -45,7 +45,7 @@ use peers::Peers;
 /// The registry entry for NATS.
 pub(crate) const NATS: SystemEntry = SystemEntry {
     name: "nats",
-    summary: "NATS JetStream as installed here (Debian: nats-server), its key-value store and streams",
+    summary: "the locally installed NATS JetStream (Debian: nats-server): key-value store and streams",
     settings: "reads=direct|leader, replicas=1, sync_interval=always, \
                values=large, program=PATH, config=FILE, upgrade=PATH",
     make: |text| Ok(Arc::new(text.parse::<Nats>()?)),
@@ -73,8 +73,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time after which a silent replica stops counting as a follower. Leaders send heartbeats every
 /// second, and an election starts after four seconds at the earliest.
 const MAX_FOLLOWER_SILENCE: Duration = Duration::from_secs(3);
-/// Timeout for creating the stream. Servers do not respond until they have a leader, so the request
-/// is retried.
+/// Timeout for creating the stream, including retries. Servers do not respond until they have
+/// elected a leader.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -107,8 +107,8 @@ impl FromStr for Nats {
                 _ if nats.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
-                        "{setting:?}: nats has the settings reads=direct, reads=leader, replicas=1 to \
-                         {MAX_REPLICAS}, sync_interval=always or a time such as 10s, upgrade=PATH, {}",
+                        "invalid nats setting {setting:?}; valid settings: reads=direct|leader, \
+                         replicas=1..{MAX_REPLICAS}, sync_interval=always|DURATION, upgrade=PATH, {}",
                         BINARY.settings()
                     ));
                 }
@@ -116,7 +116,8 @@ impl FromStr for Nats {
         }
         if nats.sync_interval.is_some() && nats.common.config.is_some() {
             return Err(
-                "nats: with config=FILE, set sync_interval in that file, under jetstream".into()
+                "nats: sync_interval cannot be combined with config=FILE; set it in the jetstream \
+                 block of that file".into()
             );
         }
         Ok(nats)
@@ -149,7 +150,8 @@ impl System for Nats {
             guarantees: guarantees_for_size(
                 nodes,
                 Guarantees {
-                    // A transaction commits only if its reads are still current.
+                    // Transactions stay serializable despite stale reads, because one commits only
+                    // if the values that it read are still current.
                     isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
                     ..Guarantees::eventual()
                 },
@@ -164,7 +166,8 @@ impl System for Nats {
 
     fn stress_variants(&self) -> Vec<String> {
         let mut variants = BINARY.variants(&self.name());
-        // NATS claims to survive a power loss only with this setting, which was added in 2.10.
+        // Add a variant with `sync_interval=always`. NATS claims to survive a power loss only with
+        // this setting, which was added in 2.10.
         let program = BINARY.find(&self.common, search_dirs()).ok();
         if self.sync_interval.is_none()
             && self.common.config.is_none()
@@ -175,12 +178,14 @@ impl System for Nats {
         variants
     }
 
-    /// A follower campaigns after four to nine seconds, which cannot be configured.
+    /// Returns the time needed to replace a leader. A follower starts an election after four to
+    /// nine seconds, which cannot be configured.
     fn election_time(&self) -> Duration {
         Duration::from_secs(11)
     }
 
-    /// As a background action, `transfer-leader` adds nothing to `step-down`.
+    /// Excludes `transfer-leader` from the admin actions that run in the background, because it
+    /// only repeats `step-down`.
     fn is_unsuited_to(&self, name: &str) -> bool {
         name == "transfer-leader"
     }
@@ -193,7 +198,7 @@ impl System for Nats {
         true
     }
 
-    /// Each message in the file store has a checksum.
+    /// Returns true, because each message in JetStream's file store has a checksum.
     fn detects_corruption(&self) -> bool {
         true
     }
@@ -274,19 +279,19 @@ struct Servers {
     is_fully_replicated: bool,
     /// Whether there is a single, unclustered server.
     is_standalone: bool,
-    /// Whether the stream holds logs instead of a key-value bucket.
+    /// Whether the stream holds append-only logs instead of a key-value bucket.
     has_logs: bool,
-    /// The size to which values are padded.
+    /// The size to which written values are padded, in bytes.
     value_size: usize,
     observed: Arc<Mutex<Observed>>,
     upgrade: Option<Upgrade>,
     peers: Arc<Peers>,
-    /// Held during the action `compact-log`, which writes a lot of data.
+    /// A lock that is held during the admin action `compact-log`, so that only one runs at a time.
     compacting: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// The latest state that servers have reported. They do not report terms, so leader changes are
-/// counted instead.
+/// The latest stream state that the servers have reported. NATS does not report Raft terms, so the
+/// number of leader changes is used as the term.
 #[derive(Debug, Default)]
 struct Observed {
     leader: Option<Node>,
@@ -343,7 +348,7 @@ impl Database for Servers {
         let mut caveats = Vec::new();
         if !self.has_logs && !self.settings.leader_reads && self.config.is_none() {
             caveats.push(Caveat::stale_reads(
-                "any replica serves reads, so they may be stale; reads=leader makes that rarer \
+                "any replica serves reads, so they may be stale; reads=leader makes stale reads rarer \
              (https://docs.nats.io/nats-concepts/jetstream/key-value-store)",
             ));
         }
@@ -400,7 +405,8 @@ impl Api for Servers {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             let report = self.monitoring_report(endpoint).await?;
-            // Servers know of no stream until they have elected a metadata leader.
+            // A clustered server knows of no streams until a metadata leader is elected, so treat
+            // it as not ready.
             if !self.is_standalone {
                 report["meta_cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
             }
@@ -442,7 +448,8 @@ impl Servers {
         self.http.get(url).send().await.ok()?.json().await.ok()
     }
 
-    /// Whether `sync_interval` is `always`, or might be in the user's configuration or in a file that it includes.
+    /// Whether servers may sync every write: `sync_interval=always` is set, or the user's
+    /// configuration or a file that it includes might set it.
     fn may_sync_every_write(&self) -> bool {
         let config = self.config.as_ref().map_or("", Configuration::text).to_lowercase();
         let mut lines = config.lines().filter(|line| !line.trim_start().starts_with(['#', '/']));
@@ -450,8 +457,8 @@ impl Servers {
             || lines.any(|line| line.contains("always") || line.contains("include"))
     }
 
-    /// Derives a node's status from its report on the stream. A server that is not meant to have a
-    /// replica counts as up to date.
+    /// Derives a node's status from the `stream` entry of its monitoring report. If the stream has
+    /// fewer replicas than there are servers, a server without a replica counts as up to date.
     fn node_status(&self, node: Node, stream: Option<&Json>) -> Option<NodeStatus> {
         let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(stream) = stream else {
@@ -478,7 +485,9 @@ fn stream<'a>(report: &'a Json, name: &str) -> Option<&'a Json> {
     streams.flatten().find(|stream| stream["name"] == name)
 }
 
-/// Describes a replica by its stream's `state`. Sizes are comparable only if one release has stored all messages.
+/// Returns the properties by which replicas are compared, from the stream's `state`. The size in
+/// bytes is included only if `has_one_release` is set, because it is not comparable across NATS
+/// releases.
 fn replica(state: &Json, has_one_release: bool) -> Replica {
     let size = has_one_release.then_some(("bytes", "size in bytes"));
     let properties = [("messages", "message count"), ("num_subjects", "subject count")];
@@ -489,7 +498,8 @@ fn replica(state: &Json, has_one_release: bool) -> Replica {
     properties.into_iter().chain(size).filter_map(property).collect()
 }
 
-/// Whether `node` leads the stream: it reports so, and a majority of the replicas follows it.
+/// Whether `node` leads the stream: it reports itself as the leader, and a majority of the replicas
+/// is following it.
 fn leads(node: Node, cluster: &Json) -> bool {
     let others = cluster["replicas"].as_array().map_or(&[][..], Vec::as_slice);
     let follows = |other: &&Json| {

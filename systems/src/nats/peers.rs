@@ -1,7 +1,8 @@
 //! Admin actions that remove a replica from the stream and add one back.
 //!
-//! As a careful operator would, they remove only one replica at a time, and only while the others
-//! are current. If a fault interrupts an action, the recovery after the workload completes it.
+//! As a careful operator would, they remove only one replica at a time, and only while the other
+//! replicas are up to date. If a fault interrupts an action, the missing replica is added back
+//! after the workload has ended.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,18 +16,19 @@ use super::admin::api;
 use super::client::connect;
 use crate::api::Endpoints;
 
-/// Time for a change to appear in the stream's state, and for which the replica stays removed.
+/// Time to wait for a change of replicas to appear in the stream's state. A removed replica also
+/// stays removed for this long.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-/// Timeout of one recovery step at one server.
+/// Timeout of one request for the stream's state, or of one attempt to restore its replica count.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The replicas of a stream.
+/// Removes and restores the replicas of a stream.
 #[derive(Debug)]
 pub(super) struct Peers {
     stream: &'static str,
     /// The number of replicas that the stream should have.
     target_count: u64,
-    /// Held during a change.
+    /// A lock that is held while the stream's replicas or configuration are being changed.
     changing: Mutex<()>,
     was_changed: AtomicBool,
 }
@@ -47,18 +49,18 @@ impl Peers {
         if self.target_count < 3 {
             return Err("the stream has fewer than three replicas".into());
         }
-        let _guard = self.changing.try_lock().map_err(|_| "another change is in progress")?;
+        let _guard = self.changing.try_lock().map_err(|_| "another stream change is in progress")?;
         let info = self.info(client).await?;
         if let Some(count) = next_count(&info, self.target_count) {
             self.scale(client, info, count).await?;
-            return Err("an earlier change was not complete".into());
+            return Err("an earlier replica change was not complete".into());
         }
         let leaving = node.map(|node| node.to_string());
         let stays = |peer: &&Json| peer["name"].as_str() != leaving.as_deref();
         if peer_count(&info) != Some(self.target_count)
             || followers(&info).iter().filter(stays).any(|peer| peer["current"] != true)
         {
-            return Err("not all other replicas are current".into());
+            return Err("some of the other replicas are not up to date".into());
         }
         self.was_changed.store(true, Ordering::Relaxed);
         let mut result = match &leaving {
@@ -69,10 +71,12 @@ impl Peers {
         };
         loop {
             tokio::time::sleep(SETTLE_TIME).await;
-            // The stream may be electing a leader. The caller applies the timeout.
+            // The request fails while the stream is electing a leader, so retry. The caller applies
+            // the timeout.
             let Ok(info) = self.info(client).await else { continue };
             match next_count(&info, self.target_count) {
-                // Without a spare server, some releases report an error although they remove the peer.
+                // Overwrite the result of the removal: if no spare server exists, some NATS
+                // releases return an error although they did remove the replica.
                 Some(count) => result = self.scale(client, info, count).await,
                 None if peer_count(&info).is_some() => break,
                 None => {}
@@ -84,7 +88,8 @@ impl Peers {
         })
     }
 
-    /// Takes the next step towards the target replica count, at the first server that responds.
+    /// If the stream lacks a replica, takes one step towards restoring it, through the first server
+    /// that responds.
     pub(super) async fn restore(&self, endpoints: &Endpoints) {
         if !self.was_changed.load(Ordering::Relaxed) {
             return;
@@ -113,7 +118,7 @@ impl Peers {
         client: &Client,
         text: String,
     ) -> Result<(), String> {
-        let _guard = self.changing.try_lock().map_err(|_| "another change is in progress")?;
+        let _guard = self.changing.try_lock().map_err(|_| "another stream change is in progress")?;
         self.update(client, self.info(client).await?, "description", text.into()).await
     }
 
@@ -146,15 +151,15 @@ fn followers(info: &Json) -> &[Json] {
     info["cluster"]["replicas"].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Returns the number of peers of a stream that has a leader.
+/// Returns the number of replicas of a stream, including the leader, or `None` if it has no leader.
 fn peer_count(info: &Json) -> Option<u64> {
     info["cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
     Some(followers(info).len() as u64 + 1)
 }
 
-/// Returns the replica count to configure next, if the stream lacks a replica. A server adds peers
-/// only when the count changes, so a stream that has lost one is first scaled down to its remaining
-/// peers.
+/// Returns the replica count to configure next, if the stream lacks a replica. NATS adds replicas
+/// only when the configured count changes, so a stream that has lost one is first scaled down to
+/// its remaining replicas, and then up again.
 fn next_count(info: &Json, target_count: u64) -> Option<u64> {
     let (peers, configured) = (peer_count(info)?, info["config"]["num_replicas"].as_u64()?);
     if configured < target_count {

@@ -16,7 +16,8 @@ use crate::sql::{Session as _, SqlClient};
 
 /// Timeout of a request to Patroni's REST API.
 const REST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for all servers to start. The primary is initialised first, and then cloned.
+/// Timeout for all servers to start. The primary is initialised first, and the replicas then clone
+/// it.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) fn http_client() -> Result<reqwest::Client, SystemError> {
@@ -27,8 +28,8 @@ pub(super) fn http_client() -> Result<reqwest::Client, SystemError> {
     })
 }
 
-/// Waits until all servers run and, in synchronous mode, one is a synchronous standby. Then creates
-/// the table.
+/// Waits until all servers are running and, in synchronous mode, one of them is a synchronous
+/// standby. Then creates the key-value table.
 pub(super) async fn set_up(servers: Servers, endpoints: Endpoints) -> Result<(), SystemError> {
     let started = Instant::now();
     loop {

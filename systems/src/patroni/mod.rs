@@ -84,8 +84,8 @@ impl FromStr for Patroni {
                 _ if patroni.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
-                        "{setting:?}: patroni has the settings synchronous_mode=on or off, \
-                         isolation=read-committed, repeatable-read or serializable, {}",
+                        "invalid patroni setting {setting:?}; valid settings: synchronous_mode=on|off, \
+                         isolation=read-committed|repeatable-read|serializable, {}",
                         BINARY.settings()
                     ));
                 }
@@ -114,7 +114,7 @@ impl System for Patroni {
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         let mut guarantees = vec![Guarantee::NoValuesFromNowhere];
         if self.is_synchronous {
-            // Nothing stronger holds: an unacknowledged transaction can be read before it is
+            // No stronger guarantee holds: an unacknowledged transaction can be read before it is
             // replicated, and then be lost ("transaction changes become visible for other
             // backends", in Patroni's "Replication modes").
             guarantees.extend([Guarantee::NoLostWrites, Guarantee::NoResurrection]);
@@ -134,8 +134,8 @@ impl System for Patroni {
         postgres::session::ACTIONS.map(String::from).into()
     }
 
-    /// Repeated WAL switches remove segments that an absent replica needs, and an operator must
-    /// then reinitialise it.
+    /// Excludes the admin action `switch-wal`. Repeated WAL switches remove segments that a
+    /// disconnected replica still needs, and an operator must then reinitialise the replica.
     fn is_unsuited_to(&self, name: &str) -> bool {
         name == "switch-wal"
     }
@@ -144,7 +144,8 @@ impl System for Patroni {
         BINARY.variants(&self.name())
     }
 
-    /// The leader's lock expires after `ttl`. A replica notices within two loops, and needs a moment to be promoted.
+    /// Returns the time needed for a failover. The leader's lock expires after `ttl`. A replica
+    /// notices within two `loop_wait` intervals, and its promotion takes a few more seconds.
     fn election_time(&self) -> Duration {
         let setting = |name, default| u64::from(self.common.configured(name).unwrap_or(default));
         Duration::from_secs(
@@ -226,10 +227,9 @@ trap 'kill -TERM $(cat /proc/$!/task/$!/children)' TERM
 wait $! || wait $! || exit 1
 "#;
 
-/// Shell script that starts etcd, and then Patroni as the first process, which supervises the
-/// others as it does in a container. `PATRONI_*` variables are unset because they would override
-/// the configuration. Stale socket files are removed because the process id in them may have been
-/// reused.
+/// Shell script that starts etcd in the background, and then runs Patroni as PID 1, as in a
+/// container. `PATRONI_*` variables are unset because they would override the configuration. Stale
+/// socket files are removed because the process id in them may have been reused.
 const START_SCRIPT: &str = r#"
 patroni=$1 config=$2 etcd=$3
 shift 3
@@ -243,8 +243,8 @@ exec "$patroni" "$config"
 
 impl Database for Servers {
     fn rules(&self) -> Rules {
-        // Patroni exits if it starts while etcd has no quorum, and leaves the restart to its
-        // service manager.
+        // Patroni exits if it starts while etcd has no quorum, and relies on a service manager to
+        // restart it, so that exit is expected.
         Rules::with_patterns(postgres::BUGS)
             .expecting(ExpectedExit::after_logging("EtcdConnectionFailed: No more machines"))
     }
@@ -291,7 +291,8 @@ impl Database for Servers {
         Box::pin(client::set_up(self.clone(), endpoints.clone()))
     }
 
-    /// A server shows no progress while it is being reinitialised as a replica.
+    /// Returns a long recovery timeout, because a server shows no progress while it is being
+    /// reinitialised as a replica.
     fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(90)
     }
@@ -314,9 +315,9 @@ fn etcd_arguments(own: &Endpoint, endpoints: &Endpoints, data: &Path) -> Vec<OsS
     settings.map(|(name, value)| format!("--{name}={value}").into()).into()
 }
 
-/// Returns the defaults, which the user's configuration may override. Patroni's own default is to
-/// wait 30 s before it replaces an unresponsive primary, which is longer than most runs. Since 3.2
-/// it raises any `ttl` below 20 s to 20 s.
+/// Returns Rashomon's defaults for Patroni, which the user's configuration may override. They
+/// shorten the failover: by default Patroni waits 30 s before it replaces an unresponsive primary,
+/// which is longer than most tests. Since 3.2, Patroni raises any `ttl` below 20 s to 20 s.
 fn defaults() -> Json {
     json!({
         "bootstrap": { "dcs": {
@@ -325,7 +326,8 @@ fn defaults() -> Json {
             "retry_timeout": 3,
             "postgresql": { "parameters": { "max_connections": 500, "deadlock_timeout": "100ms" } },
         } },
-        // A server that returns with diverged transactions is rewound or cloned again.
+        // A former primary that rejoins with diverged transactions is rewound with `pg_rewind`, or
+        // cloned again.
         "postgresql": {
             "use_pg_rewind": true,
             "remove_data_directory_on_rewind_failure": true,
@@ -334,8 +336,8 @@ fn defaults() -> Json {
     })
 }
 
-/// Returns nulls for the settings that refer to locations outside the run, which removes them from
-/// the user's configuration.
+/// Returns a configuration that sets to null every setting which refers to paths or services
+/// outside the test. Merging it removes those settings from the user's configuration.
 fn removed_settings() -> Json {
     let nulls = |names: &[&str]| -> Json {
         names.iter().map(|name| ((*name).to_owned(), Json::Null)).collect::<Map<_, _>>().into()
@@ -361,8 +363,8 @@ fn removed_settings() -> Json {
 }
 
 impl Servers {
-    /// Returns the settings that override all others: names, addresses, directories, and the
-    /// options of the system.
+    /// Returns the Patroni settings that override the user's configuration: names, addresses,
+    /// directories, and the options given after `patroni:` on the command line.
     fn configuration(&self, own: &Endpoint, endpoints: &Endpoints, data: &Path) -> Json {
         let at = |endpoint: &Endpoint, port: u16| format!("{}:{port}", endpoint.address.ip());
         let etcd_hosts: Vec<String> =
@@ -420,6 +422,6 @@ mod tests {
         assert!(patroni.is_synchronous);
         assert_eq!(patroni.name(), text);
         let error = "patroni:synchronous_mode=maybe".parse::<Patroni>().unwrap_err();
-        assert!(error.contains("synchronous_mode=on or off"), "{error}");
+        assert!(error.contains("synchronous_mode=on|off"), "{error}");
     }
 }

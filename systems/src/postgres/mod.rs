@@ -36,7 +36,7 @@ use session::Session;
 /// The registry entry for PostgreSQL.
 pub(crate) const POSTGRES: SystemEntry = SystemEntry {
     name: "postgres",
-    summary: "PostgreSQL as installed here (Debian: postgresql), one server, serializable",
+    summary: "the locally installed PostgreSQL (Debian: postgresql), one server, serializable",
     settings: "isolation=read-committed|repeatable-read|serializable, \
                snapshots=frequent, statements=varied, connections=short, program=PATH, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<Postgres>()?)),
@@ -87,9 +87,9 @@ impl FromStr for Postgres {
                 Some(level) => postgres.level = level,
                 None if postgres.common.parse_setting(setting, &BINARY)? => {}
                 None => {
-                    let names = LEVELS.map(|(name, _)| name).join(", ");
+                    let names = LEVELS.map(|(name, _)| name).join("|");
                     return Err(format!(
-                        "{setting:?}: postgres has the settings isolation, with one of {names}, {}",
+                        "invalid postgres setting {setting:?}; valid settings: isolation={names}, {}",
                         BINARY.settings()
                     ));
                 }
@@ -124,7 +124,9 @@ impl System for Postgres {
         session::ACTIONS.map(String::from).into()
     }
 
-    /// The checks of the default level can mask a bug of the weaker ones, so those are variants too.
+    /// Returns the settings variants for stress tests. They include the weaker isolation levels,
+    /// because the conflict checks of `serializable`, the default here, can mask a bug in a weaker
+    /// level.
     fn stress_variants(&self) -> Vec<String> {
         let weaker =
             LEVELS.iter().rev().filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
@@ -135,7 +137,7 @@ impl System for Postgres {
         varied.chain(BINARY.variants(&self.name())).collect()
     }
 
-    /// There is no election, so longer faults test nothing more.
+    /// Returns a short time, because a single server has no election for a fault to outlast.
     fn election_time(&self) -> Duration {
         Duration::from_secs(1)
     }
@@ -178,15 +180,15 @@ pub(crate) fn debian_bin_dirs() -> Vec<PathBuf> {
     dirs
 }
 
-/// Log patterns that indicate a bug: a failed assertion, or a segmentation fault of a backend,
-/// which the server itself survives.
+/// Log patterns that indicate a bug: a failed assertion, or a segmentation fault of a backend
+/// process. Neither makes the main server process exit.
 pub(crate) const BUGS: &[&str] = &["^TRAP: ", "was terminated by signal 11"];
 
 /// Shell script that initialises the data directory if necessary, and starts the server.
 ///
-/// It runs as an unprivileged user, because every process in a sandbox is root and PostgreSQL
-/// refuses to run as root. The backends of a killed server hold its data directory a little longer,
-/// so the single-user server that creates the table is retried until they exit. Paths and addresses
+/// The script runs as an unprivileged user, because every process in a sandbox is root and
+/// PostgreSQL refuses to run as root. It creates the table in single-user mode, and retries until
+/// the backend processes of a killed server have released the data directory. Paths and addresses
 /// in the user's configuration are overridden, including the files that Debian's configuration
 /// names.
 const START_SCRIPT: &str = r#"
@@ -226,12 +228,13 @@ exec "$programs/postgres" "$@" -c listen_addresses="$address" -c port=5432 -c cl
   -c unix_socket_directories= -c max_connections=500 -c deadlock_timeout=100ms
 "#;
 
-/// The settings for `snapshots=frequent`. They start a new WAL segment every second, and with a `max_wal_size` of two
-/// segments that starts a checkpoint.
+/// The PostgreSQL settings for `snapshots=frequent`. They start a new WAL segment every second,
+/// which triggers frequent checkpoints because `max_wal_size` is only two segments.
 pub(crate) const FREQUENT_CHECKPOINTS: [(&str, &str); 3] =
     [("archive_timeout", "1s"), ("checkpoint_warning", "0"), ("autovacuum_naptime", "1s")];
 
-/// Comments out the `lc_` settings, because their locales may not be installed here.
+/// Comments out the `lc_` settings in `config`, because their locales may not be installed on this
+/// machine.
 fn without_locales(config: &str) -> String {
     let prefix = |line: &str| if line.trim_start().starts_with("lc_") { "#" } else { "" };
     config.lines().flat_map(|line| [prefix(line), line, "\n"]).collect()
@@ -262,7 +265,8 @@ impl Database for Server {
         5432
     }
 
-    /// Crash recovery syncs every file and replays the log, and shows no progress meanwhile.
+    /// Returns a long recovery timeout, because crash recovery syncs every file and replays the WAL
+    /// without showing progress.
     fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(90)
     }
@@ -270,7 +274,8 @@ impl Database for Server {
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
         let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START_SCRIPT];
-        // `initdb` needs an empty directory, and the private paths are stored in `data` too.
+        // Use a subdirectory: `initdb` needs an empty directory, and `data` also holds the node's
+        // private copies of the paths in the user's configuration.
         let settings = [data.join("pgdata").into_os_string(), self.bin_dir.as_os_str().to_owned()];
         let address = endpoints[0].address.ip().to_string();
         let node_dir = directory.node(&node.to_string());

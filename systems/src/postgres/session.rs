@@ -19,14 +19,15 @@ pub(crate) const ACTIONS: [&str; 4] = ["checkpoint", "vacuum", "switch-wal", "re
 
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS store (k text PRIMARY KEY, v text NOT NULL);";
 
-/// The index that [`INDEXED`] uses. It depends on the value, so that updates write to it.
-/// Sequential scans are disabled, because the planner would prefer them for such a small table.
+/// The statements that create the secondary index which [`INDEXED`] uses. The index includes a hash
+/// of the value, so that every update modifies the index. Sequential scans are disabled, because
+/// the planner would prefer them for such a small table.
 const INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON store (reverse(k), md5(v)); \
                      ALTER DATABASE postgres SET enable_seqscan = off;";
 
 const PLAIN: Dialect = <Session as sql::Session>::DIALECT;
 
-/// Finds rows through a secondary index.
+/// SQL statements that find rows through a secondary index.
 const INDEXED: Dialect = Dialect {
     read: "SELECT v FROM store WHERE reverse(k) = reverse($1)",
     delete: "DELETE FROM store WHERE reverse(k) = reverse($1)",
@@ -34,8 +35,8 @@ const INDEXED: Dialect = Dialect {
     ..PLAIN
 };
 
-/// Writes with `MERGE` (PostgreSQL 15 and later). If two transactions insert the same key, one
-/// fails before its commit.
+/// SQL statements that write with `MERGE` (PostgreSQL 15 and later). If two transactions insert the
+/// same key, one fails before its commit.
 const MERGING: Dialect = Dialect {
     write: "MERGE INTO store USING (SELECT $1 AS key) s ON k = s.key \
             WHEN MATCHED THEN UPDATE SET v = $2 WHEN NOT MATCHED THEN INSERT VALUES ($1, $2)",
@@ -54,10 +55,11 @@ pub(crate) fn schema(common: &CommonSettings) -> String {
     [TABLE, if common.has(Stress::Statements) { INDEX } else { "" }].concat()
 }
 
-/// Performs one of [`ACTIONS`]. A replica can only do `checkpoint`.
+/// Performs the admin action `action`, which must be one of [`ACTIONS`]. A replica supports only
+/// `checkpoint`.
 pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
     let why = |error| <Session as sql::Session>::classify_error(&error).why;
-    // `REINDEX` blocks clients while it waits for its lock.
+    // Set a lock timeout, because `REINDEX` blocks clients while it waits for its lock.
     let session = Session::connect(address, "-c lock_timeout=2s", TargetSessionAttrs::Any);
     let session = session.await.map_err(why)?;
     let statement = match action {
@@ -72,7 +74,8 @@ pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<Stri
     Ok(format!("ran {statement}"))
 }
 
-/// Returns the statements that create the table in a user's database, in a separate schema.
+/// Returns the statements that create the key-value table, in a separate schema, in a database that
+/// the user specifies by URL.
 pub(crate) fn url_schema() -> String {
     format!(
         "CREATE SCHEMA IF NOT EXISTS rashomon; {}",
@@ -124,7 +127,8 @@ impl Session {
         let version = connection.parameter("server_version").unwrap_or_default();
         let major = version.split(|it: char| !it.is_ascii_digit()).next();
         let major = major.and_then(|it| it.parse().ok()).unwrap_or(0);
-        // The task ends when the client is dropped, or on an error that the client also returns.
+        // The connection task's result is not needed: it ends when the client is dropped, or on an
+        // error that the client also returns.
         tokio::spawn(connection);
         let style = Style { dialect: &PLAIN, preparation: Preparation::Unprepared };
         Ok(Session { client, major, style, cache: BTreeMap::new() })
@@ -162,8 +166,9 @@ impl sql::Session for Session {
         swap: "UPDATE store SET v = $1 WHERE k = $2 AND v = $3",
     };
 
-    /// `level` is the isolation level, or comes from [`sql::url_settings`]. Without a URL, replicas
-    /// are rejected, because their data may be stale.
+    /// Opens a connection. `level` is either an isolation level, or an isolation level and a URL
+    /// from [`sql::url_settings`]. Without a URL, connecting to a replica fails, because its data
+    /// may be stale.
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
         if let Some((level, url)) = sql::level_and_url(level) {
             let session = Session::from_config(&url.parse()?).await?;

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use crate::api::unknown_action;
 
-/// Erlang code that servers evaluate after the status script.
+/// Erlang code that serves admin actions. Each server evaluates it at startup, after `status.erl`.
 pub(super) const SCRIPT: &str = include_str!("admin.erl");
 
 /// The port that [`SCRIPT`] listens on.
@@ -18,7 +18,7 @@ pub(super) const PORT: u16 = 5674;
 pub(super) const ACTIONS: [&str; 4] =
     ["checkpoint", "roll-wal", "transfer-leader", "change-policy"];
 
-/// Performs one of [`ACTIONS`].
+/// Performs the admin action `action`, which must be one of [`ACTIONS`], at the server `address`.
 pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
     if !ACTIONS.contains(&action) {
         return Err(unknown_action(action));

@@ -34,11 +34,11 @@ use crate::connecting::Connecting;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Overall timeout for opening a connection.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval at which a drain polls for messages that are being requeued.
+/// Interval at which the `drain` operation polls for messages that are being requeued.
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The messages that any client has removed while draining the queue. A drain that times out leaves
-/// them for the next drain to return.
+/// The messages that `drain` operations have removed from the queue but not yet returned, shared by
+/// all clients. If a drain times out, the next drain returns its messages.
 pub(super) type Drained = Arc<Mutex<Vec<Value>>>;
 
 /// A client's connection state.
@@ -123,7 +123,7 @@ impl RabbitConnection {
     }
 }
 
-/// Dequeues messages until none is left, either in the queue or unacknowledged at a client.
+/// Dequeues messages until the queue is empty and no client holds an unacknowledged message.
 async fn drain(session: &Session, endpoints: &Endpoints, drained: &Drained) -> Result<(), Error> {
     loop {
         while let Some(message) = session.get().await? {
@@ -142,7 +142,8 @@ fn timeout_error() -> Error {
 
 /// An open AMQP connection and its channel.
 struct Session {
-    // Dropped first, because closing only the channel would leave the connection open.
+    // This field comes first so that it is dropped first. Closing only the channel would leave the
+    // connection open.
     connection: Amqp,
     channel: Channel,
     events: UnboundedReceiver<PublishEvent>,
@@ -176,7 +177,8 @@ impl Session {
         let response =
             detached(async move { channel.basic_get(BasicGetArguments::new(QUEUE)).await });
         let Some((delivery, _, body)) = response.await? else { return Ok(None) };
-        // Acknowledgements get no response. If this one is lost, the message is delivered again.
+        // The server does not respond to an acknowledgement. If this one is lost, the message is
+        // delivered again.
         let _ =
             self.channel.basic_ack(BasicAckArguments::new(delivery.delivery_tag(), false)).await;
         let text = || Value::text(String::from_utf8_lossy(&body));
@@ -186,8 +188,8 @@ impl Session {
 
 /// Waits for the outcome of publishing `message`.
 ///
-/// Only `basic.return` proves that no queue has the message: see `process_routing_mandatory` in RabbitMQ's
-/// `rabbit_channel.erl`. It precedes the confirm.
+/// Only `basic.return` proves that no queue has the message: see `process_routing_mandatory` in
+/// RabbitMQ's `rabbit_channel.erl`. The server sends `basic.return` before the publisher confirm.
 async fn confirmation(
     events: &mut UnboundedReceiver<PublishEvent>,
     message: &Value,
@@ -204,14 +206,15 @@ async fn confirmation(
                 no_response(false, "the server does not know the queue".into())
             }
             PublishEvent::Confirmed => Attempt::Done(message.clone()),
-            // The message may have been written before the error occurred.
+            // A nack is indeterminate, because the message may have been enqueued before the error
+            // occurred.
             PublishEvent::Nacked => Attempt::Unsure("not confirmed (basic.nack)".into()),
         });
     }
 }
 
-/// Runs `request` to completion even if the caller is cancelled, because the library panics if it
-/// cannot deliver a response.
+/// Runs `request` in a separate task, so that it completes even if the caller is cancelled. The
+/// `amqprs` library panics if it cannot deliver a response.
 async fn detached<T: Send + 'static>(
     request: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {

@@ -42,7 +42,7 @@ use version::Version;
 /// The registry entry for RabbitMQ.
 pub(crate) const RABBITMQ: SystemEntry = SystemEntry {
     name: "rabbitmq",
-    summary: "RabbitMQ as installed here (Debian: rabbitmq-server), a replicated queue",
+    summary: "the locally installed RabbitMQ (Debian: rabbitmq-server), a replicated queue",
     settings: "queue=quorum|mirrored, confirms=off, \
                snapshots=frequent, program=PATH, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<RabbitMq>()?)),
@@ -91,8 +91,8 @@ impl FromStr for RabbitMq {
                 _ if rabbitmq.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
-                        "{setting:?}: rabbitmq has the settings queue=quorum, queue=mirrored, confirms=on, \
-                         confirms=off, {}",
+                        "invalid rabbitmq setting {setting:?}; valid settings: queue=quorum, \
+                         queue=mirrored, confirms=on, confirms=off, {}",
                         BINARY.settings()
                     ));
                 }
@@ -105,8 +105,8 @@ impl FromStr for RabbitMq {
 impl RabbitMq {
     fn server(&self) -> Result<PathBuf, SystemError> {
         let found = BINARY.find(&self.common, vec![DEBIAN_BIN_DIR.into()])?;
-        // conda's wrapper picks the script to run from its own file name, which was changed by
-        // resolving the symbolic link.
+        // conda's `rabbitmq-server` is a symbolic link to a wrapper, which uses its own file name
+        // to choose the script to run. Resolving the link changed that name, so restore it.
         if found.ends_with("rabbitmq-script-wrapper") {
             return Ok(found.with_file_name(BINARY.file));
         }
@@ -153,7 +153,8 @@ impl System for RabbitMq {
         BINARY.variants(&self.name())
     }
 
-    /// A quorum queue elects a leader within ten seconds. Mirrors wait for up to 1.25 times `net_ticktime`.
+    /// Returns the time needed to replace a leader. A quorum queue elects one within ten seconds. A
+    /// mirrored queue takes up to 1.25 times `net_ticktime` to notice the failure.
     fn election_time(&self) -> Duration {
         let default = if self.common.config.is_some() { 60 } else { 5 };
         let tick = u64::from(self.common.configured("net_ticktime").unwrap_or(default));
@@ -211,11 +212,12 @@ struct Servers {
 /// because no operator is there to restart nodes.
 const DEFAULTS: &str = "net_ticktime = 5\ncluster_partition_handling = autoheal\n";
 
-/// Small write-ahead logs and segments for quorum queues.
+/// Settings that make the write-ahead logs and segments of quorum queues small, so that they are
+/// rotated often.
 const FREQUENT_ROTATION: &str = "raft.wal_max_size_bytes = 65536\nraft.segment_max_entries = 128\n";
 
-/// Prefixes of the settings that are removed from the user's configuration: locations outside the
-/// run, the user's own cluster, access control, and plugins, which are disabled.
+/// Prefixes of the settings that are removed from the user's configuration: paths outside the
+/// test's directories, the user's own cluster, access control, and plugins, which are disabled.
 const REMOVED_SETTINGS: [&str; 20] = [
     "amqp1_0.",
     "auth_",
@@ -279,7 +281,7 @@ rabbit_policy:parse_set(<<"/">>, <<"all">>, <<".*">>, <<"{\"ha-mode\":\"all\",\"
 const START_SCRIPT: &str = r#"
 data=$0 folder=$1 name=$2 program=$3
 for variable in $(env | sed -n 's/^\(RABBITMQ_[A-Z0-9_]*\)=.*/\1/p'); do unset "$variable"; done
-# conda has the matching Erlang beside the server.
+# In a conda installation, use the Erlang runtime that is installed next to RabbitMQ.
 case $program in */lib/rabbitmq/sbin/*) PATH=${program%/rabbitmq/sbin/*}/erlang/bin:$PATH ;; esac
 [ -d "$data" ] || mkdir -p "$data"
 [ -e "$data/.erlang.cookie" ] || (umask 277 && printf rashomon > "$data/.erlang.cookie")
@@ -292,7 +294,8 @@ exec "$program" +S 1 -eval "ok = file:eval(\"$folder/status.erl\")."
 "#;
 
 impl Database for Servers {
-    /// A server aborts its start by design if its peers stay unreachable.
+    /// Returns the monitoring rules. An exit is expected if a starting server times out waiting for
+    /// its peers.
     fn rules(&self) -> Rules {
         Rules::default().expecting(ExpectedExit::after_logging("timeout_waiting_for_tables"))
     }
@@ -329,8 +332,8 @@ impl Database for Servers {
         let extra_script = if self.settings.is_mirrored { MIRRORING } else { admin::SCRIPT };
         std::fs::write(node_dir.join("status.erl"), format!("{}{extra_script}", status::SCRIPT))?;
         std::fs::write(node_dir.join("plugins"), "[].\n")?;
-        // The run's network has no DNS, and a server would otherwise retry lookups until they time
-        // out.
+        // Disable DNS lookups: the test's network has no DNS server, so RabbitMQ would retry them
+        // until they time out.
         std::fs::write(node_dir.join("inetrc"), "{lookup, [file]}.\n")?;
         let mut config =
             configuration(node, endpoints, self.config.as_ref().map(Configuration::text));
@@ -372,13 +375,15 @@ impl Database for Servers {
         })
     }
 
-    /// A server takes ten seconds or more to start, and shows no progress meanwhile.
+    /// Returns a long recovery timeout, because a server takes ten seconds or more to start, and
+    /// shows no progress meanwhile.
     fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(120)
     }
 }
 
-/// Returns the servers' version once all of them run, so that each gets a replica of the queue.
+/// Returns the RabbitMQ version. Fails until all servers have joined the cluster, because a queue
+/// created earlier would not get a replica on every server.
 async fn running_version(endpoints: &Endpoints) -> Result<Version, String> {
     for endpoint in endpoints.iter() {
         let running = status::query(*endpoint).await.map_or(0, |status| status.running);
@@ -400,10 +405,11 @@ async fn create(endpoints: &Endpoints, is_mirrored: bool, version: Version) -> R
         set("x-queue-type", "classic".into());
     } else {
         set("x-queue-type", "quorum".into());
-        // The default is three replicas.
+        // Put a replica on every node. The default is three replicas.
         set("x-quorum-initial-group-size", FieldValue::l(endpoints.len() as i64));
         if version.limits_deliveries() {
-            // Each client timeout requeues its message, and a dropped message would count as lost.
+            // Disable the limit on redeliveries. Each client timeout requeues a message, and a
+            // message dropped at the limit would count as lost.
             set("x-delivery-limit", FieldValue::l(-1));
         }
     }

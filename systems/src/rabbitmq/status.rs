@@ -1,5 +1,5 @@
-//! Queries the status of the queue. `status.erl`, which each server evaluates at startup, serves
-//! the requests.
+//! Queries the status of the queue. The queries are served by the Erlang script `status.erl`, which
+//! each server evaluates at startup.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use crate::api::{Endpoint, Endpoints, NodeStatus};
 
-/// Erlang code that servers evaluate at startup.
+/// Erlang code that serves status queries. Each server evaluates it at startup.
 pub(super) const SCRIPT: &str = include_str!("status.erl");
 
 const PORT: u16 = 5673;

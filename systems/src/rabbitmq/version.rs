@@ -12,7 +12,8 @@ impl Version {
         Some(Version(numbers.next()??, numbers.next()??))
     }
 
-    /// Reads the version from the plugins of the release that `server` belongs to, unless it is a wrapper script.
+    /// Returns the version of the RabbitMQ release that contains the script `server`, from the file
+    /// names of its plugins. Returns `None` if `server` is a wrapper script outside a release.
     pub(super) fn installed(server: &Path) -> Option<Self> {
         let plugins = server.canonicalize().ok()?.ancestors().nth(2)?.join("plugins");
         let mut names = plugins.read_dir().ok()?.flatten().map(|entry| entry.file_name());

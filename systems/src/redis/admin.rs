@@ -13,7 +13,8 @@ use crate::stress;
 pub(super) const ACTIONS: [&str; 3] = ["rewrite-aof", "snapshot", "change-setting"];
 
 impl Redis {
-    /// Performs one of [`ACTIONS`]. The server finishes the first two in the background.
+    /// Performs the admin action `action`, which must be one of [`ACTIONS`]. The server finishes
+    /// `rewrite-aof` and `snapshot` in the background.
     pub(super) async fn administer(
         &self,
         action: &str,

@@ -35,13 +35,14 @@ end
 return 1";
 
 /// Lua script that deletes a key, and counts as a write even if the key is missing. `WAIT` and
-/// `WAITAOF` cover only a client's own changes, so after a `DEL` without effect they would not wait
-/// for the earlier deletion.
+/// `WAITAOF` cover only a client's own writes. After a plain `DEL` of a missing key, they would
+/// return before another client's deletion of that key is durable.
 const DELETE_SCRIPT: &str = "redis.call('SET', KEYS[1], '') return redis.call('DEL', KEYS[1])";
 
-/// Errors with which a server rejects a command before it changes anything: see `processCommand` in Redis's
-/// `src/server.c`, and `clusterRedirectClient` in `src/cluster.c`. A script gets them only before its
-/// first write: see `scriptVerifyWriteCommandAllow` in `src/script.c`.
+/// Error codes with which a server rejects a command before it changes anything: see
+/// `processCommand` in Redis's `src/server.c`, and `clusterRedirectClient` in `src/cluster.c`. A
+/// Lua script can get these errors only before its first write: see `scriptVerifyWriteCommandAllow`
+/// in `src/script.c`.
 const REJECTIONS: [&str; 9] = [
     "READONLY",
     "NOREPLICAS",
@@ -54,8 +55,8 @@ const REJECTIONS: [&str; 9] = [
     "CLUSTERDOWN",
 ];
 
-/// Replaces the client library's timeout of 500 ms for `WAIT`, so that the operation's own timeout
-/// applies.
+/// A very long response timeout for `WAIT`. It replaces the client library's default of 500 ms, so
+/// that only the operation's own timeout applies.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Timeout of a status query.
@@ -65,7 +66,8 @@ impl Api for Redis {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             if self.is_standalone {
-                // `DBSIZE` is rejected while the server loads its data.
+                // Use `DBSIZE` as a readiness check, because the server rejects it while loading
+                // its data.
                 let (mut client, mut size) = (RedisConnection::new(self), cmd("DBSIZE"));
                 let size = client.query::<u64>(endpoint.address, &mut size);
                 tokio::time::timeout(STATUS_TIMEOUT, size).await.ok()?.ok()?;
@@ -91,8 +93,8 @@ impl Api for Redis {
             let info_field =
                 |name: &str| replication.lines().find_map(|line| line.strip_prefix(name));
             let leads = info_field("role:") == Some("master");
-            // A failover is impossible if the replica's link is down, or if the sentinel knows of
-            // no replica.
+            // Report the node as not ready if a failover would be impossible: its replication link
+            // is down, or its sentinel knows of no replica.
             let is_replicating = leads || info_field("master_link_status:") == Some("up");
             if !is_replicating || master_field("num-slaves") == Some("0") {
                 return None;
@@ -136,8 +138,8 @@ pub(super) struct RedisConnection {
     wait: u16,
     waitaof: bool,
     is_standalone: bool,
-    /// The servers of a Redis Cluster, which redirect the client to a key's owner. If `None`, a
-    /// sentinel names the master.
+    /// The servers of a Redis Cluster, which redirect the client to the owner of each key. `None`
+    /// without Redis Cluster, when the client asks a sentinel for the master.
     cluster: Option<Endpoints>,
     /// The server that received the last request.
     last_server: Option<SocketAddr>,
@@ -371,7 +373,8 @@ impl RedisConnection {
         Ok(match shortfall {
             Ok(None) => Attempt::Done(output),
             Ok(Some(why)) => Attempt::Unsure(why),
-            // The write has happened, so even one of `REJECTIONS` does not make the operation fail.
+            // The write was already applied, so any error while waiting for durability leaves the
+            // operation indeterminate, even an error in `REJECTIONS`.
             Err(error) => {
                 self.connections.remove(&server);
                 Attempt::Unsure(error.to_string())
@@ -400,8 +403,8 @@ mod tests {
 
     use super::*;
 
-    /// Performs a write with `wait=1` at a mock server that responds to `SET` with `set`, and after
-    /// a delay to `WAIT` with `wait`.
+    /// Performs a write with `wait=1` against a mock server. The server responds to `SET` with
+    /// `set`, and to `WAIT`, after a delay, with `wait`.
     async fn write(set: &'static str, wait: &'static str) -> Attempt {
         perform("write x 5", set, wait).await
     }

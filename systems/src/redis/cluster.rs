@@ -34,17 +34,19 @@ use crate::monitor::Rules;
 /// The registry entry for Redis Cluster.
 pub(crate) const REDIS_CLUSTER: SystemEntry = SystemEntry {
     name: "redis-cluster",
-    summary: "Redis Cluster as installed here (Debian: redis-server), may lose acknowledged writes",
+    summary: "the locally installed Redis Cluster (Debian: redis-server), may lose acknowledged writes",
     settings: "min-replicas-to-write=1, wait=1, appendfsync=always, \
                waitaof=1, snapshots=frequent, program=PATH, config=FILE",
     make: |text| Ok(Arc::new(RedisCluster(text.parse()?))),
 };
 
-/// Number of masters. With fewer, no majority could agree that one has failed.
+/// Number of masters. With fewer than three, the surviving masters would not be a majority, and
+/// could not agree that one has failed.
 const SHARDS: usize = 3;
 /// Number of hash slots.
 const SLOTS: usize = 16_384;
-/// Only single-key operations are supported, because different keys may be on different servers.
+/// The supported operations. All of them use a single key, because different keys may be on
+/// different servers.
 const FUNCTIONS: &[&str] = &["read", "get", "write", "cas", "append", "add", "increment"];
 /// Timeout for the servers to form a cluster.
 const SET_UP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -82,7 +84,8 @@ impl System for RedisCluster {
         super::BINARY.variants(&self.name())
     }
 
-    /// Servers agree on a failure within two node timeouts, and a replica then waits about a second.
+    /// Returns the time needed for a failover. Servers agree on a failure within twice
+    /// `cluster-node-timeout`, and a replica then waits about a second before it takes over.
     fn election_time(&self) -> Duration {
         let default = if self.0.common.config.is_some() { 15_000 } else { 1_500 };
         let timeout = self.0.common.configured("cluster-node-timeout").unwrap_or(default);
@@ -163,7 +166,8 @@ async fn form_cluster(client: &mut RedisConnection, endpoints: &Endpoints) {
     let cluster = |what: &str| cmd("CLUSTER").arg(what).clone();
     let mut ids = Vec::new();
     for (number, endpoint) in endpoints.iter().enumerate() {
-        // Distinct epochs save the servers from resolving collisions.
+        // Give each server its own config epoch, so that the servers need not resolve epoch
+        // collisions.
         retry_command::<()>(client, endpoint.address, cluster("SET-CONFIG-EPOCH").arg(number + 1))
             .await;
         if number < SHARDS {
@@ -179,7 +183,7 @@ async fn form_cluster(client: &mut RedisConnection, endpoints: &Endpoints) {
         retry_command::<()>(client, endpoints[0].address, &mut meet).await;
     }
     for (number, endpoint) in endpoints.iter().enumerate().skip(SHARDS) {
-        // This fails until the replica has learnt about its master.
+        // `CLUSTER REPLICATE` fails until the replica has learnt about its master, so retry it.
         retry_command::<()>(
             client,
             endpoint.address,

@@ -38,7 +38,7 @@ use crate::stress::{self, Stress};
 /// The registry entry for Redis.
 pub(crate) const REDIS: SystemEntry = SystemEntry {
     name: "redis",
-    summary: "Redis with Sentinel as installed here (Debian: redis-server), may lose acknowledged writes",
+    summary: "the locally installed Redis with Sentinel (Debian: redis-server), may lose acknowledged writes",
     settings: "min-replicas-to-write=1, wait=1, appendfsync=always, \
                waitaof=1, snapshots=frequent, program=PATH, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<Redis>()?)),
@@ -63,7 +63,7 @@ struct Redis {
     wait: u16,
     /// Whether a client waits until the server has synced its write.
     waitaof: bool,
-    /// Whether there is a single server without a sentinel. Set when the run starts.
+    /// Whether there is a single server without a sentinel. Set when the cluster starts.
     is_standalone: bool,
     /// The `appendfsync` policy.
     fsync: Option<&'static str>,
@@ -96,8 +96,9 @@ impl std::str::FromStr for Redis {
                 _ if redis.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
-                        "{setting:?}: redis has the settings min-replicas-to-write=NUMBER, wait=NUMBER, \
-                         waitaof=1, appendfsync=always, everysec or no, {}",
+                        "invalid redis setting {setting:?}; valid settings: \
+                         min-replicas-to-write=NUMBER, wait=NUMBER, waitaof=1, \
+                         appendfsync=always|everysec|no, {}",
                         BINARY.settings()
                     ));
                 }
@@ -124,11 +125,13 @@ impl System for Redis {
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
         if nodes == 1 && (self.wait > 0 || self.min_replicas.is_some_and(|count| count > 0)) {
             return Err(Unsuitable(
-                "redis: wait and min-replicas-to-write need replicas; use more --nodes".into(),
+                "redis: the settings wait and min-replicas-to-write need replicas; use --nodes 2 or more".into(),
             ));
         }
         let mut guarantees = vec![Guarantee::Convergence, Guarantee::NoValuesFromNowhere];
-        // A failover may still promote a replica that lacks the write, and reads see writes before they are synced.
+        // `waitaof=1` guarantees durability only on a single node, because a failover may promote a
+        // replica that lacks the write. Nothing stronger holds, because reads see writes before
+        // they are synced.
         if self.waitaof && nodes == 1 {
             guarantees.push(Guarantee::NoLostWrites);
         }
@@ -151,8 +154,8 @@ impl System for Redis {
         variants
     }
 
-    /// Sentinels declare a master down after 1.5 s, wait up to a second, and then vote and promote
-    /// a replica.
+    /// Returns the time needed for a failover. Sentinels declare a master down after 1.5 s, wait up
+    /// to a second, and then vote and promote a replica.
     fn election_time(&self) -> Duration {
         Duration::from_secs(5)
     }
@@ -183,9 +186,9 @@ impl System for Redis {
 }
 
 /// Shell script that starts a node's sentinel. The first server is the master until a failover. If
-/// the old sentinel is still running when its server restarts, it keeps the port and the new one
-/// exits. Sentinels start a second after the servers, because they discover replicas at startup and
-/// then only every ten seconds.
+/// the old sentinel is still running when its server restarts, the old sentinel keeps the port and
+/// the new one exits. Sentinels start a second after the servers, because they discover replicas at
+/// startup and then only every ten seconds.
 const SENTINEL_SCRIPT: &str = r#"
 [ -f "$0/sentinel.conf" ] || cat > "$0/sentinel.conf" <<END
 port 26379
@@ -200,14 +203,16 @@ END
 [ "$own" = "$first" ] || follow="--replicaof $first 6379"
 "#;
 
-/// The start of every script, which reads the arguments and creates the data directory.
+/// The first lines of every Redis start script, which read the arguments and create the data
+/// directory.
 const SCRIPT_PROLOGUE: &str = r#"
 own=$1 first=$2 majority=$3 program=$4 config=$5
 shift 5
 [ -d "$0" ] || mkdir -p "$0"
 "#;
 
-/// The settings that the run overrides: locations, replication, authentication, and how the server is supervised.
+/// The settings that are removed from the user's configuration, because Rashomon controls them:
+/// paths, replication, authentication, and process supervision.
 const OVERRIDDEN: [&str; 20] = [
     "aclfile",
     "cluster-announce-",
@@ -231,7 +236,8 @@ const OVERRIDDEN: [&str; 20] = [
     "user",
 ];
 
-/// Removes the [`OVERRIDDEN`] settings. A name that ends in `-` is a prefix.
+/// Removes the [`OVERRIDDEN`] settings from `config`. An entry of that list which ends in `-`
+/// matches every setting with that prefix.
 fn without_overridden(config: &str) -> String {
     let is_kept = |line: &&str| {
         let name = line.split_whitespace().next().unwrap_or_default().to_lowercase();
@@ -240,8 +246,8 @@ fn without_overridden(config: &str) -> String {
     config.lines().filter(is_kept).flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Shell script that starts a server. Sentinels make the server rewrite its configuration file, so
-/// it gets a copy in its data directory.
+/// Shell script that starts a server. Each server gets its own copy of the configuration file in
+/// its data directory, because sentinels make the server rewrite that file.
 const START_SCRIPT: &str = r#"
 if [ -n "$config" ]; then
   [ -f "$0/redis.conf" ] || cp "$config" "$0/redis.conf"
@@ -267,7 +273,7 @@ impl Database for Redis {
 
     fn caveats(&self) -> Vec<Caveat> {
         let caveat = Caveat::lost_writes(
-            "an isolated master keeps accepting writes, which are lost; min-replicas-to-write=1 bounds that \
+            "an isolated master keeps accepting writes, which are lost; min-replicas-to-write=1 limits the loss \
              (https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/)",
         );
         let applies =
@@ -275,7 +281,8 @@ impl Database for Redis {
         Vec::from_iter(applies.then(|| caveat.after(Trigger::Partition)))
     }
 
-    /// After a pause or a clock jump, a sentinel is in TILT mode for 30 s, and starts no failover.
+    /// Returns a long recovery timeout. After a pause or a clock jump, a sentinel is in TILT mode
+    /// for 30 s, and starts no failover.
     fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(75)
     }
@@ -287,7 +294,7 @@ impl Database for Redis {
 }
 
 impl Redis {
-    /// Returns the name of `system` with these settings.
+    /// Returns the store name `system` followed by these settings, as in `redis:wait=1`.
     fn full_name(&self, system: &str) -> String {
         let wait = (self.wait > 0).then(|| format!("wait={}", self.wait));
         let own = [
@@ -302,13 +309,14 @@ impl Redis {
         )
     }
 
-    /// Returns whether the server's binary is 7.2 or newer.
+    /// Returns whether the server supports `WAITAOF`, which was added in Redis 7.2.
     fn has_waitaof(&self) -> bool {
         let program = BINARY.find(&self.common, Vec::new());
         program.ok().and_then(|it| crate::program::version(&it, " v=")) >= Some((7, 2))
     }
 
-    /// Returns a copy with the server binary located and the configuration loaded.
+    /// Returns a copy of these settings with the path of the server binary filled in, and the
+    /// user's configuration loaded.
     fn resolved(&self) -> Result<Redis, SystemError> {
         let program = BINARY.find(&self.common, Vec::new())?;
         if self.waitaof && !self.has_waitaof() {
@@ -365,7 +373,8 @@ impl Redis {
         if self.common.has(Stress::Snapshots) {
             set("auto-aof-rewrite-min-size", "8kb");
             set("auto-aof-rewrite-percentage", "20");
-            // A replica that has missed more than this gets a snapshot.
+            // Shrink the replication backlog, so that a replica that has missed more than 16 KB
+            // needs a full resynchronisation.
             set("repl-backlog-size", "16kb");
         }
         if let Some(policy) = self.fsync {

@@ -13,8 +13,8 @@ pub(super) const ACTIONS: [&str; 2] = [RECONFIGURE, SCRATCH_TREE];
 const RECONFIGURE: &str = "reconfigure";
 const SCRATCH_TREE: &str = "scratch-tree";
 
-/// Returns the configuration lines that the actions of `plan` need. Reconfiguration is off by default, and restricted
-/// to a superuser.
+/// Returns the ZooKeeper configuration lines that the admin actions of `plan` need. By default,
+/// reconfiguration is disabled and restricted to a superuser.
 pub(super) fn settings(plan: &Plan) -> &'static str {
     let FaultPlan::Given(schedule) = &plan.faults else { return "" };
     let reconfigures =
@@ -22,7 +22,7 @@ pub(super) fn settings(plan: &Plan) -> &'static str {
     if schedule.directives().any(reconfigures) { "reconfigEnabled=true\nskipACL=yes\n" } else { "" }
 }
 
-/// Performs one of [`ACTIONS`].
+/// Performs the admin action `action`, which must be one of [`ACTIONS`], at the server `at`.
 pub(super) async fn administer(action: &str, at: Endpoint) -> Result<String, String> {
     let result = match action {
         RECONFIGURE => reconfigure(at).await,
@@ -32,9 +32,10 @@ pub(super) async fn administer(action: &str, at: Endpoint) -> Result<String, Str
     result.map_err(|error| error.to_string())
 }
 
-/// Adds a member again with the same addresses. Every server stores a new version of the configuration.
+/// Performs a no-op reconfiguration, by adding the member `at` again with the same addresses. Every
+/// server still stores a new version of the configuration.
 async fn reconfigure(at: Endpoint) -> Result<String, Error> {
-    // An added server must name its client address too.
+    // A server that is added by reconfiguration must also specify its client address.
     let line = format!("{};{}", server_line(at), at.address);
     let client = client::open(at.address).await?;
     let (joinings, leavings) = (vec![line.as_str()].into_iter(), Vec::new().into_iter());
@@ -42,13 +43,13 @@ async fn reconfigure(at: Endpoint) -> Result<String, Error> {
     Ok(format!("added {} to the ensemble again", at.node))
 }
 
-/// Exercises the transaction types that no workload uses: ephemeral and sequential znodes, ACLs and
-/// deletions.
+/// Creates and deletes a temporary tree of znodes, to exercise the transaction types that no
+/// workload uses: ephemeral and sequential znodes, ACLs and deletions.
 async fn scratch_tree(at: Endpoint) -> Result<String, Error> {
     let client = client::open(at.address).await?;
     let name: u64 = stress::rng().random();
     let root = format!("/scratch-{name:x}");
-    // Servers keep a table of distinct ACLs, so give each tree a different one.
+    // Give each tree a different ACL, to exercise the table of distinct ACLs that servers keep.
     let owner = AuthId::new("digest", &format!("user{name:x}:digest"));
     let acl = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, owner)];
     client.create(&root, b"", &CreateMode::Persistent.with_acls(Acls::new(&acl))).await?;

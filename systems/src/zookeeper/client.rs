@@ -27,7 +27,7 @@ use crate::optimistic::{OptimisticTransaction, State};
 /// its quorum accepts connections but does not respond.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// A client's connection.
+/// A client's session with one ZooKeeper server.
 #[derive(Debug)]
 pub(super) struct ZooKeeperConnection {
     /// Whether each read is preceded by a `sync`.

@@ -40,7 +40,7 @@ use client::ZooKeeperConnection;
 /// The registry entry for ZooKeeper.
 pub(crate) const ZOOKEEPER: SystemEntry = SystemEntry {
     name: "zookeeper",
-    summary: "ZooKeeper as installed here (Debian: zookeeper), reads may be stale",
+    summary: "the locally installed ZooKeeper (Debian: zookeeper), reads may be stale",
     settings: "sync=true, \
                snapshots=frequent, program=DIR, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<ZooKeeper>()?)),
@@ -95,8 +95,8 @@ impl FromStr for ZooKeeper {
                 _ if zookeeper.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
-                        "{setting:?}: zookeeper has the settings sync=true, sync=false, snapshots=frequent, \
-                         program=DIR of a release, config=FILE"
+                        "invalid zookeeper setting {setting:?}; valid settings: sync=true, sync=false, \
+                         snapshots=frequent, program=RELEASE_DIRECTORY, config=FILE"
                     ));
                 }
             }
@@ -147,8 +147,8 @@ impl System for ZooKeeper {
         BINARY.variants(&self.name())
     }
 
-    /// Followers abandon a leader after `syncLimit` ticks. Three more ticks allow for the vote and
-    /// for catching up.
+    /// Returns the time needed to replace a leader. Followers abandon a leader after `syncLimit`
+    /// times `tickTime`. Three more `tickTime` intervals allow for the vote and for catching up.
     fn election_time(&self) -> Duration {
         let setting = |name, default| u64::from(self.common.configured(name).unwrap_or(default));
         Duration::from_millis(
@@ -160,7 +160,7 @@ impl System for ZooKeeper {
         true
     }
 
-    /// Transaction logs and snapshots have checksums.
+    /// Returns true, because ZooKeeper's transaction logs and snapshots have checksums.
     fn detects_corruption(&self) -> bool {
         true
     }
@@ -235,8 +235,8 @@ const DEFAULTS: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\n";
 /// 64 KB instead of 64 MB. Each start purges all but the last three snapshots, and their logs.
 const FREQUENT_SNAPSHOTS: &str = "snapCount=100\npreAllocSize=64\nautopurge.purgeInterval=1\n";
 
-/// Prefixes of the settings that are removed from the user's configuration: locations outside the
-/// run, the user's own cluster, and access control.
+/// Prefixes of the settings that are removed from the user's configuration: paths outside the
+/// test's directories, the user's own cluster, and access control.
 const REMOVED_SETTINGS: [&str; 12] = [
     "admin.",
     "authProvider",
@@ -292,15 +292,16 @@ impl Database for Servers {
         CLIENT_PORT
     }
 
-    /// An election shows no progress. Servers repeat their votes at intervals that grow to a minute
-    /// (`fastleader.maxNotificationInterval`), and a failed attempt to follow a leader takes `initLimit` ticks.
+    /// Returns a long recovery timeout, because an election shows no progress. Servers resend their
+    /// votes at intervals that grow to a minute (`fastleader.maxNotificationInterval`), and a
+    /// failed attempt to follow a leader takes `initLimit` times `tickTime`.
     fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(120)
     }
 
     fn caveats(&self) -> Vec<Caveat> {
         let caveat = Caveat::stale_reads(
-            "reads may be stale; sync=true makes that rare \
+            "reads may be stale; sync=true makes stale reads rare \
              (https://zookeeper.apache.org/doc/r3.9.3/zookeeperInternals.html#sc_consistency)",
         );
         let applies = !self.sync;
@@ -328,8 +329,8 @@ impl Database for Servers {
 }
 
 impl Servers {
-    /// Returns the class path. A release has all dependencies in one directory. Debian's JAR file
-    /// references its dependencies, except for a logging backend.
+    /// Returns the Java class path. An Apache release has all dependencies in one directory.
+    /// Debian's JAR file references its dependencies itself, except for a logging backend.
     fn class_path(&self) -> OsString {
         let dir = self.jar.parent().unwrap_or(Path::new(""));
         if dir.ends_with("lib") {

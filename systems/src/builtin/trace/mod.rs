@@ -1,5 +1,5 @@
-//! Merges the traces of several nodes, orders their events by happened-before, and verifies their
-//! vector clocks.
+//! Merges the event traces (logs of send, receive and local events) of several nodes, orders their
+//! events by happened-before, and verifies their vector clocks.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -23,7 +23,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_stores::observe::trace::{Event, ParseTraceError, read};
 use rashomon_stores::replica::NodeId;
 
-/// The subdirectory of a run that holds the node traces.
+/// The subdirectory of a run's output directory that holds the nodes' event traces.
 pub use rashomon_harness::run::run_dir::TRACES as DIRECTORY;
 
 pub use crate::deprecated::builtin_trace::*;
@@ -37,7 +37,7 @@ pub enum TraceError {
     /// The directory contains no traces.
     #[error("no trace files (*.jsonl) in {}", .0.display())]
     Empty(PathBuf),
-    /// The run was made without node tracing.
+    /// The test run did not record event traces, because `--trace-nodes` was not given.
     #[error("the run {} has no traces; run it with --trace-nodes", .0.display())]
     Untraced(PathBuf),
     /// The file is not a valid trace.
@@ -45,12 +45,13 @@ pub enum TraceError {
     NoTrace(PathBuf, #[source] ParseTraceError),
     /// The events of a node are not numbered consecutively.
     #[error(
-        "{found} follows {expected} in the trace of its node: events are missing or duplicated"
+        "event {found} follows event {expected} in the node's trace: events are missing or duplicated"
     )]
     OutOfOrder {
         /// The event that is out of sequence.
         found: EventId,
-        /// The preceding event; its number is 0 at the start of the trace.
+        /// The event before `found` in the same node's trace. Its number is 0 if `found` comes
+        /// first.
         expected: EventId,
     },
 }
@@ -85,7 +86,7 @@ impl FromStr for EventId {
         let numbers = parts.map(|(node, number)| (node.parse(), number.parse()));
         match numbers {
             Some((Ok(node), Ok(number))) => Ok(EventId { node: NodeId(node), number }),
-            _ => Err(format!("an event is named like n1:57, not {text:?}")),
+            _ => Err(format!("invalid event id {text:?}: expected NODE:NUMBER, as in n1:57")),
         }
     }
 }
@@ -165,7 +166,7 @@ impl Traces {
     /// Returns the event `name`, if the traces contain it.
     pub fn get(&self, name: EventId) -> Option<&Event> {
         let index = usize::try_from(name.number.checked_sub(1)?).ok()?;
-        // Fast path: if no event is missing, the number gives the index.
+        // Fast path: if no event is missing, event number `n` is at index `n - 1`.
         let events = self.nodes.get(&name.node)?;
         let at_index = events.get(index).filter(|event| event.number() == name.number);
         at_index.or_else(|| events.iter().find(|event| event.number() == name.number))

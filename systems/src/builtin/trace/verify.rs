@@ -30,7 +30,8 @@ pub struct Verified {
     pub sent: usize,
     /// Number of receive events with a matching send event.
     pub received: usize,
-    /// Number of receive events whose sender was not traced. Their clocks are trusted.
+    /// Number of receive events whose sender has no event trace. Their vector clocks cannot be
+    /// verified, and are assumed to be correct.
     pub believed: usize,
 }
 
@@ -41,10 +42,10 @@ pub enum VerifyError {
     #[error(transparent)]
     Trace(#[from] TraceError),
     /// A message was received but never sent.
-    #[error("{0} receives a message that is not in the trace of its sender")]
+    #[error("event {0} receives a message, but the sender's trace has no matching send event")]
     NeverSent(EventId),
     /// The happened-before relation has a cycle.
-    #[error("{0} happened before itself")]
+    #[error("the happened-before relation has a cycle through event {0}")]
     Cycle(EventId),
     /// A recorded clock differs from the recomputed one.
     #[error("the clock of {name} is {found}, but should be {expected}")]
@@ -91,7 +92,8 @@ fn expected(graph: &Graph, index: NodeIndex) -> Vector {
         remote_predecessors += usize::from(graph[predecessor].node != event.node);
     }
     if remote_predecessors == 0 && matches!(event.kind, Kind::Receive { .. }) {
-        // The sender's clock is unknown, so trust the recorded entries of all other nodes.
+        // The sender has no event trace, so take the other nodes' entries from the recorded vector
+        // clock without verifying them.
         let remote_entries = event.clock.iter().filter(|(node, _)| *node != event.node);
         remote_entries.for_each(|(node, count)| clock.learn(node, count));
     }

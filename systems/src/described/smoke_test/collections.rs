@@ -1,4 +1,5 @@
-//! The smoke tests of the workloads that do not read a value back by its key.
+//! The smoke tests of the bank, queue, log, lease and watch workloads, which cannot be tested by
+//! writing a key and reading it back.
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Outcome, field, transfer};
@@ -22,26 +23,28 @@ impl SmokeTest<'_> {
             "log" => self.log().await,
             "lease" => self.lease().await,
             "watch" => self.watch().await,
-            // A store file cannot use Maelstrom's workloads, so only the read is tried for any
-            // other workload.
+            // The remaining workloads are Maelstrom's, which a store file cannot use, so only try a
+            // read.
             _ => self.succeed(&self.read.clone()).await.map(drop),
         }
     }
 
-    /// A transfer preserves the total, so applying one more than once does not affect the run.
+    /// Reads the balances, then transfers 1 between two accounts and back. A transfer preserves the
+    /// total, so a retry that is applied twice does not affect the real test.
     async fn bank(&mut self) -> Result<(), SystemError> {
         let expected = r#"all balances, as in {"a0":-1,"a1":1}"#;
         let before = self.expect(&self.read.clone(), expected, |it| total(it).is_some()).await?;
         if total(&before) != Some(0) {
             return Err(setup_error(&format!(
-                "the balances must add up to 0 at first, but are {before}"
+                "the initial account balances must add up to 0, but are {before}"
             )));
         }
         self.succeed(&transfer(ACCOUNTS[0], ACCOUNTS[1], 1)).await?;
         self.succeed(&transfer(ACCOUNTS[1], ACCOUNTS[0], 1)).await.map(drop)
     }
 
-    /// The first drain removes messages left by earlier runs.
+    /// Tries `enqueue`, `dequeue` and `drain`. The first drain removes the messages left by earlier
+    /// test runs.
     async fn queue(&mut self) -> Result<(), SystemError> {
         let (drain, enqueue) = (self.read.clone(), Operation::keyless("enqueue", MESSAGE));
         self.succeed(&drain).await?;
@@ -100,8 +103,9 @@ impl SmokeTest<'_> {
         self.succeed(&self.read.clone()).await.map(drop)
     }
 
-    /// Retries an operation that can succeed only once. After an indeterminate attempt, a failure
-    /// counts as success.
+    /// Retries an operation that can succeed only once, such as revoking a lease. A failure after
+    /// an indeterminate attempt counts as success, because the earlier attempt may have taken
+    /// effect.
     async fn succeed_once(&mut self, operation: &Operation) -> Result<(), SystemError> {
         self.extend_deadline();
         loop {

@@ -16,11 +16,11 @@ use super::{CLIENT_ERROR_PREFIX, KEY, RETRY_DELAY, TIMEOUT, setup_error};
 /// Number of operations to request from the generator.
 const SAMPLE_SIZE: usize = 30;
 
-/// Returns generated operations that cannot affect the run: reads, and operations with a key, which
-/// is later replaced by a reserved one.
+/// Generates sample operations for the smoke test. Keeps only those that cannot affect the real
+/// test: reads, and operations with a key, which is later replaced by a reserved key.
 ///
 /// # Errors
-/// When the workload's program fails.
+/// When the workload's generator program fails.
 pub(in super::super) fn sample(
     plan: &Plan,
     mut generator: Box<dyn Generator>,
@@ -39,8 +39,8 @@ pub(in super::super) fn sample(
     Ok(sample)
 }
 
-/// Performs the operations of `sample` until one succeeds, and then one more of each kind. Those
-/// may fail, but the client program must respond to them in the right format.
+/// Performs the operations of `sample` until one succeeds, and then one more operation of each
+/// kind. These last operations may fail, but the client program's responses must be well-formed.
 pub(in super::super) async fn run(
     client: &mut dyn Client,
     sample: &[Operation],

@@ -1,11 +1,12 @@
-//! The smoke test: before the run, one client tries each operation of the workload. A mistake in
-//! the store file or in a client program is then a setup error, and not a violation.
+//! The smoke test: before the real test, one client tries each operation of the workload. A mistake
+//! in the store file or in a client program is then reported as a setup error, and not as a
+//! consistency violation.
 //!
 //! Behaviour that could be a bug in the store is not an error here. If a compare-and-set with a
-//! wrong expected value reports success and really takes effect, the run will report it.
+//! wrong expected value reports success and really takes effect, the real test will report it.
 //!
 //! The smoke test uses the key `rehearsal`, moves 1 between two accounts and back, and drains the
-//! queue. Only `cas` may always fail.
+//! queue. Every operation except `cas` must succeed at least once.
 
 mod collections;
 pub(super) mod custom;
@@ -24,9 +25,9 @@ use crate::api::TIMEOUT;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time that a write may take to become visible before the smoke test treats it as missing.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
-/// A key that no workload uses.
+/// The key that the smoke test writes. No workload uses it.
 pub(super) const KEY: &str = "rehearsal";
-/// A queue message that no workload uses.
+/// The queue message that the smoke test sends. No workload uses it.
 pub(super) const MESSAGE: Value = Value::Int(2_000_000_007);
 
 /// Tries each operation of the plan's workload. The store has until `deadline` to start serving.
@@ -66,8 +67,8 @@ struct Probe {
 }
 
 impl Probe {
-    /// Returns the probe for `workload`, or `None` if the workload does not read values back by
-    /// key.
+    /// Returns the write and read that test `workload`, or `None` if the workload does not read
+    /// values back by key.
     fn of(workload: WorkloadName) -> Option<Self> {
         let (one, list) = (Value::Int(7), Value::list([Value::Int(7)]));
         let has = |f: &str| workload.functions.contains(&f);
@@ -162,7 +163,8 @@ impl SmokeTest<'_> {
         )))
     }
 
-    /// Tests compare-and-set. A store that does not support it may fail every attempt.
+    /// Tests compare-and-set. Passes if the first one fails, because the store may not support
+    /// compare-and-set.
     async fn compare_and_set(&mut self) -> Result<(), SystemError> {
         if self.retry_until_definite(&cas(7, 8)).await?.is_err() {
             return Ok(());
@@ -181,11 +183,12 @@ impl SmokeTest<'_> {
         }
         let hint = "list the responses for a mismatch in `fail` in `[cas]`, or return `fail` from the client";
         Err(setup_error(&format!(
-            "a compare-and-set from 7 reports success although the value is 8: {hint}"
+            "a compare-and-set that expects 7 reports success although the value is 8: {hint}"
         )))
     }
 
-    /// Gives the next step at least [`VISIBILITY_TIMEOUT`], however long the store took to start.
+    /// Extends the deadline to at least [`VISIBILITY_TIMEOUT`] from now, so that a slow start of
+    /// the store does not use up the time of the next operation.
     fn extend_deadline(&mut self) {
         self.deadline = self.deadline.max(Instant::now() + VISIBILITY_TIMEOUT);
     }
@@ -397,7 +400,7 @@ mod tests {
     #[tokio::test]
     async fn every_function_of_the_other_workloads_is_tried() {
         let mut cases = tokio::task::JoinSet::new();
-        // A store file cannot have `long-watch`.
+        // Skip `long-watch`, which store files do not support.
         let is_other = |it: &WorkloadName| Probe::of(*it).is_none() && it.name != "long-watch";
         for workload in WorkloadName::all().filter(is_other) {
             let complete = run_workload(&mut ClientWithout(""), workload, Instant::now()).await;
