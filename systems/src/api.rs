@@ -1,5 +1,5 @@
 //! The client-side interface to third-party databases: connections, status queries and retries. It
-//! is used both for nodes that Rashomon starts ([`hosted`](crate::hosted)) and for external nodes,
+//! is used both for nodes that Rashomon starts ([`managed_cluster`](crate::managed_cluster)) and for external nodes,
 //! which are already running.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ pub(crate) fn unknown_action(action: &str) -> String {
 
 /// Removes convergence from `guarantees` if the cluster has a single node, because checking
 /// convergence needs at least two replicas.
-pub(crate) fn guarantees_for_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
+pub(crate) fn guarantees_for_cluster_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
     guarantees.others.retain(|guarantee| nodes > 1 || *guarantee != Guarantee::Convergence);
     guarantees
 }
@@ -43,7 +43,7 @@ pub(crate) fn mismatch() -> Attempt {
 
 /// Returns the outcome of a request that got no response. If the request may have taken effect, the
 /// outcome is indeterminate. Otherwise the client may retry at another node.
-pub(crate) fn no_response(may_have_taken_effect: bool, why: String) -> Attempt {
+pub(crate) fn outcome_without_response(may_have_taken_effect: bool, why: String) -> Attempt {
     match may_have_taken_effect {
         true => Attempt::Unsure(why),
         false => Attempt::Elsewhere { leader: None, why },
@@ -72,7 +72,7 @@ pub(crate) struct Target {
 /// The current membership of a cluster. It is shared with the clients, so that they see nodes join
 /// and leave.
 #[derive(Clone, Debug)]
-pub(crate) struct Members(Arc<RwLock<MemberList>>);
+pub(crate) struct SharedMembership(Arc<RwLock<MemberList>>);
 
 #[derive(Debug)]
 struct MemberList {
@@ -82,9 +82,9 @@ struct MemberList {
     hidden: BTreeSet<Node>,
 }
 
-impl Members {
+impl SharedMembership {
     fn new(endpoints: Endpoints, hidden: BTreeSet<Node>) -> Self {
-        Members(Arc::new(RwLock::new(MemberList { endpoints, hidden })))
+        SharedMembership(Arc::new(RwLock::new(MemberList { endpoints, hidden })))
     }
 
     /// Returns all nodes that were started and have not left the cluster.
@@ -93,7 +93,7 @@ impl Members {
     }
 
     /// Returns the nodes that clients may contact.
-    fn serving(&self) -> Endpoints {
+    fn client_endpoints(&self) -> Endpoints {
         let MemberList { endpoints, hidden } =
             &*self.0.read().unwrap_or_else(PoisonError::into_inner);
         if hidden.is_empty() {
@@ -104,7 +104,7 @@ impl Members {
 
     /// Adds a node that is joining. Clients do not contact it until [`Self::join`] is called.
     pub(crate) fn add_joining(&self, endpoint: Endpoint) {
-        self.change(|list| {
+        self.update_list(|list| {
             list.endpoints = with_endpoint(&list.endpoints, endpoint);
             list.hidden.insert(endpoint.node);
         });
@@ -112,14 +112,14 @@ impl Members {
 
     /// Marks `node` as a full member, which clients may contact.
     pub(crate) fn join(&self, node: Node) {
-        self.change(|list| _ = list.hidden.remove(&node));
+        self.update_list(|list| _ = list.hidden.remove(&node));
     }
 
     pub(crate) fn leave(&self, node: Node) {
-        self.change(|list| list.endpoints = without_node(&list.endpoints, node).collect());
+        self.update_list(|list| list.endpoints = without_node(&list.endpoints, node).collect());
     }
 
-    fn change(&self, change: impl FnOnce(&mut MemberList)) {
+    fn update_list(&self, change: impl FnOnce(&mut MemberList)) {
         change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner));
     }
 }
@@ -141,7 +141,7 @@ fn endpoint_or_next(endpoints: &Endpoints, node: Node) -> Endpoint {
 }
 
 /// Returns the highest node number.
-fn highest_number(endpoints: &Endpoints) -> u16 {
+fn highest_node_number(endpoints: &Endpoints) -> u16 {
     endpoints.last().map_or(1, |endpoint| endpoint.node.0)
 }
 
@@ -157,7 +157,7 @@ pub(crate) struct NodeStatus {
 }
 
 /// The database-specific part of querying nodes and connecting clients.
-pub(crate) trait Api: Clone + Send + Sync + 'static {
+pub(crate) trait DatabaseApi: Clone + Send + Sync + 'static {
     /// Queries a node's status. Returns `None` if the node does not respond promptly.
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>>;
 
@@ -223,7 +223,7 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
 
     /// Whether the caller decides which node receives a request. If false, the connection picks a
     /// node itself, and may report which node responded.
-    fn chooses_nodes(&self) -> bool {
+    fn caller_selects_node(&self) -> bool {
         true
     }
 
@@ -240,7 +240,7 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
     /// Whether a final read (a read of one node after all faults are healed) must not be retried at
     /// another node after an error. This is needed if [`Self::status`] only checks that the port is
     /// open, because then only the final read can detect a node that does not serve requests.
-    fn pins_final_reads(&self) -> bool {
+    fn final_reads_stay_on_one_node(&self) -> bool {
         false
     }
 }
@@ -266,13 +266,13 @@ pub(crate) trait Connection: Send {
 }
 
 /// The status of each node of a cluster; `None` for a node that did not respond.
-pub(crate) type Statuses = BTreeMap<Node, Option<NodeStatus>>;
+pub(crate) type NodeStatuses = BTreeMap<Node, Option<NodeStatus>>;
 
 /// A handle for querying the nodes of a running cluster and creating its clients.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterHandle<A> {
     pub(crate) api: A,
-    pub(crate) members: Members,
+    pub(crate) members: SharedMembership,
     timeout: Duration,
     workload: WorkloadName,
     /// Whether each client contacts only the node that it is assigned to, so that both are on the
@@ -282,12 +282,12 @@ pub(crate) struct ClusterHandle<A> {
     rotates_home: bool,
 }
 
-impl<A: Api> ClusterHandle<A> {
+impl<A: DatabaseApi> ClusterHandle<A> {
     pub(crate) fn new(api: A, endpoints: Endpoints, plan: &Plan) -> Self {
         let timeout = Duration::from_millis(plan.operation_timeout_ms);
         let internal =
             endpoints.iter().map(|it| it.node).filter(|it| !api.serves_clients(*it)).collect();
-        let (members, workload) = (Members::new(endpoints, internal), plan.workload);
+        let (members, workload) = (SharedMembership::new(endpoints, internal), plan.workload);
         ClusterHandle {
             api,
             members,
@@ -331,15 +331,15 @@ impl<A: Api> ClusterHandle<A> {
 
     /// Queries the status of all nodes concurrently. Nodes in `unresponsive` are not queried, and
     /// map to `None`.
-    pub(crate) async fn statuses(&self, unresponsive: &BTreeSet<Node>) -> Statuses {
-        self.statuses_with(A::status, unresponsive).await
+    pub(crate) async fn statuses(&self, unresponsive: &BTreeSet<Node>) -> NodeStatuses {
+        self.query_statuses(A::status, unresponsive).await
     }
 
-    async fn statuses_with(
+    async fn query_statuses(
         &self,
         query: fn(&A, Endpoint) -> BoxFuture<'_, Option<NodeStatus>>,
         unresponsive: &BTreeSet<Node>,
-    ) -> Statuses {
+    ) -> NodeStatuses {
         let endpoints = self.members.current();
         let queries = endpoints.iter().copied().map(|endpoint| {
             let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&endpoint.node));
@@ -347,7 +347,7 @@ impl<A: Api> ClusterHandle<A> {
                 async move { if is_unresponsive { None } else { query(&api, endpoint).await } };
             (endpoint.node, tokio::spawn(task))
         });
-        let mut statuses = Statuses::new();
+        let mut statuses = NodeStatuses::new();
         for (node, answer) in queries.collect::<Vec<_>>() {
             statuses.insert(node, answer.await.ok().flatten());
         }
@@ -388,9 +388,9 @@ impl<A: Api> ClusterHandle<A> {
         nodes: &BTreeSet<Node>,
         unresponsive: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
-        let mut statuses = self.statuses_with(A::final_status, unresponsive).await;
+        let mut statuses = self.query_statuses(A::final_status, unresponsive).await;
         statuses.retain(|node, _| nodes.contains(node));
-        let state = progress(&statuses);
+        let state = recovery_fingerprint(&statuses);
         let unsettled = |why: String| Err(Unsettled { why, state });
         if let Some((node, _)) = statuses.iter().find(|(_, status)| status.is_none()) {
             return unsettled(format!("{node} does not answer"));
@@ -416,22 +416,24 @@ impl<A: Api> ClusterHandle<A> {
         }
     }
 
-    fn lacks_leader(&self, statuses: &Statuses) -> bool {
+    fn lacks_leader(&self, statuses: &NodeStatuses) -> bool {
         self.api.has_leader() && leader(statuses).is_none()
     }
 
     /// Creates a client. `number` selects the node that the client contacts first, so that clients
     /// are spread over the cluster.
     pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
-        let endpoints = self.members.serving();
+        let endpoints = self.members.client_endpoints();
         // A client that performs final reads belongs to one node: `number` is that node's number
         // minus one.
         let home = match process < FINAL_READERS && !self.internal_nodes().is_empty() {
             true => endpoints[usize::from(number) % endpoints.len()],
-            false => endpoint_or_next(&endpoints, Node(number % highest_number(&endpoints) + 1)),
+            false => {
+                endpoint_or_next(&endpoints, Node(number % highest_node_number(&endpoints) + 1))
+            }
         };
         let connection = self.api.connect(home, &endpoints)?;
-        let is_pinned = process >= FINAL_READERS && self.api.pins_final_reads();
+        let is_pinned = process >= FINAL_READERS && self.api.final_reads_stay_on_one_node();
         Ok(Box::new(RetryingClient {
             handle: self.clone(),
             connection,
@@ -451,7 +453,7 @@ pub(crate) fn last_line(log: &Path) -> Option<String> {
 /// Returns a fingerprint of the cluster's recovery progress, which changes when a node responds
 /// again or the slowest node's log advances. Entries that the leader writes in the background do
 /// not change the fingerprint, because they do not bring the nodes closer to convergence.
-fn progress(statuses: &Statuses) -> u64 {
+fn recovery_fingerprint(statuses: &NodeStatuses) -> u64 {
     let slowest = statuses.values().flatten().map(|status| status.index).min().unwrap_or(0);
     let responding = statuses.values().flatten().count();
     // While a node is unresponsive, growth of the other nodes' logs does not count as progress.
@@ -460,7 +462,7 @@ fn progress(statuses: &Statuses) -> u64 {
 }
 
 /// Returns the leader. If several nodes claim to lead, the one with the highest term wins.
-fn leader(statuses: &Statuses) -> Option<Leader> {
+fn leader(statuses: &NodeStatuses) -> Option<Leader> {
     let leads = |(node, status): (&Node, &Option<NodeStatus>)| {
         let status = status.filter(|status| status.leads)?;
         Some(Leader { node: *node, term: status.term })
@@ -478,13 +480,13 @@ struct RetryingClient<A> {
     is_pinned: bool,
 }
 
-impl<A: Api> RetryingClient<A> {
+impl<A: DatabaseApi> RetryingClient<A> {
     async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
         let ClusterHandle { api, members, timeout, workload, sticky, rotates_home } = &self.handle;
-        let endpoints = members.serving();
+        let endpoints = members.client_endpoints();
         let deadline = Instant::now() + *timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());
-        let nodes = highest_number(&endpoints);
+        let nodes = highest_node_number(&endpoints);
         self.home = endpoint_or_next(&endpoints, self.home).node;
         let mut retry = RetryState::new(self.home, nodes, workload.is_read(operation))
             .retry_indeterminate_writes(api.retries_safe())
@@ -513,13 +515,13 @@ impl<A: Api> RetryingClient<A> {
     }
 }
 
-impl<A: Api> Client for RetryingClient<A> {
+impl<A: DatabaseApi> Client for RetryingClient<A> {
     fn home(&self) -> Node {
         self.home
     }
 
     fn knows_node(&self) -> bool {
-        self.handle.api.chooses_nodes() || self.connection.responding_node().is_some()
+        self.handle.api.caller_selects_node() || self.connection.responding_node().is_some()
     }
 
     fn renew(&mut self, _process: u64) {}
@@ -536,16 +538,16 @@ mod tests {
     #[test]
     fn requests_for_a_departed_node_go_to_the_next_node() {
         let endpoint = |node| Endpoint { node: Node(node), address: ([10, 0, 0, 1], node).into() };
-        let members = Members::new([1, 2, 3].map(endpoint).into(), BTreeSet::new());
+        let members = SharedMembership::new([1, 2, 3].map(endpoint).into(), BTreeSet::new());
         members.leave(Node(2));
         members.add_joining(endpoint(5));
         assert_eq!(
-            (members.current().len(), highest_number(&members.serving())),
+            (members.current().len(), highest_node_number(&members.client_endpoints())),
             (3, 3),
             "not a member yet"
         );
         members.join(Node(5));
-        let endpoints = members.serving();
+        let endpoints = members.client_endpoints();
         let nodes = |numbers: &[u16]| -> Vec<u16> {
             numbers
                 .iter()
@@ -553,7 +555,7 @@ mod tests {
                 .collect()
         };
         assert_eq!(
-            (nodes(&[1, 2, 3, 4, 5, 6]), highest_number(&endpoints)),
+            (nodes(&[1, 2, 3, 4, 5, 6]), highest_node_number(&endpoints)),
             (vec![1, 3, 3, 5, 5, 1], 5)
         );
     }
@@ -562,7 +564,9 @@ mod tests {
     fn background_writes_of_the_leader_are_not_progress() {
         let progress_of = |indices: &[Option<u64>]| -> u64 {
             let status = |index: u64| NodeStatus { leads: index > 90, term: 1, index };
-            progress(&(1..).map(Node).zip(indices.iter().map(|it| it.map(status))).collect())
+            recovery_fingerprint(
+                &(1..).map(Node).zip(indices.iter().map(|it| it.map(status))).collect(),
+            )
         };
         let stuck = progress_of(&[Some(100), Some(99), Some(50)]);
         assert_eq!(progress_of(&[Some(107), Some(107), Some(50)]), stuck, "n3 makes no progress");

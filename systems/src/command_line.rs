@@ -6,31 +6,33 @@
 use std::path::{Path, PathBuf};
 
 /// Commands that run another command, given as their argument.
-const WRAPPERS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];
+const WRAPPER_COMMANDS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];
 /// Extensions of output files. Such files change in every test run, so they get no checksum.
-const OUTPUTS: [&str; 5] = ["log", "out", "err", "pid", "db"];
+const OUTPUT_EXTENSIONS: [&str; 5] = ["log", "out", "err", "pid", "db"];
 
 /// Returns the program that `command` runs in `directory`, and the existing files among its arguments.
-pub(crate) fn programs(command: &str, directory: &Path) -> Vec<PathBuf> {
-    let words = words(command);
+pub(crate) fn referenced_files(command: &str, directory: &Path) -> Vec<PathBuf> {
+    let words = split_words(command);
     let is_program = |word: &&String| {
         let is_wrapper_argument =
             word.contains('=') || word.starts_with(|it: char| it == '-' || it.is_ascii_digit());
-        !is_wrapper_argument && !WRAPPERS.contains(&word.as_str())
+        !is_wrapper_argument && !WRAPPER_COMMANDS.contains(&word.as_str())
     };
     // A program without a slash is looked up in `PATH` later.
     let program = words.iter().find(is_program).filter(|word| !word.contains('/'));
-    program.map(PathBuf::from).into_iter().chain(files(&words, directory)).collect()
+    program.map(PathBuf::from).into_iter().chain(existing_input_files(&words, directory)).collect()
 }
 
 /// Returns the existing files that `words` name, except output files.
-pub(crate) fn files(words: &[String], directory: &Path) -> Vec<PathBuf> {
+pub(crate) fn existing_input_files(words: &[String], directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for (index, word) in words.iter().enumerate() {
         let file = directory.join(word.rsplit('=').next().unwrap_or(word));
         let is_redirected = index > 0 && words[index - 1] == ">";
         if is_redirected
-            || file.extension().is_some_and(|it| OUTPUTS.iter().any(|output| it == *output))
+            || file
+                .extension()
+                .is_some_and(|it| OUTPUT_EXTENSIONS.iter().any(|output| it == *output))
         {
             continue;
         }
@@ -38,14 +40,14 @@ pub(crate) fn files(words: &[String], directory: &Path) -> Vec<PathBuf> {
             files.push(file);
         } else if word.contains(' ') {
             // The word may be an inline script, as in `sh -c './store --fast'`.
-            files.extend(self::files(&self::words(word), directory));
+            files.extend(existing_input_files(&split_words(word), directory));
         }
     }
     files
 }
 
 /// Splits a command at spaces and operators outside of quotes. Of the operators, only `>` is kept.
-fn words(command: &str) -> Vec<String> {
+fn split_words(command: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
     for character in command.chars() {
         match (quote, character) {
@@ -66,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_scripts_and_configurations_are_found_and_outputs_are_not() {
+    fn finds_the_programs_and_input_files_of_a_command_but_not_its_outputs() {
         let directory = tempfile::tempdir().unwrap();
         for name in ["store", "a b.py", "my.yml", "output", "store.log"] {
             std::fs::write(directory.path().join(name), "").unwrap();
@@ -76,7 +78,7 @@ mod tests {
             ("env DEBUG=1 python3 'a b.py' missing.py", &["python3", "a b.py"]),
             ("sh -c 'sleep 1; ./store x'", &["sh", "store"]),
         ] {
-            let found = programs(command, directory.path());
+            let found = referenced_files(command, directory.path());
             let names: Vec<_> = found.iter().filter_map(|it| it.file_name()?.to_str()).collect();
             assert_eq!(names, expected, "{command}");
         }

@@ -19,14 +19,14 @@ use regex::Regex;
 const MAX_INCLUDE_DEPTH: usize = 10;
 
 /// Matches an include directive of MariaDB, NATS, PostgreSQL or Redis.
-static INCLUDE: LazyLock<Regex> = LazyLock::new(|| {
+static INCLUDE_DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?ix)^\s* (?<key>!?include(?:dir|_dir|_if_exists)?) [\s=]+
         (?: "(?<a>[^"]*)" | '(?<b>[^']*)' | (?<c>[^\s;,]+) )"#;
     Regex::new(pattern).expect("the pattern is valid")
 });
 
 /// Matches an absolute path, quoted or not, but not the `//` of a URL.
-static PATH: LazyLock<Regex> = LazyLock::new(|| {
+static ABSOLUTE_PATH: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x) "(?<a>/[^/";,][^";,]*)" | '(?<b>/[^/';,][^';,]*)'
         | (?:^|[\s=:,;'"\[(]) (?<c>/[^/\s'",;:)\]}][^\s'",;:)\]}]*)"#;
     Regex::new(pattern).expect("the pattern is valid")
@@ -67,7 +67,7 @@ pub(crate) struct Configuration {
 
 /// The way in which a server uses a path in its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
+enum PathUsage {
     Input,
     OutputFile,
     OutputDirectory,
@@ -80,7 +80,7 @@ impl Configuration {
     /// When `file` or a required include cannot be read.
     pub(crate) fn read(file: &Path) -> Result<Self, SystemError> {
         let mut configuration = Configuration::default();
-        configuration.append(file, 0).map_err(|source| SystemError::Io {
+        configuration.append_file(file, 0).map_err(|source| SystemError::Io {
             what: format!("cannot read the configuration {}", file.display()),
             source,
         })?;
@@ -91,18 +91,18 @@ impl Configuration {
         &self.text
     }
 
-    fn append(&mut self, file: &Path, depth: usize) -> io::Result<()> {
+    fn append_file(&mut self, file: &Path, depth: usize) -> io::Result<()> {
         let text = String::from_utf8_lossy(&fs::read(file)?).into_owned();
         self.sources.push(file.to_owned());
         let directory = original_directory(file).or_else(|| file.parent().map(Path::to_owned));
         for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
-            let Some(include) = INCLUDE.captures(line) else {
+            let Some(include) = INCLUDE_DIRECTIVE.captures(line) else {
                 self.text.extend([line, "\n"]);
                 continue;
             };
-            let target = directory.clone().unwrap_or_default().join(value(&include));
+            let target = directory.clone().unwrap_or_default().join(captured_text(&include));
             let appended = match depth < MAX_INCLUDE_DEPTH {
-                true => self.include(&target, depth + 1),
+                true => self.append_include(&target, depth + 1),
                 false => Err(io::Error::other("it includes itself")),
             };
             // The database servers also ignore a missing file in `include_if_exists` and
@@ -125,12 +125,12 @@ impl Configuration {
 
     /// Appends the contents of an include's `target`: one file, the `.conf` and `.cnf` files of a
     /// directory, or the files that match a `*` pattern.
-    fn include(&mut self, target: &Path, depth: usize) -> io::Result<()> {
+    fn append_include(&mut self, target: &Path, depth: usize) -> io::Result<()> {
         let name = target.file_name().unwrap_or_default().to_string_lossy();
         let (directory, prefix, suffixes) = match (name.split_once('*'), target.parent()) {
             (Some((prefix, suffix)), Some(directory)) => (directory, prefix, vec![suffix]),
             _ if target.is_dir() => (target, "", vec![".conf", ".cnf"]),
-            _ => return self.append(target, depth),
+            _ => return self.append_file(target, depth),
         };
         self.sources.push(directory.to_owned());
         let mut files = Vec::new();
@@ -141,18 +141,18 @@ impl Configuration {
             }
         }
         files.sort();
-        files.iter().try_for_each(|file| self.append(file, depth))
+        files.iter().try_for_each(|file| self.append_file(file, depth))
     }
 
     /// Sets up a node's file system sandbox: the paths that the server reads stay visible, and the
     /// paths that it writes become private to the node.
-    pub(crate) fn map_paths(&self, confinement: &mut Confinement) {
+    pub(crate) fn add_paths_to_sandbox(&self, confinement: &mut Confinement) {
         self.sources.iter().for_each(|source| confinement.keep_visible(source));
-        for (path, purpose) in self.text.lines().flat_map(paths) {
+        for (path, purpose) in self.text.lines().flat_map(paths_in_line) {
             match purpose {
-                Purpose::Input => confinement.keep_visible(path),
-                Purpose::OutputFile => confinement.private_file(path),
-                Purpose::OutputDirectory => confinement.private_directory(path),
+                PathUsage::Input => confinement.keep_visible(path),
+                PathUsage::OutputFile => confinement.private_file(path),
+                PathUsage::OutputDirectory => confinement.private_directory(path),
             }
         }
     }
@@ -160,12 +160,12 @@ impl Configuration {
 
 /// Returns the text of the capture group that matched: `a` (double-quoted), `b` (single-quoted) or
 /// `c` (unquoted).
-fn value<'a>(found: &regex::Captures<'a>) -> &'a str {
+fn captured_text<'a>(found: &regex::Captures<'a>) -> &'a str {
     ["a", "b", "c"].iter().find_map(|group| found.name(group)).map_or("", |it| it.as_str())
 }
 
 /// Returns the absolute paths in a line.
-fn paths(line: &str) -> Vec<(&Path, Purpose)> {
+fn paths_in_line(line: &str) -> Vec<(&Path, PathUsage)> {
     let line = line.trim_start();
     if ["#", ";", "//"].iter().any(|comment| line.starts_with(comment)) {
         return Vec::new();
@@ -173,21 +173,21 @@ fn paths(line: &str) -> Vec<(&Path, Purpose)> {
     let line = [" #", "\t#"].iter().fold(line, |line, mark| line.split(mark).next().unwrap_or(""));
     let is_name = |it: char| it.is_alphanumeric() || "_-.".contains(it);
     let (mut paths, mut setting, mut position) = (Vec::new(), "", 0);
-    for found in PATH.captures_iter(line) {
-        let path = value(&found);
+    for found in ABSOLUTE_PATH.captures_iter(line) {
+        let path = captured_text(&found);
         // The last word before a path names its setting. If there is none, the path continues a
         // list, and belongs to the previous setting.
         let mut words = line[position..found.get_match().start()].rsplit(|it| !is_name(it));
         setting = words.find(|word| !word.is_empty()).unwrap_or(setting);
         position = found.get_match().end();
-        paths.push((Path::new(path), purpose(&setting.to_lowercase(), path)));
+        paths.push((Path::new(path), guess_path_usage(&setting.to_lowercase(), path)));
     }
     paths
 }
 
 /// Guesses whether the server reads or writes the path `text`, from the path and the lower-case
 /// name of its `setting`.
-fn purpose(setting: &str, text: &str) -> Purpose {
+fn guess_path_usage(setting: &str, text: &str) -> PathUsage {
     let path = Path::new(text);
     let has_word = |words: &[&str]| setting.split(['_', '-', '.']).any(|it| words.contains(&it));
     let is_installed =
@@ -195,26 +195,26 @@ fn purpose(setting: &str, text: &str) -> Purpose {
     let is_software =
         ["plugin", "basedir", "messages", "character"].iter().any(|it| setting.contains(it));
     if is_installed && !path.starts_with("/dev/shm") || is_software {
-        return Purpose::Input;
+        return PathUsage::Input;
     }
     if path.is_dir() || text.ends_with('/') || ["dir", "path"].iter().any(|it| setting.contains(it))
     {
-        return if path.is_file() { Purpose::Input } else { Purpose::OutputDirectory };
+        return if path.is_file() { PathUsage::Input } else { PathUsage::OutputDirectory };
     }
     let is_output =
         has_word(&["log", "logfile", "pid", "pidfile", "gcache", "cluster", "filename"])
             && !has_word(&["key"]);
-    if path.is_file() && !is_output { Purpose::Input } else { Purpose::OutputFile }
+    if path.is_file() && !is_output { PathUsage::Input } else { PathUsage::OutputFile }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Purpose::*;
+    use super::PathUsage::*;
     use super::*;
 
     #[test]
     fn paths_are_found_in_every_syntax() {
-        let cases: &[(&str, &[(&str, Purpose)])] = &[
+        let cases: &[(&str, &[(&str, PathUsage)])] = &[
             ("log_bin = /no/logs/bin # or /b", &[("/no/logs/bin", OutputFile)]),
             ("innodb-undo-directory=/no/undo", &[("/no/undo", OutputDirectory)]),
             ("tmpdir=/no/a:/no/b/", &[("/no/a", OutputDirectory), ("/no/b/", OutputDirectory)]),
@@ -234,17 +234,17 @@ mod tests {
         ];
         for (line, expected) in cases {
             let expected: Vec<_> = expected.iter().map(|it| (Path::new(it.0), it.1)).collect();
-            assert_eq!(paths(line), expected, "{line}");
+            assert_eq!(paths_in_line(line), expected, "{line}");
         }
     }
 
     #[test]
-    fn an_existing_file_is_read_unless_it_is_a_log() {
+    fn an_existing_file_counts_as_input_unless_it_is_a_log() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap();
-        assert_eq!(purpose("aclfile", path), Input);
-        assert_eq!(purpose("file_key_management_filename", path), Input);
-        assert_eq!(purpose("log-bin-index", path), OutputFile);
+        assert_eq!(guess_path_usage("aclfile", path), Input);
+        assert_eq!(guess_path_usage("file_key_management_filename", path), Input);
+        assert_eq!(guess_path_usage("log-bin-index", path), OutputFile);
     }
 
     #[test]

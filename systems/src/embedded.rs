@@ -38,8 +38,10 @@ use rashomon_nemesis::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-use crate::api::{Api, ClusterHandle, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT};
-use crate::faults::affected_traffic;
+use crate::api::{
+    ClusterHandle, Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT,
+};
+use crate::faults::has_affected_traffic;
 
 /// An error from starting a node.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;
@@ -123,8 +125,8 @@ impl<E: Embedded> System for InProcess<E> {
             // Clients call nodes directly, so the address is a placeholder.
             let endpoint = |node| Endpoint { node, address: (Ipv4Addr::LOCALHOST, 0).into() };
             let endpoints = Node::first(plan.nodes).map(endpoint).collect();
-            let cluster = Running {
-                handle: ClusterHandle::new(Nodes::<E>(Arc::default()), endpoints, plan),
+            let cluster = EmbeddedCluster {
+                handle: ClusterHandle::new(RunningNodes::<E>(Arc::default()), endpoints, plan),
                 links: Links::open(Node::first(plan.nodes)).await?,
                 directory: directory.clone(),
                 active: BTreeMap::new(),
@@ -197,24 +199,27 @@ impl<E: Embedded> Process<E> {
 }
 
 /// The nodes that are up.
-struct Nodes<E>(Arc<Mutex<BTreeMap<Node, Process<E>>>>);
+struct RunningNodes<E>(Arc<Mutex<BTreeMap<Node, Process<E>>>>);
 
-impl<E> Clone for Nodes<E> {
+impl<E> Clone for RunningNodes<E> {
     fn clone(&self) -> Self {
-        Nodes(self.0.clone())
+        RunningNodes(self.0.clone())
     }
 }
 
-impl<E> Nodes<E> {
-    fn up(&self) -> MutexGuard<'_, BTreeMap<Node, Process<E>>> {
+impl<E> RunningNodes<E> {
+    fn lock_nodes(&self) -> MutexGuard<'_, BTreeMap<Node, Process<E>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<E: Embedded> Api for Nodes<E> {
+impl<E: Embedded> DatabaseApi for RunningNodes<E> {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
-        let term =
-            self.up().get(&endpoint.node).filter(|it| it.pause.is_none()).map(|it| it.node.leads());
+        let term = self
+            .lock_nodes()
+            .get(&endpoint.node)
+            .filter(|it| it.pause.is_none())
+            .map(|it| it.node.leads());
         let status = term.map(|term| NodeStatus {
             leads: term.is_some(),
             term: term.unwrap_or(0),
@@ -236,14 +241,14 @@ impl<E: Embedded> Api for Nodes<E> {
     }
 }
 
-impl<E: Embedded> Connection for Nodes<E> {
+impl<E: Embedded> Connection for RunningNodes<E> {
     fn send<'a>(
         &'a mut self,
         endpoint: Endpoint,
         operation: &'a Operation,
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        let task = self.up().get(&endpoint.node).map(|process| {
+        let task = self.lock_nodes().get(&endpoint.node).map(|process| {
             let (node, operation) = (process.node.clone(), operation.clone());
             let panic = process.panic.clone();
             process
@@ -280,29 +285,29 @@ async fn record_panic<T>(future: impl Future<Output = T>, message: &OnceLock<Str
     .await
 }
 
-struct Running<E> {
-    handle: ClusterHandle<Nodes<E>>,
+struct EmbeddedCluster<E> {
+    handle: ClusterHandle<RunningNodes<E>>,
     links: Links,
     directory: RunDir,
     /// The active faults by id, each with whether it took effect immediately.
     active: BTreeMap<u64, (Action, bool)>,
 }
 
-impl<E: Embedded> Running<E> {
+impl<E: Embedded> EmbeddedCluster<E> {
     /// Starts each of `nodes` that is down.
     async fn start(&self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
         for &node in nodes {
-            if !self.handle.api.up().contains_key(&node) {
+            if !self.handle.api.lock_nodes().contains_key(&node) {
                 let failed =
                     |source| SystemError::Other { what: format!("cannot start {node}"), source };
-                let process = self.launch(node).await.map_err(failed)?;
-                self.handle.api.up().insert(node, process);
+                let process = self.start_node(node).await.map_err(failed)?;
+                self.handle.api.lock_nodes().insert(node, process);
             }
         }
         Ok(())
     }
 
-    async fn launch(&self, node: Node) -> Result<Process<E>, StartError> {
+    async fn start_node(&self, node: Node) -> Result<Process<E>, StartError> {
         let data = self.directory.node(&node.to_string());
         std::fs::create_dir_all(&data)?;
         let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
@@ -311,7 +316,8 @@ impl<E: Embedded> Running<E> {
     }
 
     async fn kill(&self, nodes: impl Iterator<Item = Node>) {
-        let killed: Vec<_> = nodes.filter_map(|node| self.handle.api.up().remove(&node)).collect();
+        let killed: Vec<_> =
+            nodes.filter_map(|node| self.handle.api.lock_nodes().remove(&node)).collect();
         for process in killed {
             process.kill().await;
         }
@@ -319,7 +325,7 @@ impl<E: Embedded> Running<E> {
 
     /// Applies `action`. `ends` lists the ids of the faults that the action heals, and the result
     /// reports whether each of them took effect.
-    async fn inject(
+    async fn apply_and_report_effects(
         &mut self,
         action: &Action,
         kept: &KeptFaults,
@@ -333,7 +339,7 @@ impl<E: Embedded> Running<E> {
             let (action, was_immediate) = self.active.remove(&fault)?;
             Some(Ended {
                 fault,
-                took_effect: was_immediate || affected_traffic(&action, &impacts),
+                took_effect: was_immediate || has_affected_traffic(&action, &impacts),
                 observed: String::new(),
             })
         };
@@ -346,7 +352,8 @@ impl<E: Embedded> Running<E> {
         kept: &KeptFaults,
     ) -> Result<Applied, SystemError> {
         let (all, mut applied) = (&self.handle.api, Applied::default());
-        let is_any_up = |nodes: &BTreeSet<Node>| all.up().keys().any(|node| nodes.contains(node));
+        let is_any_up =
+            |nodes: &BTreeSet<Node>| all.lock_nodes().keys().any(|node| nodes.contains(node));
         match action {
             Action::Link(fault, grudge) => self.links.inject(*fault, grudge)?,
             Action::Heal => _ = self.links.heal(),
@@ -357,13 +364,13 @@ impl<E: Embedded> Running<E> {
             Action::Restart(nodes) => self.start(nodes).await?,
             Action::Node(NodeFault::Pause, nodes) => {
                 applied.took_effect = is_any_up(nodes);
-                all.up()
+                all.lock_nodes()
                     .iter_mut()
                     .filter(|(node, _)| nodes.contains(node))
                     .for_each(|(_, it)| it.pause());
             }
             Action::Cure(Part::Process) => all
-                .up()
+                .lock_nodes()
                 .iter_mut()
                 .filter(|(node, _)| !kept.contains(**node, NodeFault::Pause))
                 .for_each(|(_, it)| it.pause = None),
@@ -374,7 +381,7 @@ impl<E: Embedded> Running<E> {
     }
 }
 
-impl<E: Embedded> Cluster for Running<E> {
+impl<E: Embedded> Cluster for EmbeddedCluster<E> {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         self.handle.client(number, process)
     }
@@ -389,7 +396,9 @@ impl<E: Embedded> Cluster for Running<E> {
         fault: Option<u64>,
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        Box::pin(async move { self.inject(action, &KeptFaults::default(), fault, ends).await })
+        Box::pin(async move {
+            self.apply_and_report_effects(action, &KeptFaults::default(), fault, ends).await
+        })
     }
 
     fn apply_keeping<'a>(
@@ -398,20 +407,20 @@ impl<E: Embedded> Cluster for Running<E> {
         kept: &'a KeptFaults,
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        Box::pin(self.inject(action, kept, None, ends))
+        Box::pin(self.apply_and_report_effects(action, kept, None, ends))
     }
 
     fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
         let impacts = self.links.impacts();
         faults.retain(|fault| {
-            self.active.get(fault).is_some_and(|it| affected_traffic(&it.0, &impacts))
+            self.active.get(fault).is_some_and(|it| has_affected_traffic(&it.0, &impacts))
         });
         Box::pin(async { faults })
     }
 
     fn take_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for (node, process) in self.handle.api.up().iter_mut() {
+        for (node, process) in self.handle.api.lock_nodes().iter_mut() {
             if let Some(panic) = process.panic.get().filter(|_| !process.is_panic_reported) {
                 process.is_panic_reported = true;
                 let message = format!("{node} panicked in an operation\n{panic}");
@@ -430,7 +439,7 @@ impl<E: Embedded> Cluster for Running<E> {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let nodes: Vec<Node> = self.handle.api.up().keys().copied().collect();
+            let nodes: Vec<Node> = self.handle.api.lock_nodes().keys().copied().collect();
             self.kill(nodes.into_iter()).await;
         })
     }

@@ -9,12 +9,12 @@ use rashomon_nemesis::{
     Action, InjectError, Injector, KeptFaults, LinkImpact, Network, Node, Outcome, Part, Shutdown,
 };
 
-use crate::monitor::{Circumstance, Monitor};
+use crate::monitor::{FaultCondition, Monitor};
 
 /// The fault injector and monitor of one cluster, with its active faults. `W` is the network
 /// between the nodes.
 #[derive(Debug)]
-pub(crate) struct Faults<W> {
+pub(crate) struct FaultTracker<W> {
     pub(crate) injector: Injector<W>,
     pub(crate) monitor: Monitor,
     /// The active faults, by id.
@@ -23,35 +23,39 @@ pub(crate) struct Faults<W> {
     lost: BTreeSet<Node>,
 }
 
-impl<W: Network> Faults<W> {
+impl<W: Network> FaultTracker<W> {
     pub(crate) fn new(injector: Injector<W>, monitor: Monitor) -> Self {
-        Faults { injector, monitor, active: BTreeMap::new(), lost: BTreeSet::new() }
+        FaultTracker { injector, monitor, active: BTreeMap::new(), lost: BTreeSet::new() }
     }
 
     /// Returns the node crashes and the log lines matching a bug pattern that were found since the
     /// last call.
     pub(crate) fn take_findings(&self) -> Vec<Finding> {
-        self.poll();
+        self.check_nodes();
         self.monitor.take_findings()
     }
 
     /// Passes new process exits to the monitor, and has it scan the logs.
-    pub(crate) fn poll(&self) {
-        self.monitor.poll(&self.injector.take_exits());
+    pub(crate) fn check_nodes(&self) {
+        self.monitor.check_nodes(&self.injector.take_exits());
     }
 
     /// Applies `action`. Checks for exited nodes first, so that the action cannot hide an earlier
     /// crash.
-    async fn inject(&mut self, action: &Action, kept: &KeptFaults) -> Result<Outcome, InjectError> {
-        self.poll();
-        self.monitor.before(action);
+    async fn apply_monitored(
+        &mut self,
+        action: &Action,
+        kept: &KeptFaults,
+    ) -> Result<Outcome, InjectError> {
+        self.check_nodes();
+        self.monitor.before_action(action);
         let outcome = self.injector.apply_keeping(action, kept).await?;
-        self.monitor.after(&outcome);
+        self.monitor.after_action(&outcome);
         // The monitor assumes that healing a kind of fault heals it on all nodes, so register the
         // faults that stay active (`kept`) again.
         for (node, fault) in kept.iter() {
             let action = Action::Node(fault, [node].into());
-            self.monitor.after(&Outcome { ailing: vec![node], ..Outcome::of(&action) });
+            self.monitor.after_action(&Outcome { ailing: vec![node], ..Outcome::of(&action) });
         }
         Ok(outcome)
     }
@@ -63,32 +67,32 @@ impl<W: Network> Faults<W> {
         action: &Action,
         kept: &KeptFaults,
     ) -> Result<Outcome, SystemError> {
-        Ok(self.inject(action, kept).await?)
+        Ok(self.apply_monitored(action, kept).await?)
     }
 
-    /// Like [`Faults::apply`], but skips a fault that a third-party binary does not support, and
+    /// Like [`FaultTracker::apply`], but skips a fault that a third-party binary does not support, and
     /// records the reason.
-    pub(crate) async fn try_to_apply(
+    pub(crate) async fn apply_or_skip(
         &mut self,
         action: &Action,
         ids: (Option<u64>, &[u64]),
     ) -> Result<Applied, SystemError> {
-        self.try_to_apply_keeping(action, &KeptFaults::default(), ids).await
+        self.apply_or_skip_keeping(action, &KeptFaults::default(), ids).await
     }
 
-    /// Like [`Faults::try_to_apply`], but an action that heals faults leaves those in `kept`
+    /// Like [`FaultTracker::apply_or_skip`], but an action that heals faults leaves those in `kept`
     /// active.
-    pub(crate) async fn try_to_apply_keeping(
+    pub(crate) async fn apply_or_skip_keeping(
         &mut self,
         action: &Action,
         kept: &KeptFaults,
         (fault, ends): (Option<u64>, &[u64]),
     ) -> Result<Applied, SystemError> {
-        match self.inject(action, kept).await {
+        match self.apply_monitored(action, kept).await {
             Ok(mut outcome) => {
                 if matches!(action, Action::Heal | Action::Cure(_) | Action::Restart(_)) {
                     outcome.restarted.extend(self.restart_after_expected_exits().await?);
-                    outcome.lost.extend(self.take_lost()?);
+                    outcome.lost.extend(self.take_unrecoverable_nodes()?);
                 }
                 Ok(self.record_outcome(action, outcome, (fault, ends)))
             }
@@ -107,7 +111,7 @@ impl<W: Network> Faults<W> {
         if fault.is_none() || !error.is_unsupported() {
             return Err(error.into());
         }
-        self.monitor.after(&Outcome::default());
+        self.monitor.after_action(&Outcome::default());
         let mut applied = self.record_outcome(action, Outcome::default(), (fault, ends));
         applied.observed = format!("skipped: {error}");
         Ok(applied)
@@ -117,27 +121,27 @@ impl<W: Network> Faults<W> {
     /// node with an injected I/O error is restarted even if it is still running, because it may
     /// refuse to work until it is restarted.
     async fn restart_after_expected_exits(&mut self) -> Result<Vec<Node>, InjectError> {
-        let mut failed = self.monitor.nodes_in(Circumstance::FailedCall);
+        let mut failed = self.monitor.nodes_affected_by(FaultCondition::InjectedIoError);
         let down = self.injector.cluster(None).down;
         failed.retain(|node| !down.contains(node));
         if !failed.is_empty() {
             let kill = Action::Shutdown(Shutdown::Kill, failed.clone());
-            self.inject(&kill, &KeptFaults::default()).await?;
+            self.apply_monitored(&kill, &KeptFaults::default()).await?;
         }
-        let mut nodes = self.monitor.take_restartable();
+        let mut nodes = self.monitor.take_nodes_to_restart();
         let exited = self.injector.crashed()?;
         nodes.retain(|node| exited.iter().any(|(exited, _)| exited == node));
         nodes.extend(failed);
         if nodes.is_empty() {
             return Ok(Vec::new());
         }
-        Ok(self.inject(&Action::Restart(nodes), &KeptFaults::default()).await?.restarted)
+        Ok(self.apply_monitored(&Action::Restart(nodes), &KeptFaults::default()).await?.restarted)
     }
 
     /// Returns the nodes that cannot restart because of damaged files, each only once. The test
     /// continues without these nodes if they are a minority; otherwise none is returned.
-    fn take_lost(&mut self) -> Result<Vec<Node>, InjectError> {
-        let damaged = self.monitor.nodes_in(Circumstance::DamagedFiles);
+    fn take_unrecoverable_nodes(&mut self) -> Result<Vec<Node>, InjectError> {
+        let damaged = self.monitor.nodes_affected_by(FaultCondition::DamagedFiles);
         let mut lost: Vec<Node> =
             self.injector.crashed()?.into_iter().map(|(node, _)| node).collect();
         lost.retain(|node| damaged.contains(node));
@@ -161,7 +165,7 @@ impl<W: Network> Faults<W> {
         let applied = Applied {
             took_effect: affected_nodes || !outcome.damaged.is_empty(),
             observed: outcome.to_string(),
-            ended: ends.iter().filter_map(|id| self.ended(*id, action, &outcome)).collect(),
+            ended: ends.iter().filter_map(|id| self.finish_fault(*id, action, &outcome)).collect(),
             lost: outcome.lost.clone(),
         };
         if let Some(fault) = fault {
@@ -172,13 +176,13 @@ impl<W: Network> Faults<W> {
 
     /// Stops tracking `fault`, which `action` has healed, and reports whether the fault took
     /// effect.
-    fn ended(&mut self, fault: u64, action: &Action, outcome: &Outcome) -> Option<Ended> {
+    fn finish_fault(&mut self, fault: u64, action: &Action, outcome: &Outcome) -> Option<Ended> {
         let (injected, effect) = self.active.remove(&fault)?;
         let (took_effect, observed) = match (&injected, action) {
             // Whether a network fault affected any traffic is known only when it is healed. The
             // effect of a kill is known at injection.
             (Action::Link(..), _) => {
-                (affected_traffic(&injected, &outcome.healed), outcome.to_string())
+                (has_affected_traffic(&injected, &outcome.healed), outcome.to_string())
             }
             (Action::Node(node_fault, _), _) => {
                 // A low-memory or full-disk fault took effect only if the node exited. Third-party
@@ -200,14 +204,15 @@ impl<W: Network> Faults<W> {
     /// Returns the link faults among `faults` that have affected any traffic.
     pub(crate) fn took_effect(&self, mut faults: Vec<u64>, impacts: &[LinkImpact]) -> Vec<u64> {
         let action = |fault: &u64| self.active.get(fault).map(|(action, _)| action);
-        faults
-            .retain(|fault| action(fault).is_some_and(|action| affected_traffic(action, impacts)));
+        faults.retain(|fault| {
+            action(fault).is_some_and(|action| has_affected_traffic(action, impacts))
+        });
         faults
     }
 }
 
 /// Whether `action` is a link fault that has affected any traffic.
-pub(crate) fn affected_traffic(action: &Action, impacts: &[LinkImpact]) -> bool {
+pub(crate) fn has_affected_traffic(action: &Action, impacts: &[LinkImpact]) -> bool {
     let Action::Link(_, grudge) = action else { return false };
     impacts.iter().any(|impact| impact.took_effect() && grudge.contains(impact.from, impact.to))
 }
@@ -220,9 +225,10 @@ mod tests {
     use crate::monitor::Rules;
 
     #[tokio::test]
-    async fn a_fault_that_the_platform_lacks_is_skipped_with_the_reason() {
+    async fn an_unsupported_fault_is_skipped_and_the_reason_is_recorded() {
         let links = Links::open([]).await.expect("no ports are needed");
-        let mut faults = Faults::new(Injector::new(links, []), Monitor::new(Rules::default()));
+        let mut faults =
+            FaultTracker::new(Injector::new(links, []), Monitor::new(Rules::default()));
         let action = "leap n1 by 1s".parse().expect("an action");
         let mut skip =
             |error: InjectError| faults.skip_if_unsupported(&action, error, (Some(1), &[]));

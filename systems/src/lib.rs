@@ -14,34 +14,35 @@
 // Some of the shared code is unused unless all databases are enabled.
 #![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
 
+#[cfg(target_os = "linux")]
+mod after_restart;
 mod api;
 pub mod builtin;
 mod command_line;
 #[cfg(target_os = "linux")]
 mod configuration;
-#[cfg(target_os = "linux")]
-mod connecting;
 mod deprecated;
-mod described;
 pub mod embedded;
 #[cfg(all(target_os = "linux", feature = "etcd"))]
 mod etcd;
 mod faults;
 #[cfg(target_os = "linux")]
-mod first_start;
+mod first_start_crash;
 #[cfg(all(target_os = "linux", feature = "galera"))]
 mod galera;
-#[cfg(target_os = "linux")]
-mod hosted;
-mod limit;
 pub mod maelstrom;
+#[cfg(target_os = "linux")]
+mod managed_cluster;
+mod message_limits;
 mod monitor;
 #[cfg(all(target_os = "linux", feature = "nats"))]
 mod nats;
 #[cfg(target_os = "linux")]
-mod optimistic;
+mod optimistic_transaction;
 #[cfg(all(target_os = "linux", feature = "patroni"))]
 mod patroni;
+#[cfg(target_os = "linux")]
+mod pending_connections;
 #[cfg(all(target_os = "linux", feature = "postgres"))]
 mod postgres;
 mod process_group;
@@ -52,9 +53,8 @@ mod rabbitmq;
 #[cfg(all(target_os = "linux", feature = "redis"))]
 mod redis;
 #[cfg(target_os = "linux")]
-mod restarts;
-#[cfg(target_os = "linux")]
 mod sql;
+mod store_file;
 #[cfg(target_os = "linux")]
 mod stress;
 #[cfg(target_os = "linux")]
@@ -70,7 +70,7 @@ use rashomon_harness::system::System;
 
 pub use crate::deprecated::root::*;
 #[cfg(feature = "schema")]
-pub use described::schema::store_file_schema;
+pub use store_file::schema::store_file_schema;
 
 /// An entry in the registry of systems under test.
 #[derive(Clone, Copy, Debug)]
@@ -154,8 +154,8 @@ pub struct UnknownSystem(String);
 /// When the name, a setting or the file is invalid. There is no fallback to another system.
 pub fn find(text: &str) -> Result<Arc<dyn System>, UnknownSystem> {
     let name = text.split(':').next().unwrap_or_default();
-    if described::is_file(text) {
-        let described = described::Described::open(text).map_err(UnknownSystem)?;
+    if store_file::is_file(text) {
+        let described = store_file::StoreFileDefinition::open(text).map_err(UnknownSystem)?;
         return Ok(Arc::new(described));
     }
     match ALL.iter().find(|listed| listed.name == name) {

@@ -41,7 +41,7 @@ impl Binary {
 
     /// Resolves `path`, the value of `setting`, to a file. If `path` is a directory, returns the
     /// binary in it. The result is absolute, because the nodes run in other working directories.
-    fn file_at(&self, setting: &str, path: &str) -> Result<PathBuf, String> {
+    fn resolve_file(&self, setting: &str, path: &str) -> Result<PathBuf, String> {
         let path = std::fs::canonicalize(path).map_err(|error| format!("{setting}: {error}"))?;
         require_file(if path.is_dir() { path.join(self.file) } else { path })
     }
@@ -94,7 +94,7 @@ impl CommonSettings {
             self.stresses.insert(*stress);
             return Ok(true);
         }
-        let file = |path| binary.file_at(setting, path);
+        let file = |path| binary.resolve_file(setting, path);
         match setting.split_once('=') {
             Some(("program", path)) => self.program = Some(file(path)?),
             Some(("config", path)) => self.config = Some(file(path)?),
@@ -112,7 +112,7 @@ impl CommonSettings {
         let Some(path) = setting.strip_prefix("upgrade=") else {
             return self.parse_setting(setting, binary);
         };
-        self.upgrade = Some(binary.file_at(setting, path)?);
+        self.upgrade = Some(binary.resolve_file(setting, path)?);
         Ok(true)
     }
 
@@ -136,8 +136,8 @@ impl CommonSettings {
     }
 
     /// Returns the numeric value of the setting `name` in the user's configuration file.
-    pub(crate) fn configured(&self, name: &str) -> Option<u32> {
-        number_in(self.configuration().ok()??.text(), name)
+    pub(crate) fn configured_number(&self, name: &str) -> Option<u32> {
+        find_numeric_setting(self.configuration().ok()??.text(), name)
     }
 
     /// Returns the files on which a test of this database depends: its configuration file,
@@ -167,7 +167,7 @@ impl CommonSettings {
 /// Returns the last numeric value of the setting `name` in `config`, ignoring comments. Works with
 /// the configuration syntax of every supported database, and skips the prefix `PT` of Galera's
 /// durations.
-fn number_in(config: &str, name: &str) -> Option<u32> {
+fn find_numeric_setting(config: &str, name: &str) -> Option<u32> {
     let name = regex::escape(name);
     let pattern = format!(r#"(?m)^(?:[^#\n]*[^#\w.\n-])?{name}["']?[ \t:=]+["']?(?:PT)?(\d+)"#);
     let pattern = regex::Regex::new(&pattern).expect("the name is escaped");
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_found_in_every_syntax() {
+    fn numeric_settings_are_found_in_every_configuration_syntax() {
         for (config, name, expected) in [
             ("dcs:\n  ttl: 40 # s\n  other_ttl: 5\n# ttl: 6", "ttl", Some(40)),
             ("tickTime=1\ntickTime=2000", "tickTime", Some(2000)),
@@ -211,7 +211,7 @@ mod tests {
             ("options=\"a=1;evs.suspect_timeout=PT30S\"", "evs.suspect_timeout", Some(30)),
             ("#ttl: 5", "ttl", None),
         ] {
-            assert_eq!(number_in(config, name), expected, "{config}");
+            assert_eq!(find_numeric_setting(config, name), expected, "{config}");
         }
     }
 }

@@ -17,7 +17,7 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::workload::bank::ACCOUNTS;
 
 use crate::api::TIMEOUT;
-use crate::connecting::Connecting;
+use crate::pending_connections::PendingConnections;
 use crate::program::CommonSettings;
 use crate::stress::{self, Stress};
 
@@ -26,7 +26,7 @@ const MEAN_TRANSACTIONS_PER_CONNECTION: u32 = 8;
 
 /// The way in which statements are prepared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Preparation {
+pub(crate) enum StatementPreparation {
     /// The statement is sent together with its parameters.
     Unprepared,
     /// The statement is prepared once per connection.
@@ -37,16 +37,20 @@ pub(crate) enum Preparation {
 
 /// The SQL dialect and preparation mode of a transaction's statements.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Style {
-    pub(crate) dialect: &'static Dialect,
-    pub(crate) preparation: Preparation,
+pub(crate) struct StatementStyle {
+    pub(crate) dialect: &'static SqlDialect,
+    pub(crate) preparation: StatementPreparation,
 }
 
-impl Style {
+impl StatementStyle {
     /// Returns a random one of `dialects` with a random preparation mode.
-    pub(crate) fn random(dialects: &[&'static Dialect], rng: &mut ChaCha8Rng) -> Self {
-        let preparations = [Preparation::Unprepared, Preparation::Cached, Preparation::Fresh];
-        Style {
+    pub(crate) fn random(dialects: &[&'static SqlDialect], rng: &mut ChaCha8Rng) -> Self {
+        let preparations = [
+            StatementPreparation::Unprepared,
+            StatementPreparation::Cached,
+            StatementPreparation::Fresh,
+        ];
+        StatementStyle {
             dialect: dialects[rng.random_range(0..dialects.len())],
             preparation: preparations[rng.random_range(0..preparations.len())],
         }
@@ -55,7 +59,7 @@ impl Style {
 
 /// The SQL statements that implement the key-value operations in one database's dialect.
 #[derive(Debug)]
-pub(crate) struct Dialect {
+pub(crate) struct SqlDialect {
     /// Selects a value. Parameter: key.
     pub(crate) read: &'static str,
     /// Inserts or updates a value. Parameters: key, value.
@@ -88,7 +92,7 @@ pub(crate) trait Session: Sized + Send + 'static {
     /// The driver's error type.
     type Error: Send;
     /// The database's default SQL statements.
-    const DIALECT: Dialect;
+    const DIALECT: SqlDialect;
 
     /// Connects to a server that accepts writes.
     fn open(
@@ -97,12 +101,12 @@ pub(crate) trait Session: Sized + Send + 'static {
     ) -> impl Future<Output = Result<Self, Self::Error>> + Send;
 
     /// Returns the SQL statements that the current transaction uses.
-    fn dialect(&self) -> &'static Dialect {
+    fn dialect(&self) -> &'static SqlDialect {
         &Self::DIALECT
     }
 
     /// Chooses a random SQL dialect and preparation mode for the next transaction.
-    fn vary(&mut self, _rng: &mut ChaCha8Rng) {}
+    fn randomise_statement_style(&mut self, _rng: &mut ChaCha8Rng) {}
 
     /// Whether the connection is closed.
     fn is_closed(&self) -> bool;
@@ -111,14 +115,14 @@ pub(crate) trait Session: Sized + Send + 'static {
     fn command(&mut self, text: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
     /// Runs a query for `key`, and returns the stored text, if any.
-    fn find(
+    fn select_value(
         &mut self,
         statement: &'static str,
         key: &str,
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
     /// Executes a write with the parameters `texts`, and returns the number of matched rows.
-    fn change(
+    fn execute_write(
         &mut self,
         statement: &'static str,
         texts: &[&str],
@@ -129,25 +133,25 @@ pub(crate) trait Session: Sized + Send + 'static {
 
     /// Returns whether the last commit, which the server rejected, is certain not to take effect.
     /// Called only if [`ServerError::is_definite_abort`] is set.
-    fn confirm_rejection(&mut self) -> impl Future<Output = bool> + Send {
+    fn is_commit_rejection_final(&mut self) -> impl Future<Output = bool> + Send {
         async { true }
     }
 }
 
 /// Packs an isolation `level` and a database `url` into the `settings` argument of
 /// [`Session::open`].
-pub(crate) fn url_settings(url: &str, level: &str) -> String {
+pub(crate) fn pack_level_and_url(url: &str, level: &str) -> String {
     format!("{level}\n{url}")
 }
 
-/// Unpacks the isolation level and the URL from a string that [`url_settings`] made.
-pub(crate) fn level_and_url(settings: &str) -> Option<(&str, &str)> {
+/// Unpacks the isolation level and the URL from a string that [`pack_level_and_url`] made.
+pub(crate) fn unpack_level_and_url(settings: &str) -> Option<(&str, &str)> {
     settings.split_once('\n')
 }
 
 /// The state of the current transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum TransactionStage {
     /// No transaction is open.
     Idle,
     /// The transaction's statements are being sent. They have no effect without a commit.
@@ -162,8 +166,8 @@ pub(crate) struct SqlClient<S> {
     settings: String,
     /// The open session and its server's address.
     session: Option<(SocketAddr, S)>,
-    connecting: Connecting<Option<S>>,
-    stage: Stage,
+    connecting: PendingConnections<Option<S>>,
+    stage: TransactionStage,
     varies_statements: bool,
     reconnects: bool,
     rng: ChaCha8Rng,
@@ -175,8 +179,8 @@ impl<S: Session> SqlClient<S> {
         SqlClient {
             settings: settings.into(),
             session: None,
-            connecting: Connecting::default(),
-            stage: Stage::Idle,
+            connecting: PendingConnections::default(),
+            stage: TransactionStage::Idle,
             varies_statements: common.has(Stress::Statements),
             reconnects: common.has(Stress::Connections),
             rng: stress::rng(),
@@ -209,22 +213,22 @@ impl<S: Session> SqlClient<S> {
             }
         };
         if self.varies_statements {
-            session.vary(&mut self.rng);
+            session.randomise_statement_style(&mut self.rng);
         }
-        self.stage = Stage::Open;
+        self.stage = TransactionStage::Open;
         let transaction = transact(&mut session, operation, &mut self.stage);
         let attempt = match tokio::time::timeout(timeout, transaction).await {
             Ok(attempt) => attempt,
             // A timeout is indeterminate only during the commit. Before that, the operation fails:
             // the connection is dropped below, which makes the server roll back the transaction.
-            Err(_) if self.stage == Stage::Committing => Attempt::Unsure(TIMEOUT.into()),
+            Err(_) if self.stage == TransactionStage::Committing => Attempt::Unsure(TIMEOUT.into()),
             Err(_) => Attempt::Refused("timeout before the commit".into()),
         };
         let should_close =
             self.reconnects && self.rng.random_ratio(1, MEAN_TRANSACTIONS_PER_CONNECTION);
         // A connection with an unfinished transaction cannot be reused.
-        self.session =
-            Some((address, session)).filter(|_| self.stage == Stage::Idle && !should_close);
+        self.session = Some((address, session))
+            .filter(|_| self.stage == TransactionStage::Idle && !should_close);
         attempt
     }
 }
@@ -233,25 +237,25 @@ impl<S: Session> SqlClient<S> {
 async fn transact<S: Session>(
     session: &mut S,
     operation: &Operation,
-    stage: &mut Stage,
+    stage: &mut TransactionStage,
 ) -> Attempt {
     let result = async {
         session.command("BEGIN").await?;
-        let attempt = execute(session, operation).await?;
+        let attempt = execute_operation(session, operation).await?;
         let end = if matches!(attempt, Attempt::Done(_)) { "COMMIT" } else { "ROLLBACK" };
-        *stage = Stage::Committing;
+        *stage = TransactionStage::Committing;
         session.command(end).await?;
         Ok::<_, S::Error>(attempt)
     };
     let error = match result.await {
         Ok(attempt) => {
-            *stage = Stage::Idle;
+            *stage = TransactionStage::Idle;
             return attempt;
         }
         Err(error) => S::classify_error(&error),
     };
-    if *stage == Stage::Committing
-        && !(error.is_definite_abort && session.confirm_rejection().await)
+    if *stage == TransactionStage::Committing
+        && !(error.is_definite_abort && session.is_commit_rejection_final().await)
     {
         return Attempt::Unsure(error.why);
     }
@@ -259,25 +263,35 @@ async fn transact<S: Session>(
         return Attempt::Elsewhere { leader: None, why: error.why };
     }
     if !session.is_closed() && session.command("ROLLBACK").await.is_ok() {
-        *stage = Stage::Idle;
+        *stage = TransactionStage::Idle;
     }
     Attempt::Refused(error.why)
 }
 
-async fn execute<S: Session>(session: &mut S, operation: &Operation) -> Result<Attempt, S::Error> {
+async fn execute_operation<S: Session>(
+    session: &mut S,
+    operation: &Operation,
+) -> Result<Attempt, S::Error> {
     let key = operation.key_name();
     let value = json(&operation.value);
     match (&*operation.f, operation.expected_and_new()) {
         ("read", _) if operation.key.is_none() => {
-            return balances(session).await.map(Attempt::Done);
+            return read_balances(session).await.map(Attempt::Done);
         }
         ("read" | "get", _) => return read(session, &key).await.map(Attempt::Done),
         ("write", _) => write(session, &key, &operation.value).await?,
-        ("append" | "add", _) => session.change(session.dialect().append, &[&key, &value]).await?,
-        ("increment", _) => session.change(session.dialect().increment, &[&key, &value]).await?,
+        ("append" | "add", _) => {
+            session.execute_write(session.dialect().append, &[&key, &value]).await?
+        }
+        ("increment", _) => {
+            session.execute_write(session.dialect().increment, &[&key, &value]).await?
+        }
         ("cas", Some((expected, new))) => {
             let texts = [json(new), key.clone(), json(expected)];
-            if session.change(session.dialect().swap, &texts.each_ref().map(|it| &**it)).await? == 0
+            if session
+                .execute_write(session.dialect().swap, &texts.each_ref().map(|it| &**it))
+                .await?
+                == 0
             {
                 let found = read(session, &key).await?;
                 return Ok(Attempt::Refused(format!("{MISMATCH}{found}")));
@@ -287,7 +301,7 @@ async fn execute<S: Session>(session: &mut S, operation: &Operation) -> Result<A
         ("txn", _) => {
             let mut steps = operation.steps();
             for step in &mut steps {
-                perform(session, step).await?;
+                execute_step(session, step).await?;
             }
             return Ok(Attempt::Done(Value::list(steps.into_iter().map(Value::from))));
         }
@@ -297,12 +311,12 @@ async fn execute<S: Session>(session: &mut S, operation: &Operation) -> Result<A
     Ok(Attempt::Done(operation.value.clone()))
 }
 
-async fn perform<S: Session>(session: &mut S, step: &mut Step) -> Result<(), S::Error> {
+async fn execute_step<S: Session>(session: &mut S, step: &mut Step) -> Result<(), S::Error> {
     let key = step.key.name();
     match &*step.f {
         "r" => step.value = read(session, &key).await?,
         "append" => {
-            session.change(session.dialect().append, &[&key, &json(&step.value)]).await?;
+            session.execute_write(session.dialect().append, &[&key, &json(&step.value)]).await?;
         }
         _ => drop(write(session, &key, &step.value).await?),
     }
@@ -311,7 +325,7 @@ async fn perform<S: Session>(session: &mut S, step: &mut Step) -> Result<(), S::
 
 async fn read<S: Session>(session: &mut S, key: &str) -> Result<Value, S::Error> {
     Ok(session
-        .find(session.dialect().read, key)
+        .select_value(session.dialect().read, key)
         .await?
         .map_or(Value::Nil, |text| parse_stored(&text)))
 }
@@ -319,7 +333,7 @@ async fn read<S: Session>(session: &mut S, key: &str) -> Result<Value, S::Error>
 async fn write<S: Session>(session: &mut S, key: &str, value: &Value) -> Result<u64, S::Error> {
     match value {
         Value::Nil => delete(session, key).await,
-        value => session.change(session.dialect().write, &[key, &json(value)]).await,
+        value => session.execute_write(session.dialect().write, &[key, &json(value)]).await,
     }
 }
 
@@ -327,11 +341,11 @@ async fn write<S: Session>(session: &mut S, key: &str, value: &Value) -> Result<
 /// finds no row would be neither replicated nor checked for conflicts, although the row may be
 /// missing only because the node lags.
 async fn delete<S: Session>(session: &mut S, key: &str) -> Result<u64, S::Error> {
-    let Dialect { write, delete, .. } = session.dialect();
-    match session.change(delete, &[key]).await? {
+    let SqlDialect { write, delete, .. } = session.dialect();
+    match session.execute_write(delete, &[key]).await? {
         0 => {
-            session.change(write, &[key, &json(&Value::Nil)]).await?;
-            session.change(delete, &[key]).await
+            session.execute_write(write, &[key, &json(&Value::Nil)]).await?;
+            session.execute_write(delete, &[key]).await
         }
         rows => Ok(rows),
     }
@@ -355,7 +369,7 @@ async fn transfer<S: Session>(session: &mut S, value: &Value) -> Result<u64, S::
 }
 
 /// Reads the balances of all accounts, one at a time.
-async fn balances<S: Session>(session: &mut S) -> Result<Value, S::Error> {
+async fn read_balances<S: Session>(session: &mut S) -> Result<Value, S::Error> {
     let mut balances = Vec::new();
     for account in ACCOUNTS {
         let balance = read(session, account).await?.as_int().unwrap_or(0);
@@ -394,11 +408,11 @@ mod tests {
 
     /// A mock SQL session that records its write statements. Its settings string names the command
     /// that fails and the kind of error.
-    struct Mock(String, Vec<&'static str>);
+    struct MockSession(String, Vec<&'static str>);
 
-    impl Session for Mock {
+    impl Session for MockSession {
         type Error = String;
-        const DIALECT: Dialect = Dialect {
+        const DIALECT: SqlDialect = SqlDialect {
             read: "",
             write: "INSERT",
             delete: "DELETE",
@@ -408,7 +422,7 @@ mod tests {
         };
 
         async fn open(_: SocketAddr, settings: &str) -> Result<Self, String> {
-            Ok(Mock(settings.into(), Vec::new()))
+            Ok(MockSession(settings.into(), Vec::new()))
         }
 
         fn is_closed(&self) -> bool {
@@ -419,11 +433,19 @@ mod tests {
             self.0.strip_prefix(text).map_or(Ok(()), |kind| Err(kind.trim().into()))
         }
 
-        async fn find(&mut self, _: &'static str, _: &str) -> Result<Option<String>, String> {
+        async fn select_value(
+            &mut self,
+            _: &'static str,
+            _: &str,
+        ) -> Result<Option<String>, String> {
             Ok(None)
         }
 
-        async fn change(&mut self, statement: &'static str, _: &[&str]) -> Result<u64, String> {
+        async fn execute_write(
+            &mut self,
+            statement: &'static str,
+            _: &[&str],
+        ) -> Result<u64, String> {
             self.1.push(statement);
             self.command(statement).await.map(|()| u64::from(self.0 != "no rows"))
         }
@@ -434,7 +456,7 @@ mod tests {
             ServerError { why: error.clone(), is_definite_abort, is_unavailable }
         }
 
-        async fn confirm_rejection(&mut self) -> bool {
+        async fn is_commit_rejection_final(&mut self) -> bool {
             !self.0.ends_with("unconfirmed")
         }
     }
@@ -442,14 +464,14 @@ mod tests {
     #[tokio::test]
     async fn a_delete_always_changes_a_row() {
         for (state, expected) in [("a row", "DELETE"), ("no rows", "DELETE INSERT DELETE")] {
-            let mut session = Mock(state.into(), Vec::new());
+            let mut session = MockSession(state.into(), Vec::new());
             write(&mut session, "x", &Value::Nil).await.unwrap();
             assert_eq!(session.1.join(" "), expected);
         }
     }
 
     #[tokio::test]
-    async fn a_commit_fails_only_by_a_listed_and_confirmed_error() {
+    async fn a_commit_error_is_indeterminate_unless_the_abort_is_confirmed() {
         for (failure, expected) in [
             ("none", "Done"),
             ("BEGIN not-ready", "Elsewhere"),
@@ -460,7 +482,7 @@ mod tests {
             ("COMMIT other", "Unsure"),
         ] {
             let (mut client, write) = (
-                SqlClient::<Mock>::new(failure, &CommonSettings::default()),
+                SqlClient::<MockSession>::new(failure, &CommonSettings::default()),
                 "write x 5".parse().unwrap(),
             );
             let attempt = client.perform(([127, 0, 0, 1], 0).into(), &write, Duration::MAX).await;

@@ -10,14 +10,14 @@ use rashomon_harness::plan::Plan;
 use crate::program::CommonSettings;
 
 /// The size of a value with [`Stress::Values`], in bytes.
-const LARGE_VALUE: usize = 8 * 1024;
+const LARGE_VALUE_BYTES: usize = 8 * 1024;
 
 /// A stress setting, which exercises rarely used code paths of a database. All are off by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stress {
     /// Servers take snapshots and rotate their logs often.
     Snapshots,
-    /// Clients pad values to [`LARGE_VALUE`] bytes.
+    /// Clients pad values to [`LARGE_VALUE_BYTES`] bytes.
     Values,
     /// SQL clients choose the form of each transaction's statements at random.
     Statements,
@@ -54,7 +54,11 @@ pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
 /// Returns the size to which written values are padded, in bytes. The workload's `value-size`
 /// option takes precedence over [`Stress::Values`].
 pub(crate) fn value_size(common: &CommonSettings, plan: &Plan) -> usize {
-    plan.workload.value_size().unwrap_or(if common.has(Stress::Values) { LARGE_VALUE } else { 0 })
+    plan.workload.value_size().unwrap_or(if common.has(Stress::Values) {
+        LARGE_VALUE_BYTES
+    } else {
+        0
+    })
 }
 
 /// Pads `json` to `size` bytes with spaces, which parsers skip. Empty input represents a missing
@@ -84,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn every_variant_is_a_store_with_the_same_guarantees_or_another_isolation_level() {
+    fn stress_variants_keep_the_guarantees_unless_they_change_the_isolation_level() {
         let names = "etcd nats postgres patroni galera rabbitmq redis redis-cluster zookeeper";
         for name in names.split(' ') {
             let system = crate::find(name).unwrap();

@@ -12,28 +12,28 @@ use rashomon_harness::system::{Applied, BoxFuture, SystemError, Unsuitable};
 use rashomon_nemesis::hosts::Hosts;
 use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervisor};
 
-use crate::first_start::FirstStart;
+use crate::first_start_crash::FirstStartCrash;
 use crate::monitor::Monitor;
 
 /// Maximum number of affected files that are listed in the history entry of one power loss.
-const FILES_LISTED: usize = 8;
+const MAX_FILES_LISTED: usize = 8;
 
 #[derive(Debug)]
-pub(crate) struct Supervision {
+pub(crate) struct NodeSupervisors {
     has_crash_points: bool,
     lists_functions: bool,
     models_power_loss: bool,
     seed: u64,
-    pub(crate) first_start: Option<FirstStart>,
+    pub(crate) first_start: Option<FirstStartCrash>,
     /// For each active power-loss fault, by fault id, a description of the unsynced data that it
     /// discarded.
     dropped: BTreeMap<u64, String>,
     findings: Mutex<Vec<Finding>>,
 }
 
-impl Supervision {
+impl NodeSupervisors {
     pub(crate) fn new(plan: &Plan, has_disks: bool) -> Self {
-        Supervision {
+        NodeSupervisors {
             has_crash_points: plan.faults.needs_supervisor(),
             lists_functions: plan.faults.lists_crash_points(),
             // Power losses can be simulated only on x86-64. On other CPU architectures, they are
@@ -42,14 +42,14 @@ impl Supervision {
                 && !has_disks
                 && cfg!(target_arch = "x86_64"),
             seed: plan.seed,
-            first_start: FirstStart::of(plan),
+            first_start: FirstStartCrash::of(plan),
             dropped: BTreeMap::new(),
             findings: Mutex::default(),
         }
     }
 
     /// Attaches a supervisor to `node`, if the test uses crash points or simulated power losses.
-    pub(crate) fn add(
+    pub(crate) fn attach_supervisor(
         &self,
         hosts: &mut Hosts,
         node: Node,
@@ -73,7 +73,7 @@ impl Supervision {
 
     /// Collects the supervisors' results after a fault action. When a power-loss fault ends, adds a
     /// description of the unsynced data that it discarded to `applied`.
-    pub(crate) fn after(
+    pub(crate) fn after_action(
         &mut self,
         hosts: &Hosts,
         action: &Action,
@@ -98,8 +98,8 @@ impl Supervision {
             }
         }
         if let Some(fault) = fault.filter(|_| !dropped.is_empty()) {
-            let more = dropped.len().saturating_sub(FILES_LISTED);
-            dropped.truncate(FILES_LISTED);
+            let more = dropped.len().saturating_sub(MAX_FILES_LISTED);
+            dropped.truncate(MAX_FILES_LISTED);
             dropped.extend((more > 0).then(|| format!("{more} more files")));
             self.dropped.insert(fault, dropped.join("; "));
         }
@@ -113,20 +113,20 @@ impl Supervision {
 
     /// Waits until a node reaches the crash point that the schedule sets for its first start (`at
     /// start`). Never completes if the schedule sets none.
-    pub(crate) async fn first_start_hit(&mut self) -> Option<Hit> {
+    pub(crate) async fn wait_for_first_start_crash_point(&mut self) -> Option<Hit> {
         match &mut self.first_start {
-            Some(step) => step.reached().await,
+            Some(step) => step.wait_until_reached().await,
             None => std::future::pending().await,
         }
     }
 
     /// Handles the result of the cluster's initial startup. If startup fails after an injected
     /// crash, that is reported as a failure of the store to recover, instead of a setup error.
-    pub(crate) fn end_first_start(
+    pub(crate) fn on_first_start_finished(
         &mut self,
         served: Result<(), SystemError>,
     ) -> Result<(), SystemError> {
-        match (self.first_start.as_mut().and_then(FirstStart::end), served) {
+        match (self.first_start.as_mut().and_then(FirstStartCrash::disarm), served) {
             (
                 Some(node),
                 Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
@@ -145,7 +145,7 @@ impl Supervision {
     }
 
     /// Writes the crash points that any node has reached to the run's directory.
-    pub(crate) fn save_points(&self, hosts: &Hosts, directory: &RunDir) {
+    pub(crate) fn save_reached_crash_points(&self, hosts: &Hosts, directory: &RunDir) {
         if !self.has_crash_points {
             return;
         }
@@ -166,7 +166,7 @@ impl Supervision {
 
 /// Sets the crash point `point` on each of `nodes`, and returns a future that completes when one of
 /// them reaches it. Implements [`Cluster::arm`](rashomon_harness::system::Cluster::arm).
-pub(crate) fn arm(
+pub(crate) fn arm_crash_point(
     hosts: &Hosts,
     monitor: Monitor,
     nodes: &BTreeSet<Node>,
@@ -176,14 +176,14 @@ pub(crate) fn arm(
     for node in nodes {
         let supervisor = hosts.supervisors().get(node);
         let supervisor =
-            supervisor.ok_or_else(|| Unsuitable(format!("cannot set a crash point on {node}, which runs without a supervisor")))?;
+            supervisor.ok_or_else(|| Unsuitable(format!("{node} is not supervised")))?;
         supervisor.arm(point, sender.clone()).map_err(Unsuitable)?;
     }
     Ok(Box::pin(async move {
         let Some(hit) = hits.recv().await else { return std::future::pending().await };
         Hit::new(hit.node, hit.stack.clone(), move |error| {
             if let Some(error) = error {
-                monitor.expect_failure(hit.node);
+                monitor.expect_io_error(hit.node);
                 hit.fail(error);
             }
         })

@@ -16,11 +16,11 @@ use rashomon_nemesis::{Launch, Node};
 use crate::program::CommonSettings;
 
 /// The name of the admin action that upgrades a node.
-pub(crate) const ACTION: &str = "upgrade";
+pub(crate) const UPGRADE_ACTION: &str = "upgrade";
 
 /// Returns the names of the admin `actions`, plus `upgrade` if the user has set `upgrade=PATH`.
 pub(crate) fn admin_actions(actions: &[&str], common: &CommonSettings) -> Vec<String> {
-    let upgrade = common.upgrade.as_ref().map(|_| ACTION);
+    let upgrade = common.upgrade.as_ref().map(|_| UPGRADE_ACTION);
     actions.iter().copied().chain(upgrade).map(String::from).collect()
 }
 
@@ -44,14 +44,14 @@ impl Upgrade {
     /// Makes `launch` start the binary through a symbolic link. A node that joins after the upgrade
     /// has begun gets the new binary, because an upgraded cluster may reject a node that runs the
     /// old one.
-    pub(crate) fn prepare(
+    pub(crate) fn launch_through_symlink(
         &self,
         node: Node,
         launch: &mut Launch,
         confinement: Option<&mut Confinement>,
     ) -> io::Result<()> {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_begun = links.values().any(|link| self.is_switched(link));
+        let has_begun = links.values().any(|link| self.points_to_new_binary(link));
         let name = self.old.file_name().unwrap_or_default();
         let link = std::path::absolute(launch.log.with_file_name(name))?;
         replace_symlink(&link, if has_begun { &self.new } else { &self.old })?;
@@ -70,17 +70,17 @@ impl Upgrade {
 
     /// Points the symbolic link of `node` at the new binary, which the node runs after its next
     /// restart.
-    pub(crate) fn switch(&self, node: Node) -> Result<String, String> {
+    pub(crate) fn switch_to_new_binary(&self, node: Node) -> Result<String, String> {
         let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let link = links.get(&node).ok_or_else(|| format!("{node} is not a member"))?;
-        if self.is_switched(link) {
+        if self.points_to_new_binary(link) {
             return Err(format!("{node} was upgraded already"));
         }
         replace_symlink(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
-        Ok(format!("after its next restart, the node runs {}", self.new.display()))
+        Ok(format!("its next start runs {}", self.new.display()))
     }
 
-    fn is_switched(&self, link: &Path) -> bool {
+    fn points_to_new_binary(&self, link: &Path) -> bool {
         fs::read_link(link).is_ok_and(|target| target == self.new)
     }
 }
@@ -109,13 +109,13 @@ mod tests {
             fs::create_dir(&data).unwrap();
             let log = data.join("log");
             let mut launch = Launch { program: old.into(), args: vec![old.into()], data, log };
-            upgrade.prepare(Node(node), &mut launch, None).unwrap();
+            upgrade.launch_through_symlink(Node(node), &mut launch, None).unwrap();
             assert_eq!(launch.program, launch.args[0]);
             launch.program
         };
         let (first, second) = (start(1), start(2));
-        assert!(upgrade.switch(Node(2)).unwrap().ends_with("the node runs /new/db"));
-        assert_eq!(upgrade.switch(Node(2)).unwrap_err(), "n2 was upgraded already");
+        assert_eq!(upgrade.switch_to_new_binary(Node(2)).unwrap(), "its next start runs /new/db");
+        assert_eq!(upgrade.switch_to_new_binary(Node(2)).unwrap_err(), "n2 was upgraded already");
         let targets = [first, second, start(3)].map(|link| fs::read_link(link).unwrap());
         assert_eq!(targets, [old, new, new]);
     }

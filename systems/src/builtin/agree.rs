@@ -16,11 +16,11 @@ pub use crate::deprecated::builtin_agree::*;
 /// # Errors
 /// Describes the first difference.
 pub fn agree(statuses: &[(Node, Option<Status>)]) -> Result<(), Unsettled> {
-    difference(statuses)
+    first_difference(statuses)
         .map_or(Ok(()), |why| Err(Unsettled { why, state: progress_hash(statuses) }))
 }
 
-fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
+fn first_difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
     let mut first: Option<(Node, &Status)> = None;
     for (node, status) in statuses {
         let Some(status) = status else { return Some(format!("{node} does not answer")) };

@@ -33,9 +33,9 @@ use reqwest::{Client as Http, Method, StatusCode};
 use serde_json::{Value as Json, json};
 
 use super::agree::{agree, member};
-use super::http::{Addresses, HttpClient};
-use crate::faults::Faults;
-use crate::monitor::{Circumstance, ExpectedExit, Monitor, Rules};
+use super::http::{HttpClient, NodeAddresses};
+use crate::faults::FaultTracker;
+use crate::monitor::{ExpectedExit, FaultCondition, Monitor, Rules};
 
 /// Timeout for a node to start. It is long, so that a busy machine does not cause a spurious
 /// failure.
@@ -45,8 +45,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time that a node gets to exit at the end of a test run. A node that has to flush its event trace
 /// gets `TRACING_SHUTDOWN_TIMEOUT` instead.
-const GRACE: Duration = Duration::from_millis(1_500);
-const TRACE_GRACE: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1_500);
+const TRACING_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Timeout of a membership or leadership request. It is slightly longer than the node's own request
 /// timeout.
@@ -54,18 +54,18 @@ const ADMIN_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// Snapshot settings that are small enough for a test of a few seconds to compact logs and to send
 /// multi-chunk snapshots to followers.
-const SNAPSHOTS: Snapshots = Snapshots { every: 500, chunk_bytes: 8 << 10 };
+const SNAPSHOT_SETTINGS: Snapshots = Snapshots { every: 500, chunk_bytes: 8 << 10 };
 
 /// A running cluster of built-in nodes. Dropping it kills them.
 #[derive(Debug)]
 pub(super) struct LocalCluster {
-    faults: Faults<Links>,
+    faults: FaultTracker<Links>,
     directory: RunDir,
-    addresses: Addresses,
-    client_links: Option<ClientLinks>,
+    addresses: NodeAddresses,
+    client_links: Option<ClientProxies>,
     operation_timeout: Duration,
-    core: Core,
-    roams: bool,
+    core: ProtocolSettings,
+    rotates_nodes: bool,
     http: Http,
     /// Nodes that fail to start because their data was damaged.
     lost: BTreeSet<Node>,
@@ -76,7 +76,7 @@ pub(super) struct LocalCluster {
 
 /// The replication protocol that the nodes run, with its settings.
 #[derive(Clone, Debug)]
-pub(super) struct Core {
+pub(super) struct ProtocolSettings {
     /// The store's name, including its settings.
     pub(super) name: String,
     /// Heartbeat interval and timeouts.
@@ -87,12 +87,12 @@ pub(super) struct Core {
     pub(super) retries_safe: bool,
 }
 
-impl From<Store> for Core {
+impl From<Store> for ProtocolSettings {
     fn from(store: Store) -> Self {
-        Core {
+        ProtocolSettings {
             name: store.to_string(),
-            timing: timing(store),
-            reads: reads(store),
+            timing: timing_of(store),
+            reads: read_mode_of(store),
             retries_safe: store.executes_once(),
         }
     }
@@ -100,7 +100,7 @@ impl From<Store> for Core {
 
 /// Starts a cluster whose nodes are child processes running the current binary.
 pub(super) fn start<'a>(
-    core: Core,
+    core: ProtocolSettings,
     plan: &'a Plan,
     directory: &'a RunDir,
 ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
@@ -121,28 +121,28 @@ impl LocalCluster {
     /// # Errors
     /// When a node does not start in time. No node is left running then.
     async fn start(
-        core: Core,
+        core: ProtocolSettings,
         plan: &Plan,
         directory: &RunDir,
         program: &Path,
     ) -> Result<Self, SystemError> {
         let leases = CleanupJournal::begin(&directory.leases())?;
         let links = Links::open(Node::first(plan.nodes)).await?;
-        let (mut processes, monitor) = (Vec::new(), Monitor::new(rules()));
+        let (mut processes, monitor) = (Vec::new(), Monitor::new(monitoring_rules()));
         for node in Node::first(plan.nodes) {
-            let launch = prepare(&core, plan, directory, program, node, &links)?;
+            let launch = prepare_node_launch(&core, plan, directory, program, node, &links)?;
             monitor.watch(node, launch.log.clone(), None);
             let process = NodeProcess::start_with_journal(node, launch, &leases)
                 .map_err(InjectError::from)?;
             processes.push(process);
         }
         let unbound = vec![([127, 0, 0, 1], 0).into(); usize::from(plan.nodes)];
-        let addresses = Addresses::new(&cluster_name(directory), unbound);
+        let addresses = NodeAddresses::new(&cluster_name(directory), unbound);
         let mut cluster = LocalCluster {
-            faults: Faults::new(Injector::new(links, processes).seeded(plan.seed), monitor),
+            faults: FaultTracker::new(Injector::new(links, processes).seeded(plan.seed), monitor),
             directory: directory.clone(),
             client_links: if plan.client_links {
-                Some(ClientLinks::open(plan.nodes, &cluster_name(directory)).await?)
+                Some(ClientProxies::open(plan.nodes, &cluster_name(directory)).await?)
             } else {
                 None
             },
@@ -150,7 +150,7 @@ impl LocalCluster {
             addresses,
             operation_timeout: Duration::from_millis(plan.operation_timeout_ms),
             core,
-            roams: plan.roam,
+            rotates_nodes: plan.roam,
             http: http_client()?,
             plan: plan.clone(),
             program: program.to_owned(),
@@ -171,9 +171,9 @@ impl LocalCluster {
             let written = fs::read_to_string(address_file(&node_dir)).ok();
             if let Some(address) = written.and_then(|text| text.trim().parse::<SocketAddr>().ok()) {
                 self.faults.injector.links().set_upstream(node, address);
-                self.addresses.set(index(node), address);
+                self.addresses.set(node_index(node), address);
                 if let Some(client_links) = &self.client_links {
-                    client_links.set(node, address);
+                    client_links.set_node_address(node, address);
                 }
                 return Ok(true);
             }
@@ -199,16 +199,23 @@ impl LocalCluster {
 
     /// Starts a node that joins the cluster, and sends its address to the other nodes. Node numbers
     /// need not be consecutive.
-    async fn join(&mut self, node: Node) -> Result<(), SystemError> {
+    async fn start_joining_node(&mut self, node: Node) -> Result<(), SystemError> {
         self.faults.injector.links_mut().add(node).await?;
         if let Some(client_links) = &mut self.client_links {
-            client_links.join(node).await?;
+            client_links.add_node(node).await?;
         }
-        while self.addresses.count() <= index(node) {
+        while self.addresses.count() <= node_index(node) {
             self.addresses.add(([127, 0, 0, 1], 0).into());
         }
         let links = self.faults.injector.links();
-        let launch = prepare(&self.core, &self.plan, &self.directory, &self.program, node, links)?;
+        let launch = prepare_node_launch(
+            &self.core,
+            &self.plan,
+            &self.directory,
+            &self.program,
+            node,
+            links,
+        )?;
         let addresses: Vec<(Node, SocketAddr)> = self
             .faults
             .injector
@@ -221,7 +228,7 @@ impl LocalCluster {
             .collect();
         for (other, proxy) in addresses {
             // Rewrite the peer's configuration, so that it knows the new node after a restart.
-            prepare(
+            prepare_node_launch(
                 &self.core,
                 &self.plan,
                 &self.directory,
@@ -243,15 +250,15 @@ impl LocalCluster {
         let client_links =
             self.client_links.iter().flat_map(|client_links| &client_links.addresses);
         for addresses in client_links.chain([&self.addresses]) {
-            if index(node) < addresses.count() {
-                addresses.set_removed(index(node), is_removed);
+            if node_index(node) < addresses.count() {
+                addresses.set_removed(node_index(node), is_removed);
             }
         }
     }
 
     async fn wait_until_serving(&self) -> Result<(), SystemError> {
         let started = Instant::now();
-        while !serves(&self.statuses().await) {
+        while !is_cluster_serving(&self.statuses().await) {
             if started.elapsed() > START_TIMEOUT {
                 let logs = self.directory.path().join("nodes");
                 return Err(SystemError::NotServing { seconds: START_TIMEOUT.as_secs(), logs });
@@ -270,8 +277,10 @@ impl LocalCluster {
         let queries: Vec<_> = nodes
             .iter()
             .map(|node| {
-                let request =
-                    self.addresses.request(&self.http, Method::GET, index(*node), "/status").send();
+                let request = self
+                    .addresses
+                    .request(&self.http, Method::GET, node_index(*node), "/status")
+                    .send();
                 let is_unresponsive = unresponsive.contains(node);
                 tokio::spawn(async move {
                     if is_unresponsive {
@@ -291,9 +300,12 @@ impl LocalCluster {
 
 impl LocalCluster {
     /// Starts `nodes`, which are new and will join the cluster.
-    async fn join_all(&mut self, nodes: &BTreeSet<Node>) -> Result<Applied, SystemError> {
+    async fn start_joining_nodes(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+    ) -> Result<Applied, SystemError> {
         for node in nodes {
-            self.join(*node).await?;
+            self.start_joining_node(*node).await?;
         }
         Ok(Applied::default())
     }
@@ -316,7 +328,7 @@ impl LocalCluster {
         }
         let mut outcome = self.faults.apply(action, kept).await?;
         if let Some(client_links) = &mut self.client_links {
-            client_links.apply(action)?;
+            client_links.apply_network_fault(action)?;
         }
         for node in outcome.restarted.clone() {
             if self.wait_for_address(node).await? {
@@ -340,9 +352,10 @@ impl Cluster for LocalCluster {
         };
         let client = HttpClient::new(addresses, home, process, self.operation_timeout);
         // A client that performs final reads must keep reading from the same node.
-        let roams = self.roams && process < FINAL_READERS;
-        let client = client.map_err(client_build_error)?.repeating(self.core.retries_safe);
-        Ok(Box::new(client.roaming(roams)))
+        let rotates_nodes = self.rotates_nodes && process < FINAL_READERS;
+        let client =
+            client.map_err(client_build_error)?.with_indeterminate_retries(self.core.retries_safe);
+        Ok(Box::new(client.with_node_rotation(rotates_nodes)))
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
@@ -357,7 +370,7 @@ impl Cluster for LocalCluster {
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
         Box::pin(async move {
             if let Action::Add(nodes) = action {
-                return self.join_all(nodes).await;
+                return self.start_joining_nodes(nodes).await;
             }
             match self.apply_action(action, &KeptFaults::default()).await {
                 Ok(outcome) => Ok(self.faults.record_outcome(action, outcome, (fault, ends))),
@@ -418,7 +431,7 @@ impl Cluster for LocalCluster {
             Task::Transfer(node) => ("transfer", json!({ "to": node.0 })),
         };
         let path = format!("/admin/{path}");
-        let request = self.addresses.request(&self.http, Method::POST, index(node), &path);
+        let request = self.addresses.request(&self.http, Method::POST, node_index(node), &path);
         let request = request.timeout(ADMIN_TIMEOUT).json(&body);
         Box::pin(async {
             let Ok(response) = request.send().await else { return Reply::Unknown };
@@ -443,7 +456,7 @@ impl Cluster for LocalCluster {
             Membership::Stays(node) => self.set_removed(node, false),
             Membership::Retired(node) => {
                 self.set_removed(node, true);
-                self.faults.poll();
+                self.faults.check_nodes();
                 self.faults.monitor.forget(node);
                 self.faults.injector.set_removed(node, true);
                 self.faults.injector.retire(node);
@@ -455,7 +468,7 @@ impl Cluster for LocalCluster {
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
-        let grace = if self.plan.trace_nodes { TRACE_GRACE } else { GRACE };
+        let grace = if self.plan.trace_nodes { TRACING_SHUTDOWN_TIMEOUT } else { SHUTDOWN_TIMEOUT };
         Box::pin(async move {
             // Nodes that did not shut down cleanly were killed, so errors need no handling.
             let _ = self.faults.injector.stop(grace).await;
@@ -465,9 +478,9 @@ impl Cluster for LocalCluster {
 
 /// Returns the rules for monitoring built-in nodes. A panic is always a bug. An exit after a
 /// storage error, whether injected or real, is expected.
-fn rules() -> Rules {
+fn monitoring_rules() -> Rules {
     let storage_error = |status| ExpectedExit {
-        during: Some(Circumstance::FullDisk),
+        during: Some(FaultCondition::FullDisk),
         status: Some(status),
         ..ExpectedExit::default()
     };
@@ -476,7 +489,7 @@ fn rules() -> Rules {
         // the error of `node::serve` exits with status 1.
         .expecting(storage_error(4))
         .expecting(storage_error(1))
-        .expecting(ExpectedExit::after_logging(
+        .expecting(ExpectedExit::with_log_line(
             "No space left on device|Disk quota exceeded|File too large",
         ))
 }
@@ -493,14 +506,14 @@ fn client_build_error(error: reqwest::Error) -> SystemError {
 /// client is co-located with one node (its home node), and reaches the other nodes through these
 /// proxies.
 #[derive(Debug)]
-struct ClientLinks {
+struct ClientProxies {
     links: Links,
     /// For each node, the addresses through which the clients co-located with it reach all nodes.
-    addresses: Vec<Addresses>,
+    addresses: Vec<NodeAddresses>,
     cluster: String,
 }
 
-impl ClientLinks {
+impl ClientProxies {
     async fn open(nodes: u16, cluster: &str) -> Result<Self, SystemError> {
         let links = Links::open(Node::first(nodes)).await?;
         let addresses_from = |home| {
@@ -508,43 +521,43 @@ impl ClientLinks {
             // address is filled in once it listens.
             let mut addresses = vec![([127, 0, 0, 1], 0).into(); usize::from(nodes)];
             for (node, proxy) in links.peers(home) {
-                addresses[index(node)] = proxy;
+                addresses[node_index(node)] = proxy;
             }
-            Addresses::new(cluster, addresses)
+            NodeAddresses::new(cluster, addresses)
         };
         let addresses = Node::first(nodes).map(addresses_from).collect();
-        Ok(ClientLinks { addresses, links, cluster: cluster.to_owned() })
+        Ok(ClientProxies { addresses, links, cluster: cluster.to_owned() })
     }
 
     /// Adds proxies from all clients to the new `node`, and from the clients co-located with `node`
     /// to all other nodes.
-    async fn join(&mut self, node: Node) -> Result<(), LinkError> {
+    async fn add_node(&mut self, node: Node) -> Result<(), LinkError> {
         self.links.add(node).await?;
         let unbound: SocketAddr = ([127, 0, 0, 1], 0).into();
-        while self.addresses.len() <= index(node) {
-            self.addresses.push(Addresses::new(&self.cluster, Vec::new()));
+        while self.addresses.len() <= node_index(node) {
+            self.addresses.push(NodeAddresses::new(&self.cluster, Vec::new()));
         }
         for (home_index, addresses) in self.addresses.iter().enumerate() {
             let home = Node(u16::try_from(home_index + 1).unwrap_or(u16::MAX));
-            while addresses.count() <= index(node) {
+            while addresses.count() <= node_index(node) {
                 addresses.add(unbound);
             }
             for (peer, proxy) in self.links.peers(home) {
-                addresses.set(index(peer), proxy);
+                addresses.set(node_index(peer), proxy);
             }
         }
         Ok(())
     }
 
     /// Records the address at which `node` listens.
-    fn set(&self, node: Node, address: SocketAddr) {
+    fn set_node_address(&self, node: Node, address: SocketAddr) {
         self.links.set_upstream(node, address);
-        self.addresses[index(node)].set(index(node), address);
+        self.addresses[node_index(node)].set(node_index(node), address);
     }
 
     /// Injects or heals a network fault between clients and nodes, matching the one between nodes.
     /// A response uses the connection of its request, so a fault in either direction affects both.
-    fn apply(&mut self, action: &Action) -> Result<(), LinkError> {
+    fn apply_network_fault(&mut self, action: &Action) -> Result<(), LinkError> {
         let bidirectional = |grudge: &Grudge| {
             grudge.links().flat_map(|(from, to)| [(from, to), (to, from)]).collect::<Grudge>()
         };
@@ -570,7 +583,7 @@ fn leader(statuses: &[(Node, Option<Status>)]) -> Option<Leader> {
 }
 
 /// Whether a leader is elected or, in a leaderless store, all nodes respond.
-fn serves(statuses: &[(Node, Option<Status>)]) -> bool {
+fn is_cluster_serving(statuses: &[(Node, Option<Status>)]) -> bool {
     let is_peer = |status: &Status| status.role == Role::Peer;
     leader(statuses).is_some()
         || statuses.iter().all(|(_, status)| status.as_ref().is_some_and(is_peer))
@@ -594,7 +607,7 @@ fn remove_address_file(node_dir: &Path) -> Result<(), SystemError> {
 
 /// Returns the heartbeat interval and election timeouts of `store`. If the user has set an election
 /// timeout, the heartbeat interval is at most a fifth of the minimum election timeout.
-fn timing(store: Store) -> Timing {
+fn timing_of(store: Store) -> Timing {
     let default = Timing::default();
     match store {
         Store::Raft(Settings { election: Some(Election { min_ms, max_ms }), .. }) => Timing {
@@ -607,7 +620,7 @@ fn timing(store: Store) -> Timing {
     }
 }
 
-fn reads(store: Store) -> ReadMode {
+fn read_mode_of(store: Store) -> ReadMode {
     match store {
         Store::Raft(settings) => settings.reads,
         _ => ReadMode::default(),
@@ -615,8 +628,8 @@ fn reads(store: Store) -> ReadMode {
 }
 
 /// Creates a node's directory and configuration file, and returns the command that starts the node.
-fn prepare(
-    core: &Core,
+fn prepare_node_launch(
+    core: &ProtocolSettings,
     plan: &Plan,
     directory: &RunDir,
     program: &Path,
@@ -646,7 +659,7 @@ fn prepare(
         timing: core.timing,
         reads: core.reads,
         quorums: QuorumSizes::default(),
-        snapshots: SNAPSHOTS,
+        snapshots: SNAPSHOT_SETTINGS,
         trace: trace.transpose().map_err(io)?,
     };
     let file = node_dir.join("config.json");
@@ -667,6 +680,6 @@ fn cluster_name(directory: &RunDir) -> String {
 }
 
 /// Returns the zero-based index of `node`; node numbers start at 1.
-fn index(node: Node) -> usize {
+fn node_index(node: Node) -> usize {
     usize::from(node.0) - 1
 }

@@ -29,11 +29,11 @@ pub mod client {
 
     /// The addresses of a cluster's nodes, indexed from 0.
     #[derive(Clone, Debug)]
-    pub struct Addresses(http::Addresses);
+    pub struct Addresses(http::NodeAddresses);
 
     impl Addresses {
         pub fn new(cluster: &str, addresses: Vec<SocketAddr>) -> Self {
-            Addresses(http::Addresses::new(cluster, addresses))
+            Addresses(http::NodeAddresses::new(cluster, addresses))
         }
 
         pub fn request(
@@ -81,11 +81,11 @@ pub mod client {
         }
 
         pub fn repeating(self, repeats: bool) -> Self {
-            HttpClient(self.0.repeating(repeats))
+            HttpClient(self.0.with_indeterminate_retries(repeats))
         }
 
         pub fn roaming(self, roams: bool) -> Self {
-            HttpClient(self.0.roaming(roams))
+            HttpClient(self.0.with_node_rotation(roams))
         }
     }
 

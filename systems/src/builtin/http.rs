@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The shared table of node addresses and removed nodes. A node may listen on another port after a
 /// restart.
 #[derive(Clone, Debug)]
-pub(super) struct Addresses {
+pub(super) struct NodeAddresses {
     cluster: Arc<str>,
     table: Arc<RwLock<AddressTable>>,
 }
@@ -39,11 +39,11 @@ struct AddressTable {
     removed: BTreeSet<usize>,
 }
 
-impl Addresses {
+impl NodeAddresses {
     /// Creates the table from the addresses of all nodes, in node order.
     pub(super) fn new(cluster: &str, addresses: Vec<SocketAddr>) -> Self {
         let table = AddressTable { addresses, removed: BTreeSet::new() };
-        Addresses { cluster: cluster.into(), table: Arc::new(RwLock::new(table)) }
+        NodeAddresses { cluster: cluster.into(), table: Arc::new(RwLock::new(table)) }
     }
 
     /// Builds a request for `path` at `node`. A header names the intended recipient, because
@@ -115,7 +115,7 @@ impl Addresses {
 #[derive(Debug)]
 pub(super) struct HttpClient {
     http: reqwest::Client,
-    addresses: Addresses,
+    addresses: NodeAddresses,
     home: usize,
     session: u64,
     sequence: u64,
@@ -123,9 +123,9 @@ pub(super) struct HttpClient {
     /// The latest causal context (version information) of each key, if the store returns contexts.
     contexts: BTreeMap<Value, Context>,
     /// Whether indeterminate requests may be retried.
-    repeats: bool,
+    retries_indeterminate: bool,
     /// Whether each operation starts at the next node, in round-robin order.
-    roams: bool,
+    rotates_nodes: bool,
 }
 
 /// The body of an error response from a built-in store.
@@ -146,7 +146,7 @@ impl HttpClient {
     /// # Errors
     /// When the HTTP client cannot be built.
     pub(super) fn new(
-        addresses: Addresses,
+        addresses: NodeAddresses,
         home: usize,
         session: u64,
         timeout: Duration,
@@ -162,30 +162,35 @@ impl HttpClient {
             sequence: 0,
             timeout,
             contexts,
-            repeats: true,
-            roams: false,
+            retries_indeterminate: true,
+            rotates_nodes: false,
         })
     }
 
     /// Sets whether indeterminate requests are retried. Retrying is safe only if the store
     /// deduplicates requests.
-    pub(super) fn repeating(self, repeats: bool) -> Self {
-        HttpClient { repeats, ..self }
+    pub(super) fn with_indeterminate_retries(self, retries_indeterminate: bool) -> Self {
+        HttpClient { retries_indeterminate, ..self }
     }
 
     /// Sets whether each operation starts at the next node, in round-robin order.
-    pub(super) fn roaming(self, roams: bool) -> Self {
-        HttpClient { roams, ..self }
+    pub(super) fn with_node_rotation(self, rotates_nodes: bool) -> Self {
+        HttpClient { rotates_nodes, ..self }
     }
 
-    async fn attempt(&mut self, node: usize, operation: &Operation, timeout: Duration) -> Attempt {
+    async fn send_once(
+        &mut self,
+        node: usize,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Attempt {
         let Some(request) = self.request(node, operation) else {
             return Attempt::Refused(format!("the store has no operation `{}`", operation.f));
         };
         let sent = request.timeout(timeout).send().await;
         match sent {
             Ok(response) => {
-                let (attempt, context) = read_response(response, operation).await;
+                let (attempt, context) = parse_response(response, operation).await;
                 if let (Some(context), Some(key)) = (context, &operation.key) {
                     self.contexts.entry(key.clone()).or_default().merge(&context);
                 }
@@ -243,18 +248,19 @@ impl HttpClient {
         let deadline = Instant::now() + self.timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let nodes = self.addresses.count();
-        let home = node(self.addresses.member_or_substitute(self.home));
-        let retry = RetryState::new(home, node(nodes - 1).0, operation.is_read());
-        let mut retry = retry.retry_indeterminate_writes(self.repeats);
-        if self.roams {
+        let home = node_at_index(self.addresses.member_or_substitute(self.home));
+        let retry = RetryState::new(home, node_at_index(nodes - 1).0, operation.is_read());
+        let mut retry = retry.retry_indeterminate_writes(self.retries_indeterminate);
+        if self.rotates_nodes {
             self.home = (self.home + 1) % nodes;
         }
         loop {
-            let attempt = self.attempt(index(retry.node), operation, remaining()).await;
+            let attempt = self.send_once(node_index(retry.node), operation, remaining()).await;
             match retry.after(attempt, remaining()) {
                 Next::Ask => {}
                 Next::AskLater => {
-                    retry.node = node(self.addresses.member_or_substitute(index(retry.node)));
+                    retry.node =
+                        node_at_index(self.addresses.member_or_substitute(node_index(retry.node)));
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
                 Next::End(answer) => return answer,
@@ -265,7 +271,7 @@ impl HttpClient {
 
 impl Client for HttpClient {
     fn home(&self) -> Node {
-        node(self.home)
+        node_at_index(self.home)
     }
 
     fn renew(&mut self, process: u64) {
@@ -280,16 +286,16 @@ impl Client for HttpClient {
 }
 
 /// Returns the node with the zero-based `index`; node numbers start at 1.
-fn node(index: usize) -> Node {
+fn node_at_index(index: usize) -> Node {
     Node(u16::try_from(index + 1).unwrap_or(u16::MAX))
 }
 
-fn index(node: Node) -> usize {
+fn node_index(node: Node) -> usize {
     usize::from(node.0) - 1
 }
 
 /// Parses a response into the attempt's outcome and the causal context, if the store returned one.
-async fn read_response(response: Response, operation: &Operation) -> (Attempt, Option<Context>) {
+async fn parse_response(response: Response, operation: &Operation) -> (Attempt, Option<Context>) {
     let status = response.status();
     let body: Json = match response.json().await {
         Ok(body) => body,
@@ -299,12 +305,12 @@ async fn read_response(response: Response, operation: &Operation) -> (Attempt, O
     };
     if status.is_success() {
         let context = body.get("context").and_then(|context| Context::deserialize(context).ok());
-        return (read_success(&body, operation), context);
+        return (parse_success_body(&body, operation), context);
     }
-    (read_error(status, &body), None)
+    (parse_error_body(status, &body), None)
 }
 
-fn read_error(status: StatusCode, body: &Json) -> Attempt {
+fn parse_error_body(status: StatusCode, body: &Json) -> Attempt {
     match StoreError::deserialize(body) {
         Ok(error) if error.definite && status.as_u16() == 421 => {
             Attempt::Elsewhere { leader: error.leader.map(Node), why: error.error }
@@ -316,15 +322,15 @@ fn read_error(status: StatusCode, body: &Json) -> Attempt {
             Attempt::Refused(format!("{}: {}", error.error, error.message))
         }
         Ok(error) => Attempt::Unsure(error.error),
-        Err(_) => Attempt::Unsure(format!("{status}, with a body that is not a store error")),
+        Err(_) => Attempt::Unsure(format!("{status}, not in the store's words")),
     }
 }
 
-fn read_success(body: &Json, operation: &Operation) -> Attempt {
+fn parse_success_body(body: &Json, operation: &Operation) -> Attempt {
     if let Some(reads) = body.get("reads") {
         return match Vec::deserialize(reads) {
             Ok(reads) => Attempt::Done(transactions::result_value(operation, &reads)),
-            Err(error) => Attempt::Unsure(format!("the response has invalid read results: {error}")),
+            Err(error) => Attempt::Unsure(format!("reads that are no values: {error}")),
         };
     }
     if operation.is_read() {
@@ -332,9 +338,9 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
         return match body.get("value").or_else(|| body.get("values")) {
             Some(value) => match Value::deserialize(value) {
                 Ok(value) => Attempt::Done(value),
-                Err(error) => Attempt::Unsure(format!("the response has an invalid value: {error}")),
+                Err(error) => Attempt::Unsure(format!("an answer that is no value: {error}")),
             },
-            None => Attempt::Unsure("the response has no value".into()),
+            None => Attempt::Unsure("an answer without a value".into()),
         };
     }
     if operation.expected_and_new().is_none() {
@@ -346,7 +352,7 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
             let current = body.get("current").unwrap_or(&Json::Null);
             Attempt::Refused(format!("{MISMATCH}{current}"))
         }
-        None => Attempt::Unsure("the response has no `applied` field".into()),
+        None => Attempt::Unsure("an answer that does not say whether it applied".into()),
     }
 }
 
@@ -367,7 +373,7 @@ mod tests {
     #[test]
     fn clients_of_removed_nodes_move_to_members() {
         let unbound: SocketAddr = ([127, 0, 0, 1], 0).into();
-        let addresses = Addresses::new("c", vec![unbound; 5]);
+        let addresses = NodeAddresses::new("c", vec![unbound; 5]);
         let homes = || (0..5).map(|node| addresses.member_or_substitute(node)).collect::<Vec<_>>();
         assert_eq!(homes(), [0, 1, 2, 3, 4]);
         for node in 0..3 {

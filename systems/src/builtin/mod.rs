@@ -4,11 +4,11 @@
 
 pub mod agree;
 mod cluster;
+mod custom_core;
 #[doc(hidden)]
 pub mod deprecated;
 mod http;
 pub mod node;
-mod own;
 pub mod request;
 pub mod snapshot;
 pub mod trace;
@@ -31,7 +31,7 @@ use rashomon_stores::raft::{self, ReadMode};
 
 use crate::SystemEntry;
 pub use cluster::address_file;
-pub use own::CustomCore;
+pub use custom_core::CustomCore;
 
 pub use crate::deprecated::builtin::*;
 
@@ -41,27 +41,31 @@ pub const RAFT: SystemEntry = SystemEntry {
     summary: "one leader, a replicated log, linearizable reads and writes",
     settings: "reads=read-index|lease|local, election=MIN..MAX, \
                isolation=read-committed|snapshot|serializable",
-    make,
+    make: make_system,
 };
 /// The built-in CASPaxos store.
 pub const PAXOS: SystemEntry = SystemEntry {
     name: "paxos",
     summary: "CASPaxos: one linearizable register per key; any node can propose",
     settings: "prepare=N, accept=N, compete",
-    make,
+    make: make_system,
 };
 /// The built-in single-node store.
-pub const SINGLE: SystemEntry =
-    SystemEntry { name: "single", summary: "a single node without replication, as a baseline", settings: "", make };
+pub const SINGLE: SystemEntry = SystemEntry {
+    name: "single",
+    summary: "a single node without replication, as a baseline",
+    settings: "",
+    make: make_system,
+};
 /// The built-in eventually consistent store.
 pub const EVENTUAL: SystemEntry = SystemEntry {
     name: "eventual",
     summary: "no leader: any node accepts any request and replicates it",
     settings: "siblings, r=N, w=N, sessions, handoff=off",
-    make,
+    make: make_system,
 };
 
-fn make(text: &str) -> Result<Arc<dyn System>, String> {
+fn make_system(text: &str) -> Result<Arc<dyn System>, String> {
     match parse_store(text) {
         Ok(store) => Ok(Arc::new(Builtin(store))),
         Err(error) => Err(error.to_string()),
@@ -100,19 +104,20 @@ const NODES_MAX: u16 = 15;
 pub struct Builtin(pub Store);
 
 /// Operations supported by stores that put the commands of all keys in one total order.
-const TRANSACTIONAL: &[&str] =
+const TRANSACTIONAL_STORE_OPERATIONS: &[&str] =
     &["read", "write", "cas", "get", "append", "add", "increment", "txn", "transfer"];
 /// Operations supported by stores that order the writes of each key separately.
-const PER_KEY: &[&str] = &["read", "write", "cas", "get", "append", "add", "increment"];
+const PER_KEY_ORDER_OPERATIONS: &[&str] =
+    &["read", "write", "cas", "get", "append", "add", "increment"];
 /// Operations supported by stores that do not order writes, and therefore cannot append.
-const UNORDERED: &[&str] = &["read", "write", "cas", "add", "increment"];
+const UNORDERED_STORE_OPERATIONS: &[&str] = &["read", "write", "cas", "add", "increment"];
 
 /// Returns the names of the operations that `store` supports.
-fn functions(store: Store) -> &'static [&'static str] {
+fn supported_operations(store: Store) -> &'static [&'static str] {
     match store {
-        _ if store.supports_transactions() => TRANSACTIONAL,
-        _ if store.appends() => PER_KEY,
-        _ => UNORDERED,
+        _ if store.supports_transactions() => TRANSACTIONAL_STORE_OPERATIONS,
+        _ if store.appends() => PER_KEY_ORDER_OPERATIONS,
+        _ => UNORDERED_STORE_OPERATIONS,
     }
 }
 
@@ -161,11 +166,11 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
     };
     Ok(Profile {
         name: store.to_string(),
-        functions: functions(store),
+        functions: supported_operations(store),
         faults: FaultKinds(FaultKind::ALL.into_iter().filter(is_supported).collect()),
         guarantees: match store {
-            Store::Eventual(settings) => eventual(settings, nodes),
-            Store::Raft(settings) => raft(settings),
+            Store::Eventual(settings) => eventual_guarantees(settings, nodes),
+            Store::Raft(settings) => raft_guarantees(settings),
             _ => Guarantees::linearizable(),
         },
         has_leader: store.has_leader(),
@@ -179,7 +184,7 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
 
 /// Returns the guarantees that the Raft store claims with `settings`. Transactions never read from
 /// followers, so they respect real-time order even with `reads=local`.
-fn raft(settings: raft::Settings) -> Guarantees {
+fn raft_guarantees(settings: raft::Settings) -> Guarantees {
     let local = settings.reads == ReadMode::Local;
     let keys = if local { Guarantees::eventual() } else { Guarantees::linearizable() };
     let isolation = match settings.isolation {
@@ -194,7 +199,7 @@ fn raft(settings: raft::Settings) -> Guarantees {
 
 /// Returns the guarantees that the eventual store claims with `settings`. `docs/stores.md` lists
 /// them.
-fn eventual(settings: Settings, nodes: u16) -> Guarantees {
+fn eventual_guarantees(settings: Settings, nodes: u16) -> Guarantees {
     let mut others = Guarantees::eventual().others;
     let keeps_siblings = settings.conflicts == Conflicts::Siblings;
     // With overlapping quorums, a read sees every acknowledged write. That implies read-your-writes
@@ -229,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn every_store_claims_the_guarantees_of_its_settings() {
+    fn claimed_guarantees_depend_on_the_store_settings() {
         for store in ["raft", "raft:reads=lease", "paxos"] {
             assert_eq!(profile_of(store).guarantees, Guarantees::linearizable(), "{store}");
         }
@@ -259,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn transactions_have_the_isolation_of_the_settings() {
+    fn the_isolation_setting_determines_the_claimed_level() {
         for (store, level) in [
             ("raft", "strict-serializable"),
             ("raft:isolation=read-committed", "strict-read-committed"),

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use super::address_file;
 
 /// The exit code of a node after an injected power loss.
-const POWER_CUT: i32 = 4;
+const POWER_LOSS_EXIT_CODE: i32 = 4;
 
 /// Returns the path of the configuration file if this process was started as a node.
 pub fn requested() -> Option<PathBuf> {
@@ -61,7 +61,9 @@ pub fn serve(
 fn exit_with_parent() {
     use rustix::process::{Signal, set_parent_process_death_signal};
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
-        tracing::warn!("cannot set the parent-death signal, so a paused node may outlive Rashomon: {error}");
+        tracing::warn!(
+            "cannot set the parent-death signal, so a paused node may outlive Rashomon: {error}"
+        );
     }
 }
 
@@ -78,7 +80,7 @@ async fn inject_faults_from_stdin(faults: NodeFaults) {
                 faults.inject(fault);
                 if let NodeFault::Unplug(_) = fault {
                     // A power loss leaves no time for a clean shutdown.
-                    std::process::exit(POWER_CUT);
+                    std::process::exit(POWER_LOSS_EXIT_CODE);
                 }
             }
             Err(error) => tracing::error!("{error}"),

@@ -64,7 +64,7 @@ pub fn addresses(named: &[String]) -> Result<Vec<String>, SnapshotError> {
         if name.starts_with("http://") {
             urls.push(name.trim_end_matches('/').to_owned());
         } else {
-            urls.extend(run_urls(Path::new(name))?);
+            urls.extend(node_urls_of_run(Path::new(name))?);
         }
     }
     Ok(urls)
@@ -72,7 +72,7 @@ pub fn addresses(named: &[String]) -> Result<Vec<String>, SnapshotError> {
 
 /// Returns the base URLs of the nodes of the test run whose output directory is `path`, ordered by
 /// node number.
-fn run_urls(path: &Path) -> Result<Vec<String>, SnapshotError> {
+fn node_urls_of_run(path: &Path) -> Result<Vec<String>, SnapshotError> {
     let run = RunDir::open(path);
     let mut urls = Vec::new();
     // A node that is down has no address file, so continue with the higher-numbered nodes.
@@ -101,7 +101,7 @@ pub async fn take(
     let nodes = discover_nodes(&client, urls).await?;
     let mut last_error = CutError::Missing(NodeId(0));
     for _ in 0..MAX_ATTEMPTS {
-        match take_once(&client, &nodes, timeout).await {
+        match try_take_snapshot(&client, &nodes, timeout).await {
             Ok(cut) => return Ok(cut),
             Err(error) => last_error = error,
         }
@@ -130,7 +130,7 @@ pub(super) async fn discover_nodes(
 
 /// Starts a snapshot with a higher snapshot number than any node has seen, and collects each node's
 /// part of it.
-async fn take_once(
+async fn try_take_snapshot(
     client: &Client,
     nodes: &BTreeMap<NodeId, String>,
     timeout: Duration,

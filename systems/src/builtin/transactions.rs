@@ -20,7 +20,7 @@ pub use crate::deprecated::builtin_transactions::*;
 /// an unsupported step.
 pub(super) fn steps(operation: &Operation) -> Option<Vec<Step>> {
     match (&*operation.f, &operation.key) {
-        (TRANSACTION, _) => operation.steps().iter().map(step).collect(),
+        (TRANSACTION, _) => operation.steps().iter().map(to_store_step).collect(),
         ("transfer", None) => {
             let part = |name| field(&operation.value, name);
             let by = part("amount")?.as_int()?;
@@ -33,7 +33,7 @@ pub(super) fn steps(operation: &Operation) -> Option<Vec<Step>> {
     }
 }
 
-fn step(step: &operation::Step) -> Option<Step> {
+fn to_store_step(step: &operation::Step) -> Option<Step> {
     let (key, value) = (step.key.name().as_str().into(), store_value(&step.value));
     match &*step.f {
         "r" => Some(Step::Read { key }),

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use serde_json::{Value as Json, json};
 
 use super::watch::ALL_KEYS;
-use super::{Gateway, number};
+use super::{EtcdGateway, number};
 use crate::api::{Endpoint, unknown_action};
 
 /// Returns the names of the available admin actions. `compact-log` is available only with
@@ -17,15 +17,19 @@ pub(super) fn actions(has_frequent_snapshots: bool) -> Vec<&'static str> {
 }
 
 /// Number of concurrent writers that the admin action `compact-log` uses to fill the Raft log.
-const WRITERS: usize = 32;
+const LOG_FILL_WRITERS: usize = 32;
 
 /// Timeout of one request of an admin action. It is longer than the timeout of the whole action, so
 /// that the action's timeout expires first.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Gateway {
+impl EtcdGateway {
     /// Performs the admin action `action`, which must be one of [`actions`], at the node `at`.
-    pub(super) async fn administer(&self, action: &str, at: Endpoint) -> Result<String, String> {
+    pub(super) async fn perform_admin_action(
+        &self,
+        action: &str,
+        at: Endpoint,
+    ) -> Result<String, String> {
         match action {
             "compact" => {
                 let latest = self.admin_request(at, "kv/range", json!({ "key": "AA==" })).await?;
@@ -41,7 +45,7 @@ impl Gateway {
                 // To force log truncation, write more entries than members retain for slow
                 // followers, plus the number of entries between two snapshots.
                 let retains_few_entries =
-                    self.tuning.iter().any(|(name, _)| name.ends_with("catchup-entries"));
+                    self.extra_settings.iter().any(|(name, _)| name.ends_with("catchup-entries"));
                 let rounds = if retains_few_entries { 4 } else { 160 };
                 let write = |_| async move {
                     for _ in 0..rounds {
@@ -52,8 +56,11 @@ impl Gateway {
                     }
                     Ok::<(), String>(())
                 };
-                try_join_all((0..WRITERS).map(write)).await?;
-                Ok(format!("appended {} no-op log entries", rounds * WRITERS))
+                try_join_all((0..LOG_FILL_WRITERS).map(write)).await?;
+                Ok(format!(
+                    "appended {} log entries that change nothing",
+                    rounds * LOG_FILL_WRITERS
+                ))
             }
             "defragment" => {
                 self.admin_request(at, "maintenance/defragment", json!({})).await?;

@@ -10,11 +10,14 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
 use serde_json::json;
 
-use super::{Call, number};
+use super::{OperationAttempt, number};
 
-impl Call<'_> {
+impl OperationAttempt<'_> {
     /// Performs `grant`, `renew`, `revoke` or `alive`.
-    pub(super) async fn lease(&self, operation: &Operation) -> Result<Value, Attempt> {
+    pub(super) async fn perform_lease_operation(
+        &self,
+        operation: &Operation,
+    ) -> Result<Value, Attempt> {
         let key = STANDARD.encode(operation.key_name());
         let id = lease_id(&key);
         match &*operation.f {
@@ -22,8 +25,11 @@ impl Call<'_> {
                 let seconds = operation.value.as_int().unwrap_or(0).unsigned_abs().div_ceil(1_000);
                 self.request("lease/grant", json!({ "ID": id, "TTL": seconds })).await?;
                 let value = self.gateway.encode(&operation.value);
-                self.follow_up("kv/put", json!({ "key": key, "value": value, "lease": id }))
-                    .await?;
+                self.request_after_write(
+                    "kv/put",
+                    json!({ "key": key, "value": value, "lease": id }),
+                )
+                .await?;
             }
             "renew" => {
                 // The response is a stream of one message, so errors arrive with HTTP status 200.
@@ -37,8 +43,9 @@ impl Call<'_> {
                 }
                 // A grant is complete only once the lease's key has been written, so check that the
                 // key exists. Use a local read, which needs no quorum.
-                let found =
-                    self.follow_up("kv/range", json!({ "key": key, "serializable": true })).await?;
+                let found = self
+                    .request_after_write("kv/range", json!({ "key": key, "serializable": true }))
+                    .await?;
                 if !found["kvs"][0].is_object() {
                     return Err(Attempt::Unsure("the lease has no key on this node".into()));
                 }

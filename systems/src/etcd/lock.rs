@@ -12,22 +12,24 @@ use rashomon_checker::history::Value;
 use rashomon_harness::retry::Attempt;
 use serde_json::{Value as Json, json};
 
-use super::{Call, STATUS_TIMEOUT, value_of};
-use crate::optimistic::{OptimisticTransaction, State};
+use super::{OperationAttempt, STATUS_TIMEOUT, decode_stored_value};
+use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 
 /// Time to live of a lock's lease, in seconds.
-const TTL: u64 = 2;
+const LOCK_TTL_S: u64 = 2;
 /// Delay between the lock holder's read and its write, so that faults often start in between.
-const HOLD_TIME: Duration = Duration::from_millis(10);
+const LOCK_HOLD_TIME: Duration = Duration::from_millis(10);
 
-impl Call<'_> {
+impl OperationAttempt<'_> {
     /// Updates `key` while holding its lock.
     pub(super) async fn update_with_lock(
         &self,
         key: String,
         txn: OptimisticTransaction<'_>,
     ) -> Result<Value, Attempt> {
-        let lease = self.prepare("lease/grant", json!({ "TTL": TTL })).await?["ID"].take();
+        let lease =
+            self.request_before_write("lease/grant", json!({ "TTL": LOCK_TTL_S })).await?["ID"]
+                .take();
         let result = self.lock_and_update(&lease, key, txn).await;
         // If the write may still be in flight, do not release the lock: let its lease expire
         // instead.
@@ -46,12 +48,12 @@ impl Call<'_> {
         txn: OptimisticTransaction<'_>,
     ) -> Result<Value, Attempt> {
         let lock = json!({ "name": STANDARD.encode(format!("locks/{name}")), "lease": lease });
-        let owner = self.prepare("lock/lock", lock).await?["key"].take();
+        let owner = self.request_before_write("lock/lock", lock).await?["key"].take();
         let key = STANDARD.encode(&name);
-        let found = self.prepare("kv/range", json!({ "key": key })).await?;
-        let mut state = State::from([(name.clone(), value_of(&name, &found)?)]);
+        let found = self.request_before_write("kv/range", json!({ "key": key })).await?;
+        let mut state = KeyValues::from([(name.clone(), decode_stored_value(&name, &found)?)]);
         let (_, output) = txn.perform(&mut state);
-        tokio::time::sleep(HOLD_TIME).await;
+        tokio::time::sleep(LOCK_HOLD_TIME).await;
         let is_held =
             json!({ "key": owner, "target": "VERSION", "result": "GREATER", "version": 0 });
         let write = json!({

@@ -17,10 +17,10 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::{Launch, Node};
 use serde_json::{Value as Json, json};
 
-use super::{Gateway, PEER_PORT, Version, merge_config, settings, url};
-use crate::api::{Api, Endpoint, Endpoints};
+use super::{EtcdGateway, PEER_PORT, Version, merge_config, settings, url};
+use crate::api::{DatabaseApi, Endpoint, Endpoints};
 use crate::configuration::Configuration;
-use crate::hosted::{self, MembershipRequest, MembershipResult};
+use crate::managed_cluster::{self, MembershipRequest, MembershipResult};
 
 /// Timeout of a membership request.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(900);
@@ -43,7 +43,8 @@ fn config_path(node: Node, directory: &RunDir) -> PathBuf {
 /// Returns the command for a joining node, which waits for its configuration file before it starts
 /// etcd.
 pub(super) fn join_command(program: &Path, node: Node, directory: &RunDir) -> Launch {
-    let (file, data) = (config_path(node, directory), hosted::data(directory, node));
+    let (file, data) =
+        (config_path(node, directory), managed_cluster::data_directory(directory, node));
     Launch {
         program: "/bin/sh".into(),
         args: vec![
@@ -60,35 +61,35 @@ pub(super) fn join_command(program: &Path, node: Node, directory: &RunDir) -> La
 
 /// An entry in etcd's member list.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(super) struct MemberEntry {
     pub(super) node: Node,
     /// The member's peer URL.
     url: String,
     id: Json,
 }
 
-impl Peer {
+impl MemberEntry {
     /// Parses a member list entry. The node is identified by its address, because a member that has
     /// not started yet has no name.
     fn of(member: &Json) -> Option<Self> {
         let url = member["peerURLs"][0].as_str()?;
         let address: Ipv4Addr = url.strip_prefix("http://")?.split(':').next()?.parse().ok()?;
         let node = Node(address.octets()[3].into());
-        Some(Peer { node, url: url.to_owned(), id: member["ID"].clone() })
+        Some(MemberEntry { node, url: url.to_owned(), id: member["ID"].clone() })
     }
 }
 
-impl Gateway {
+impl EtcdGateway {
     /// Returns the member list according to the node `at`.
-    pub(super) async fn members(&self, at: Endpoint) -> Option<Vec<Peer>> {
+    pub(super) async fn members(&self, at: Endpoint) -> Option<Vec<MemberEntry>> {
         let (status, response) =
             self.post(at, "cluster/member/list", &json!({}), CHANGE_TIMEOUT).await.ok()?;
         let members = response["members"].as_array().filter(|_| status == 200)?;
-        members.iter().map(Peer::of).collect()
+        members.iter().map(MemberEntry::of).collect()
     }
 
     /// Sends a membership or leadership request to a node, and returns the result.
-    pub(super) async fn request_change(
+    pub(super) async fn request_membership_change(
         &self,
         request: MembershipRequest,
         directory: &RunDir,
@@ -98,7 +99,8 @@ impl Gateway {
         let Some(members) = self.members(request.at).await else { return UNKNOWN };
         let member_id =
             members.iter().find(|peer| peer.node == request.target.node).map(|peer| &peer.id);
-        let had_data = hosted::data(directory, request.target.node).join("member").is_dir();
+        let had_data =
+            managed_cluster::data_directory(directory, request.target.node).join("member").is_dir();
         let call = match (request.task, member_id) {
             (Task::Add(_), None) if had_data => return MembershipResult::Gone,
             (Task::Add(_), None) => Some((
@@ -108,7 +110,9 @@ impl Gateway {
             (Task::Remove(_) | Task::Retire(_), Some(id)) => {
                 Some(("cluster/member/remove", json!({ "ID": id })))
             }
-            (Task::Transfer(_), Some(id)) if self.version >= Version::TRANSFERS => {
+            (Task::Transfer(_), Some(id))
+                if self.version >= Version::FIRST_WITH_LEADER_TRANSFER =>
+            {
                 Some(("maintenance/transfer-leadership", json!({ "targetID": id })))
             }
             (Task::Transfer(_), _) => return MembershipResult::Reply(Reply::Impossible),
@@ -122,7 +126,9 @@ impl Gateway {
             return UNKNOWN;
         }
         match request.task {
-            Task::Add(_) if !had_data => self.admit(&request, directory).await.unwrap_or(UNKNOWN),
+            Task::Add(_) if !had_data => {
+                self.start_new_member(&request, directory).await.unwrap_or(UNKNOWN)
+            }
             _ => MembershipResult::Reply(Reply::Done),
         }
     }
@@ -134,7 +140,7 @@ impl Gateway {
     /// Writes the configuration file that lets a new member start, and waits until the member
     /// serves requests. If the member's process has exited, removes the member again, because etcd
     /// would reject all other changes while a member is missing.
-    async fn admit(
+    async fn start_new_member(
         &self,
         request: &MembershipRequest,
         directory: &RunDir,
@@ -148,7 +154,7 @@ impl Gateway {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let members = self.members(at).await?;
-        let file = self.configure(target, &members, directory).ok()?;
+        let file = self.write_join_config(target, &members, directory).ok()?;
         while self.status(target).await.is_none() {
             if started.elapsed() > START_TIMEOUT {
                 // The start script renames the configuration file as soon as it appears. If the
@@ -177,10 +183,10 @@ impl Gateway {
     }
 
     /// Writes the configuration file that a new member is waiting for.
-    fn configure(
+    fn write_join_config(
         &self,
         target: Endpoint,
-        members: &[Peer],
+        members: &[MemberEntry],
         directory: &RunDir,
     ) -> io::Result<PathBuf> {
         let file = config_path(target.node, directory);
@@ -189,7 +195,7 @@ impl Gateway {
         let settings: Vec<_> = settings(target, members, directory)
             .into_iter()
             .chain([join_existing])
-            .chain(self.tuning.clone())
+            .chain(self.extra_settings.clone())
             .collect();
         let temporary = file.with_extension("new");
         let config = self.config.as_ref().map_or("", Configuration::text);

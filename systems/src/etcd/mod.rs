@@ -8,7 +8,7 @@
 mod admin;
 mod lease;
 mod lock;
-mod long_watch;
+mod long_lived_watch;
 mod members;
 mod replica;
 mod transaction;
@@ -42,16 +42,18 @@ use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT, guarantees_for_size};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, guarantees_for_cluster_size,
+};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted, MembershipResult};
-use crate::monitor::{DataLoss, GO_PANICS, Replica, Rules};
-use crate::optimistic::OptimisticTransaction;
+use crate::managed_cluster::{self, Database, ManagedCluster, MembershipResult};
+use crate::monitor::{DataLossFault, GO_PANIC_PATTERNS, ReplicaProperties, Rules};
+use crate::optimistic_transaction::OptimisticTransaction;
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::{self, Stress};
 use crate::upgrade::{self, Upgrade};
-use long_watch::LongWatch;
-use replica::Revisions;
+use long_lived_watch::LongLivedWatch;
+use replica::RevisionChecker;
 use version::Version;
 
 /// The registry entry for etcd.
@@ -63,7 +65,7 @@ pub(crate) const ETCD: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<Etcd>()?)),
 };
 
-pub(crate) const BINARY: Binary = Binary {
+pub(crate) const SERVER_BINARY: Binary = Binary {
     title: "etcd",
     file: "etcd",
     package: "etcd-server",
@@ -81,8 +83,11 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
 static FUNCTIONS: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    [hosted::FUNCTIONS, &[LOCKS, LONG_WATCHES, "grant", "renew", "revoke", "alive", "put", "watch"]]
-        .concat()
+    [
+        managed_cluster::FUNCTIONS,
+        &[LOCKS, LONG_WATCHES, "grant", "renew", "revoke", "alive", "put", "watch"],
+    ]
+    .concat()
 });
 
 /// The settings of an etcd cluster.
@@ -105,12 +110,12 @@ impl FromStr for Etcd {
                 "reads=serializable" => etcd.serializable = true,
                 "fencing=on" => etcd.unfenced = false,
                 "fencing=off" => etcd.unfenced = true,
-                _ if etcd.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
+                _ if etcd.common.parse_setting_or_upgrade(setting, &SERVER_BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "invalid etcd setting {setting:?}; valid settings: reads=linearizable, \
                          reads=serializable, fencing=on, fencing=off, upgrade=PATH, {}",
-                        BINARY.settings()
+                        SERVER_BINARY.settings()
                     ));
                 }
             }
@@ -138,12 +143,16 @@ impl System for Etcd {
             name: self.name(),
             functions: &FUNCTIONS,
             faults: FaultKinds(
-                hosted::faults().0.into_iter().chain([FaultKind::Membership]).collect(),
+                managed_cluster::supported_faults()
+                    .0
+                    .into_iter()
+                    .chain([FaultKind::Membership])
+                    .collect(),
             ),
             guarantees: match self.serializable {
                 // Transactions stay serializable despite stale reads, because one commits only if
                 // the values that it read are still current.
-                true => guarantees_for_size(
+                true => guarantees_for_cluster_size(
                     nodes,
                     Guarantees {
                         isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
@@ -166,14 +175,15 @@ impl System for Etcd {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        BINARY.variants(&self.name())
+        SERVER_BINARY.variants(&self.name())
     }
 
     /// Returns the time needed to replace a leader. A follower starts an election after one to two
     /// election timeouts, and a third timeout allows for the vote.
     fn election_time(&self) -> Duration {
-        Duration::from_millis(self.common.configured("election-timeout").unwrap_or(1_000).into())
-            * 3
+        Duration::from_millis(
+            self.common.configured_number("election-timeout").unwrap_or(1_000).into(),
+        ) * 3
     }
 
     fn is_disruptive(&self, action: &str) -> bool {
@@ -193,7 +203,7 @@ impl System for Etcd {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        BINARY.find(&self.common, Vec::new()).map(Some)
+        SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
@@ -206,7 +216,7 @@ impl System for Etcd {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = BINARY.find(&self.common, Vec::new())?;
+            let program = SERVER_BINARY.find(&self.common, Vec::new())?;
             let config = self.common.configuration()?;
             let http =
                 reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).build();
@@ -217,33 +227,33 @@ impl System for Etcd {
             let (serializable, membership_lock) = (self.serializable, Arc::default());
             let (locks, fences) = (plan.workload.functions.contains(&LOCKS), !self.unfenced);
             let version = Version::of(&program).await;
-            if locks && version < Version::LOCKS {
+            if locks && version < Version::FIRST_WITH_LOCKS {
                 let why = "the lock workload needs etcd 3.2 or newer";
                 return Err(SystemError::Missing(format!("{}: {why}", program.display())));
             }
-            let tuning = match self.common.has(Stress::Snapshots) {
-                true => frequent_snapshots(&program, self.common.upgrade.as_deref()).await,
+            let extra_settings = match self.common.has(Stress::Snapshots) {
+                true => frequent_snapshot_flags(&program, self.common.upgrade.as_deref()).await,
                 false => Vec::new(),
             };
             let value_size = stress::value_size(&self.common, plan);
-            let gateway = Gateway {
+            let gateway = EtcdGateway {
                 http,
                 serializable,
                 locks,
                 fences,
                 value_size,
                 requests_progress: self.common.has(Stress::Progress)
-                    && version >= Version::PROGRESS,
+                    && version >= Version::FIRST_WITH_PROGRESS_REQUESTS,
                 upgrade: Upgrade::of(&program, &self.common),
                 revisions: Arc::default(),
                 compacting: Arc::default(),
                 program,
                 version,
                 config,
-                tuning,
+                extra_settings,
                 membership_lock,
             };
-            let cluster = Hosted::start(gateway, plan, directory).await?;
+            let cluster = ManagedCluster::start(gateway, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -252,12 +262,15 @@ impl System for Etcd {
 /// Returns the etcd flags for `snapshots=frequent`. A follower gets a snapshot if it lags by more
 /// than `snapshot-catchup-entries`, which older releases fix at 5,000. A flag is used only if both
 /// `program` and the `upgrade` binary accept it.
-async fn frequent_snapshots(program: &Path, upgrade: Option<&Path>) -> Vec<(&'static str, String)> {
+async fn frequent_snapshot_flags(
+    program: &Path,
+    upgrade: Option<&Path>,
+) -> Vec<(&'static str, String)> {
     let mut settings = vec![("snapshot-count", "50".to_owned())];
     for flag in ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"] {
         let argument = format!("--{flag}=50");
-        if version::accepts(program, &argument).await
-            && version::accepts(upgrade.unwrap_or(program), &argument).await
+        if version::accepts_flag(program, &argument).await
+            && version::accepts_flag(upgrade.unwrap_or(program), &argument).await
         {
             settings.push((flag, "50".into()));
             break;
@@ -303,7 +316,7 @@ fn merge_config(config: &str, settings: &[(&str, String)]) -> String {
 
 /// A client of etcd's JSON gateway, with the settings of the cluster under test.
 #[derive(Clone, Debug)]
-struct Gateway {
+struct EtcdGateway {
     http: reqwest::Client,
     serializable: bool,
     /// Whether clients hold an etcd lock while they update a key.
@@ -319,17 +332,17 @@ struct Gateway {
     version: Version,
     config: Option<Configuration>,
     /// Extra etcd settings for every member, such as the snapshot interval.
-    tuning: Vec<(&'static str, String)>,
+    extra_settings: Vec<(&'static str, String)>,
     /// A lock that is held during a membership change, so that only one runs at a time.
     membership_lock: Arc<Mutex<()>>,
     /// A lock that is held during the admin action `compact-log`, so that only one runs at a time.
     compacting: Arc<Mutex<()>>,
-    revisions: Arc<Revisions>,
+    revisions: Arc<RevisionChecker>,
 }
 
-impl Database for Gateway {
-    fn rules(&self) -> Rules {
-        Rules::with_patterns(GO_PANICS)
+impl Database for EtcdGateway {
+    fn monitoring_rules(&self) -> Rules {
+        Rules::with_patterns(GO_PANIC_PATTERNS)
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -340,14 +353,14 @@ impl Database for Gateway {
         CLIENT_PORT
     }
 
-    fn replica(&self, at: Endpoint, _: bool) -> BoxFuture<'_, Replica> {
+    fn replica_properties(&self, at: Endpoint, _: bool) -> BoxFuture<'_, ReplicaProperties> {
         Box::pin(self.read_replica(at))
     }
 
     /// Allows replicas to differ after file corruption, because etcd's corruption checks are off by
     /// default, and only raise an alarm.
-    fn excused_losses(&self) -> &'static [DataLoss] {
-        &[DataLoss::DamagedFiles]
+    fn faults_that_may_lose_data(&self) -> &'static [DataLossFault] {
+        &[DataLossFault::DamagedFiles]
     }
 
     fn take_findings(&self) -> Vec<Finding> {
@@ -379,8 +392,8 @@ impl Database for Gateway {
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let all = endpoints.iter().map(|it| (it.node, url(*it, PEER_PORT)));
         let settings = settings(endpoints[usize::from(node.0) - 1], all, directory);
-        let settings = [&settings[..], &self.tuning].concat();
-        let data = hosted::data(directory, node);
+        let settings = [&settings[..], &self.extra_settings].concat();
+        let data = managed_cluster::data_directory(directory, node);
         let node_dir = directory.node(&node.to_string());
         let args = match &self.config {
             // With a configuration file, etcd ignores all other arguments.
@@ -398,17 +411,17 @@ impl Database for Gateway {
         Ok(Launch { program: self.program.clone(), args, data, log: node_dir.join("log") })
     }
 
-    fn join(&self, node: Node, _: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+    fn launch_joining(&self, node: Node, _: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         Ok(members::join_command(&self.program, node, directory))
     }
 
     fn change_members(
         &self,
-        request: hosted::MembershipRequest,
+        request: managed_cluster::MembershipRequest,
         directory: &RunDir,
     ) -> BoxFuture<'static, MembershipResult> {
         let (gateway, directory) = (self.clone(), directory.clone());
-        Box::pin(async move { gateway.request_change(request, &directory).await })
+        Box::pin(async move { gateway.request_membership_change(request, &directory).await })
     }
 
     fn voters(&self, at: Endpoint) -> BoxFuture<'_, Option<Vec<Node>>> {
@@ -432,7 +445,7 @@ fn settings(
     let members: Vec<String> = members.map(|(node, url)| format!("{node}={url}")).collect();
     [
         ("name", own.node.to_string()),
-        ("data-dir", hosted::data(directory, own.node).display().to_string()),
+        ("data-dir", managed_cluster::data_directory(directory, own.node).display().to_string()),
         ("listen-peer-urls", url(own, PEER_PORT)),
         ("initial-advertise-peer-urls", url(own, PEER_PORT)),
         ("listen-client-urls", url(own, CLIENT_PORT)),
@@ -452,7 +465,7 @@ fn parse_status(status: &Json) -> Option<NodeStatus> {
     })
 }
 
-impl Api for Gateway {
+impl DatabaseApi for EtcdGateway {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             parse_status(
@@ -462,7 +475,7 @@ impl Api for Gateway {
     }
 
     fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(self.exact_status(endpoint))
+        Box::pin(self.status_with_exact_index(endpoint))
     }
 
     fn admin<'a>(
@@ -471,7 +484,7 @@ impl Api for Gateway {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(self.administer(action, at))
+        Box::pin(self.perform_admin_action(action, at))
     }
 
     fn connect(
@@ -481,7 +494,7 @@ impl Api for Gateway {
     ) -> Result<Box<dyn Connection>, SystemError> {
         Ok(Box::new(EtcdConnection {
             gateway: self.clone(),
-            watch: LongWatch::new(),
+            watch: LongLivedWatch::new(),
             watch_node: None,
         }))
     }
@@ -489,8 +502,8 @@ impl Api for Gateway {
 
 /// A client's connection state.
 struct EtcdConnection {
-    gateway: Gateway,
-    watch: LongWatch,
+    gateway: EtcdGateway,
+    watch: LongLivedWatch,
     /// The node that served the last operation, if that operation read from the client's long-lived
     /// watch.
     watch_node: Option<Node>,
@@ -508,8 +521,11 @@ impl Connection for EtcdConnection {
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            let call =
-                Call { gateway: &self.gateway, endpoint, deadline: Instant::now() + timeout };
+            let call = OperationAttempt {
+                gateway: &self.gateway,
+                endpoint,
+                deadline: Instant::now() + timeout,
+            };
             self.watch_node = None;
             if &*operation.f == "watch" && operation.value == Value::Int(0) {
                 return match self.watch.read(&call).await {
@@ -526,26 +542,28 @@ impl Connection for EtcdConnection {
 }
 
 /// One attempt at an operation, which may take several requests to one node.
-struct Call<'a> {
-    gateway: &'a Gateway,
+struct OperationAttempt<'a> {
+    gateway: &'a EtcdGateway,
     endpoint: Endpoint,
     deadline: Instant,
 }
 
-impl Call<'_> {
+impl OperationAttempt<'_> {
     async fn perform(&self, operation: &Operation) -> Result<Attempt, Attempt> {
         let result = match (&*operation.f, OptimisticTransaction::of(operation)) {
             (_, Some(txn)) if self.gateway.locks => {
                 self.update_with_lock(operation.key_name(), txn).await
             }
             (_, Some(txn)) => self.transact(txn).await,
-            ("grant" | "renew" | "revoke" | "alive", _) => self.lease(operation).await,
+            ("grant" | "renew" | "revoke" | "alive", _) => {
+                self.perform_lease_operation(operation).await
+            }
             ("put", _) => self.put(operation).await,
             ("watch", _) => self.watch(operation.value.as_int()).await,
             (f, _) => {
                 let unsupported = || Attempt::Refused(format!("etcd has no operation `{f}`"));
                 let (path, body) = self.gateway.request_for(operation).ok_or_else(unsupported)?;
-                return Ok(outcome_of(operation, &self.request(path, body).await?));
+                return Ok(outcome_from_response(operation, &self.request(path, body).await?));
             }
         };
         result.map(Attempt::Done)
@@ -563,14 +581,14 @@ impl Call<'_> {
         let (status, response) = response.map_err(|error| transport_error(&error))?;
         let response = check_response(status, response)?;
         if replica::is_linearizable(path, &body) {
-            self.gateway.revisions.observe(floor, self.endpoint.node, &response);
+            self.gateway.revisions.check_response_revision(floor, self.endpoint.node, &response);
         }
         Ok(response)
     }
 
     /// Sends a request that precedes an operation's first write. If the request fails, the
     /// operation has had no effect and can be retried.
-    async fn prepare(&self, path: &str, body: Json) -> Result<Json, Attempt> {
+    async fn request_before_write(&self, path: &str, body: Json) -> Result<Json, Attempt> {
         self.request(path, body).await.map_err(|attempt| match attempt {
             Attempt::Unsure(why) => Attempt::Elsewhere { leader: None, why },
             attempt => attempt,
@@ -579,7 +597,7 @@ impl Call<'_> {
 
     /// Sends a request that follows an operation's first write. If the request fails, the operation
     /// has partly taken effect and is indeterminate.
-    async fn follow_up(&self, path: &str, body: Json) -> Result<Json, Attempt> {
+    async fn request_after_write(&self, path: &str, body: Json) -> Result<Json, Attempt> {
         self.request(path, body).await.map_err(|attempt| match attempt {
             Attempt::Elsewhere { why, .. } => Attempt::Unsure(why),
             attempt => attempt,
@@ -608,7 +626,7 @@ fn transport_error(error: &reqwest::Error) -> Attempt {
     Attempt::Unsure(if error.is_timeout() { TIMEOUT.into() } else { error.to_string() })
 }
 
-impl Gateway {
+impl EtcdGateway {
     /// Sends a request, and waits for the response headers.
     async fn open(
         &self,
@@ -674,7 +692,7 @@ fn decode(response: &Json) -> Option<Value> {
 
 /// Decodes the value of `key` from the range response `found`, before an update. The operation
 /// fails if the value is not valid JSON, because clients write only JSON.
-fn value_of(key: &str, found: &Json) -> Result<Value, Attempt> {
+fn decode_stored_value(key: &str, found: &Json) -> Result<Value, Attempt> {
     let why = || format!("{key} has a value that no client wrote: {found}");
     decode(found).ok_or_else(|| Attempt::Refused(why()))
 }
@@ -684,7 +702,7 @@ fn number<N: FromStr>(value: &Json) -> Option<N> {
     value.as_str()?.parse().ok()
 }
 
-fn outcome_of(operation: &Operation, response: &Json) -> Attempt {
+fn outcome_from_response(operation: &Operation, response: &Json) -> Attempt {
     if operation.is_read() {
         return match decode(response) {
             Some(value) => Attempt::Done(value),
@@ -713,16 +731,16 @@ mod tests {
 
     #[test]
     fn operations_are_encoded_and_responses_decoded() {
-        let gateway = Gateway {
+        let gateway = EtcdGateway {
             http: reqwest::Client::new(),
             serializable: true,
             locks: false,
             fences: true,
             value_size: 0,
             requests_progress: false,
-            tuning: Vec::new(),
+            extra_settings: Vec::new(),
             program: PathBuf::new(),
-            version: Version::STABLE_GATEWAY,
+            version: Version::FIRST_WITH_V3_PATHS,
             config: None,
             membership_lock: Arc::default(),
             upgrade: None,
@@ -740,15 +758,20 @@ mod tests {
             "NQ=="
         );
         assert_eq!(
-            outcome_of(&cas, &json!({ "succeeded": true })),
+            outcome_from_response(&cas, &json!({ "succeeded": true })),
             Attempt::Done(cas.value.clone())
         );
         let found = json!({ "kvs": [{ "value": "Nw==" }] });
         let failed = json!({ "responses": [{ "response_range": found }] });
-        assert!(matches!(outcome_of(&cas, &failed), Attempt::Refused(why) if why.ends_with('7')));
+        assert!(
+            matches!(outcome_from_response(&cas, &failed), Attempt::Refused(why) if why.ends_with('7'))
+        );
         let read: Operation = "read x".parse().expect("an operation");
-        assert_eq!(outcome_of(&read, &found), Attempt::Done(Value::Int(7)));
-        assert_eq!(outcome_of(&read, &json!({ "count": "0" })), Attempt::Done(Value::Nil));
+        assert_eq!(outcome_from_response(&read, &found), Attempt::Done(Value::Int(7)));
+        assert_eq!(
+            outcome_from_response(&read, &json!({ "count": "0" })),
+            Attempt::Done(Value::Nil)
+        );
     }
 
     #[test]

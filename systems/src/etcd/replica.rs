@@ -10,14 +10,14 @@ use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 
 use super::watch::ALL_KEYS;
-use super::{Gateway, STATUS_TIMEOUT, number, parse_status};
+use super::{EtcdGateway, STATUS_TIMEOUT, number, parse_status};
 use crate::api::{Endpoint, NodeStatus};
-use crate::monitor::Replica;
+use crate::monitor::ReplicaProperties;
 
 /// Timeout for a member to list or hash its keys.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Gateway {
+impl EtcdGateway {
     pub(super) async fn query(
         &self,
         at: Endpoint,
@@ -35,7 +35,7 @@ impl Gateway {
     /// next entry. A successful linearizable read proves that the member has applied all committed
     /// entries. The term need not be compared, because the index of a committed entry determines
     /// its term.
-    pub(super) async fn exact_status(&self, at: Endpoint) -> Option<NodeStatus> {
+    pub(super) async fn status_with_exact_index(&self, at: Endpoint) -> Option<NodeStatus> {
         let status = self.query(at, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?;
         let (mut exact, committed) = (parse_status(&status)?, number(&status["raftIndex"])?);
         let read = json!({ "key": ALL_KEYS });
@@ -48,7 +48,7 @@ impl Gateway {
     }
 
     /// Returns the revision and hashes of a member's local data.
-    pub(super) async fn read_replica(&self, at: Endpoint) -> Replica {
+    pub(super) async fn read_replica(&self, at: Endpoint) -> ReplicaProperties {
         let all = json!({ "key": ALL_KEYS, "range_end": ALL_KEYS, "keys_only": true, "serializable": true });
         let keys = self.query(at, "kv/range", &all, SCAN_TIMEOUT).await.unwrap_or_default();
         // Older releases do not serve `hashkv` through the JSON gateway, so a failed request is
@@ -58,14 +58,14 @@ impl Gateway {
             None => self.query(at, "maintenance/hashkv", &json!({}), SCAN_TIMEOUT).await,
             Some(_) => None,
         };
-        replica(&keys, &hash.unwrap_or_default())
+        replica_properties(&keys, &hash.unwrap_or_default())
     }
 }
 
 /// Describes a replica, given the responses to a range request for all keys and to a HashKV
 /// request.
-fn replica(keys: &Json, hash: &Json) -> Replica {
-    let mut replica = Replica::new();
+fn replica_properties(keys: &Json, hash: &Json) -> ReplicaProperties {
+    let mut replica = ReplicaProperties::new();
     if let Some(revision) = number::<i64>(&keys["header"]["revision"]) {
         replica.insert("revision".into(), revision.to_string());
         let mut hasher = DefaultHasher::new();
@@ -90,17 +90,17 @@ fn replica(keys: &Json, hash: &Json) -> Replica {
 /// Checks that revisions never go back: a linearizable response must have at least the revision of
 /// every response that completed before its request was sent.
 #[derive(Debug, Default)]
-pub(super) struct Revisions(Mutex<State>);
+pub(super) struct RevisionChecker(Mutex<CheckerState>);
 
 #[derive(Debug, Default)]
-struct State {
+struct CheckerState {
     highest: Option<(i64, Node)>,
     has_reported: bool,
     finding: Option<Finding>,
 }
 
-impl Revisions {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl RevisionChecker {
+    fn state(&self) -> MutexGuard<'_, CheckerState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -111,7 +111,12 @@ impl Revisions {
 
     /// Checks the revision in a response from `node`. `floor` is the highest revision that had been
     /// seen when the request was sent.
-    pub(super) fn observe(&self, floor: Option<(i64, Node)>, node: Node, response: &Json) {
+    pub(super) fn check_response_revision(
+        &self,
+        floor: Option<(i64, Node)>,
+        node: Node,
+        response: &Json,
+    ) {
         let Some(revision) = number::<i64>(&response["header"]["revision"]) else { return };
         let mut state = self.state();
         state.highest = state.highest.max(Some((revision, node)));
@@ -151,22 +156,22 @@ mod tests {
     }
 
     #[test]
-    fn only_a_revision_below_an_earlier_response_is_reported() {
-        let revisions = Revisions::default();
-        revisions.observe(None, Node(1), &at(7));
+    fn a_revision_regression_is_reported_once_and_not_for_concurrent_requests() {
+        let revisions = RevisionChecker::default();
+        revisions.check_response_revision(None, Node(1), &at(7));
         let floor = revisions.highest();
-        revisions.observe(floor, Node(2), &at(9));
-        revisions.observe(floor, Node(3), &at(7));
+        revisions.check_response_revision(floor, Node(2), &at(9));
+        revisions.check_response_revision(floor, Node(3), &at(7));
         assert_eq!(revisions.take_finding(), None, "these requests were concurrent");
-        revisions.observe(revisions.highest(), Node(3), &at(8));
+        revisions.check_response_revision(revisions.highest(), Node(3), &at(8));
         let message = revisions.take_finding().unwrap().message;
         assert!(message.ends_with("at revision 8, after n2 had served one at revision 9"));
-        revisions.observe(revisions.highest(), Node(3), &at(8));
+        revisions.check_response_revision(revisions.highest(), Node(3), &at(8));
         assert_eq!(revisions.take_finding(), None, "it is reported once");
     }
 
     #[test]
-    fn serializable_reads_and_lease_requests_are_exempt() {
+    fn serializable_reads_and_lease_requests_are_not_linearizable() {
         let stale = json!({ "serializable": true });
         assert!(is_linearizable("kv/range", &json!({ "serializable": false })));
         assert!(is_linearizable("kv/txn", &json!({ "success": [{ "request_put": {} }] })));
@@ -179,10 +184,10 @@ mod tests {
     fn hashes_are_named_after_the_revisions_that_they_cover() {
         let hash = json!({ "header": { "revision": "9" }, "hash": 5, "compact_revision": "4" });
         let expected = [("KV hash of revisions 4 to 9".to_owned(), "5".to_owned())];
-        assert_eq!(replica(&Json::Null, &hash), Replica::from(expected));
+        assert_eq!(replica_properties(&Json::Null, &hash), ReplicaProperties::from(expected));
         let keys = |version: &str| {
             let kvs = json!([{ "key": "eA==", "version": version }]);
-            replica(&json!({ "header": { "revision": "9" }, "kvs": kvs }), &Json::Null)
+            replica_properties(&json!({ "header": { "revision": "9" }, "kvs": kvs }), &Json::Null)
         };
         assert_eq!(keys("1")["revision"], "9");
         assert!(keys("1").keys().eq(keys("2").keys()) && keys("1") != keys("2"));

@@ -9,10 +9,10 @@ use rashomon_checker::history::Value;
 use rashomon_harness::retry::Attempt;
 use serde_json::{Value as Json, json};
 
-use super::{Call, value_of};
-use crate::optimistic::{OptimisticTransaction, State};
+use super::{OperationAttempt, decode_stored_value};
+use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 
-impl Call<'_> {
+impl OperationAttempt<'_> {
     /// Performs a transaction with two requests, or with one if it is read-only.
     pub(super) async fn transact(&self, txn: OptimisticTransaction<'_>) -> Result<Value, Attempt> {
         let keys = txn.keys();
@@ -22,11 +22,11 @@ impl Call<'_> {
             json!({ "request_range": range })
         };
         let reads: Vec<Json> = keys.iter().map(range).collect();
-        let response = self.prepare("kv/txn", json!({ "success": reads })).await?;
-        let (mut state, mut revisions) = (State::new(), BTreeMap::new());
+        let response = self.request_before_write("kv/txn", json!({ "success": reads })).await?;
+        let (mut state, mut revisions) = (KeyValues::new(), BTreeMap::new());
         for (key, part) in keys.iter().zip(response["responses"].as_array().into_iter().flatten()) {
             let found = &part["response_range"];
-            state.insert(key.clone(), value_of(key, found)?);
+            state.insert(key.clone(), decode_stored_value(key, found)?);
             // A missing key has revision 0.
             let revision = found["kvs"][0]["mod_revision"].as_str().unwrap_or("0").to_owned();
             revisions.insert(key.clone(), revision);

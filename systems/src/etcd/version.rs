@@ -19,7 +19,7 @@ async fn printed_version(program: &Path, flags: &[&str]) -> Option<Version> {
 
 /// Returns whether the etcd binary `program` accepts `flag`. This runs the binary with the flag,
 /// because the help text does not list all flags.
-pub(super) async fn accepts(program: &Path, flag: &str) -> bool {
+pub(super) async fn accepts_flag(program: &Path, flag: &str) -> bool {
     printed_version(program, &[flag]).await.is_some()
 }
 
@@ -29,16 +29,16 @@ pub(super) struct Version(pub(super) u32, pub(super) u32);
 
 impl Version {
     /// The first release with the `/v3/` paths. Assumed for a binary that prints no version.
-    pub(super) const STABLE_GATEWAY: Version = Version(3, 4);
+    pub(super) const FIRST_WITH_V3_PATHS: Version = Version(3, 4);
     /// The first release in which a watch can request a progress report.
-    pub(super) const PROGRESS: Version = Version(3, 4);
+    pub(super) const FIRST_WITH_PROGRESS_REQUESTS: Version = Version(3, 4);
     /// The first release with a lock service.
-    pub(super) const LOCKS: Version = Version(3, 2);
+    pub(super) const FIRST_WITH_LOCKS: Version = Version(3, 2);
     /// The first release in which a client can transfer the leadership.
-    pub(super) const TRANSFERS: Version = Version(3, 3);
+    pub(super) const FIRST_WITH_LEADER_TRANSFER: Version = Version(3, 3);
 
     pub(super) async fn of(program: &Path) -> Self {
-        printed_version(program, &[]).await.unwrap_or(Self::STABLE_GATEWAY)
+        printed_version(program, &[]).await.unwrap_or(Self::FIRST_WITH_V3_PATHS)
     }
 
     fn parse(output: &str) -> Option<Self> {
@@ -50,7 +50,7 @@ impl Version {
     /// Returns the URL path that this release uses for the API endpoint `/v3/{path}`.
     pub(super) fn path(self, path: &str) -> String {
         match path {
-            _ if self >= Self::STABLE_GATEWAY => format!("/v3/{path}"),
+            _ if self >= Self::FIRST_WITH_V3_PATHS => format!("/v3/{path}"),
             "lease/revoke" => "/v3alpha/kv/lease/revoke".into(),
             _ if self == Version(3, 3) => format!("/v3beta/{path}"),
             _ => format!("/v3alpha/{path}"),
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_depend_on_the_release() {
+    fn api_paths_depend_on_the_etcd_release() {
         for (version, path, expected) in [
             ("3.1.12", "kv/put", "/v3alpha/kv/put"),
             ("3.3.6", "kv/put", "/v3beta/kv/put"),

@@ -9,7 +9,7 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::retry::Attempt;
 use serde_json::{Value as Json, json};
 
-use super::{Call, number, transport_error};
+use super::{OperationAttempt, number, transport_error};
 
 /// Time for which a watch operation collects events. etcd sends missed events to lagging watches
 /// every 100 ms, so this must be longer.
@@ -19,7 +19,7 @@ const RECENT_REVISIONS: i64 = 100;
 /// A zero byte in base64. As both ends of a range, it selects all keys.
 pub(super) const ALL_KEYS: &str = "AA==";
 
-impl Call<'_> {
+impl OperationAttempt<'_> {
     /// Writes a value, or deletes the key if the value is nil. Returns `[revision, value]`.
     pub(super) async fn put(&self, operation: &Operation) -> Result<Value, Attempt> {
         let (key, value) =
@@ -48,7 +48,7 @@ impl Call<'_> {
             WatchResult::Messages(messages) => Ok(messages),
             WatchResult::Compacted(oldest) if is_latest => match self.watch_from(oldest).await? {
                 WatchResult::Messages(messages) => Ok(messages),
-                WatchResult::Compacted(_) => Err(Attempt::Unsure("the watch's start revision was compacted twice in a row".into())),
+                WatchResult::Compacted(_) => Err(Attempt::Unsure("compacted again".into())),
             },
             WatchResult::Compacted(oldest) => {
                 Err(Attempt::Refused(format!("compacted up to revision {oldest}")))
@@ -64,8 +64,8 @@ impl Call<'_> {
         while let Ok(Ok(Some(chunk))) = tokio::time::timeout_at(end, stream.chunk()).await {
             bytes.extend(chunk);
         }
-        let messages = messages(&bytes)?;
-        Ok(match lines(&bytes).find_map(|line| compacted(&line)) {
+        let messages = messages_with_events(&bytes)?;
+        Ok(match parse_stream(&bytes).find_map(|line| compaction_revision(&line)) {
             Some(oldest) if messages.as_list().is_some_and(<[Value]>::is_empty) => {
                 WatchResult::Compacted(oldest)
             }
@@ -83,12 +83,12 @@ enum WatchResult {
 
 /// Returns the oldest available revision, if the stream message `line` cancels a watch because of a
 /// compaction.
-pub(super) fn compacted(line: &Json) -> Option<i64> {
+pub(super) fn compaction_revision(line: &Json) -> Option<i64> {
     number(&line["result"]["compact_revision"]).filter(|revision| *revision > 0)
 }
 
 /// Parses the complete JSON messages at the start of a watch stream.
-pub(super) fn lines(bytes: &[u8]) -> impl Iterator<Item = Json> {
+pub(super) fn parse_stream(bytes: &[u8]) -> impl Iterator<Item = Json> {
     serde_json::Deserializer::from_slice(bytes).into_iter().map_while(Result::ok)
 }
 
@@ -99,25 +99,25 @@ pub(super) fn revision(response: &Json) -> Result<i64, Attempt> {
 
 /// Parses a watch stream, and returns the messages that contain events. The stream may be truncated
 /// at any byte.
-fn messages(bytes: &[u8]) -> Result<Value, Attempt> {
-    let mut lines = lines(bytes);
+fn messages_with_events(bytes: &[u8]) -> Result<Value, Attempt> {
+    let mut lines = parse_stream(bytes);
     let first = lines.next().unwrap_or_default();
     if first["result"]["created"] != true {
         return Err(Attempt::Unsure(format!("the watch was not created: {first}")));
     }
-    Ok(Value::list(lines.filter_map(|line| events(&line))))
+    Ok(Value::list(lines.filter_map(|line| events_of_message(&line))))
 }
 
 /// Converts one message of the watch stream to the form recorded in the history. Returns `None` if
 /// it has no events.
-pub(super) fn events(line: &Json) -> Option<Value> {
+pub(super) fn events_of_message(line: &Json) -> Option<Value> {
     let events = line["result"]["events"].as_array().filter(|events| !events.is_empty())?;
-    Some(Value::map([("events".into(), Value::list(events.iter().map(event)))]))
+    Some(Value::map([("events".into(), Value::list(events.iter().map(event_to_value)))]))
 }
 
 /// Converts a watch event to `[revision, key, value]`. An undecodable event is kept, so that the
 /// checker reports it as an event that no client caused.
-fn event(event: &Json) -> Value {
+fn event_to_value(event: &Json) -> Value {
     let entry = &event["kv"];
     let text = |name: &str| {
         let bytes = STANDARD.decode(entry[name].as_str().unwrap_or_default()).unwrap_or_default();
@@ -142,7 +142,7 @@ mod tests {
             r#"{"result":{"events":[{"kv":{"key":"eA==","mod_revision":"7","value":"NQ=="}}]}}"#;
         let stream = format!("{created}\n{change}");
         for end in 0..=stream.len() {
-            let found = messages(&stream.as_bytes()[..end]).ok().map(|it| json!(it));
+            let found = messages_with_events(&stream.as_bytes()[..end]).ok().map(|it| json!(it));
             let whole = (end == stream.len()).then(|| json!({ "events": [[7, "x", 5]] }));
             assert_eq!(found, (end >= created.len()).then(|| Json::from_iter(whole)), "{end}");
         }

@@ -28,9 +28,9 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
+use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Binary, CommonSettings};
 use crate::sql::{Session as _, SqlClient};
@@ -47,13 +47,13 @@ pub(crate) const GALERA: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<Galera>()?)),
 };
 
-const BINARY: Binary = Binary {
+const SERVER_BINARY: Binary = Binary {
     title: "MariaDB",
     file: "mariadbd",
     package: "mariadb-server galera-4",
     stresses: &[Stress::Snapshots, Stress::Statements, Stress::Connections],
 };
-const LIBRARY: Binary =
+const GALERA_LIBRARY: Binary =
     Binary { title: "Galera", file: "libgalera_smm.so", package: "galera-4", stresses: &[] };
 
 /// Directories that are searched for the server binary.
@@ -69,7 +69,7 @@ const REPEATABLE_READ: &str = "repeatable-read";
 /// `repeatable-read` guarantees little, because a transaction that writes rows changed since its
 /// snapshot "might see the table in a state that never existed in the database" (dev.mysql.com,
 /// "Consistent Nonlocking Reads"). The locks of `serializable` are local to one node.
-const LEVELS: [(&str, Isolation); 3] = [
+const ISOLATION_LEVELS: [(&str, Isolation); 3] = [
     ("read-committed", Isolation::ReadCommitted),
     (REPEATABLE_READ, Isolation::ReadUncommitted),
     ("serializable", Isolation::ReadCommitted),
@@ -84,9 +84,9 @@ struct Galera {
     /// The isolation level of the servers.
     level: Option<&'static str>,
     common: CommonSettings,
-    /// Path of the Galera library. Set by [`Self::resolved`].
+    /// Path of the Galera library. Set by [`Self::with_paths_and_config`].
     library: PathBuf,
-    /// The user's configuration. Set by [`Self::resolved`].
+    /// The user's configuration. Set by [`Self::with_paths_and_config`].
     config: Option<Configuration>,
 }
 
@@ -98,16 +98,17 @@ impl FromStr for Galera {
         for setting in program::settings(text) {
             let (name, value) = setting.split_once('=').unwrap_or((setting, ""));
             let wait = value.parse().ok().filter(|wait| name == "wsrep_sync_wait" && *wait < 16);
-            let level = LEVELS.iter().find(|level| name == "isolation" && level.0 == value);
+            let level =
+                ISOLATION_LEVELS.iter().find(|level| name == "isolation" && level.0 == value);
             if wait.is_some() {
                 galera.sync_wait = wait;
             } else if let Some((level, _)) = level {
                 galera.level = Some(level);
-            } else if !galera.common.parse_setting(setting, &BINARY)? {
+            } else if !galera.common.parse_setting(setting, &SERVER_BINARY)? {
                 return Err(format!(
                     "invalid galera setting {setting:?}; valid settings: wsrep_sync_wait=0..15, \
                      isolation=read-committed|repeatable-read|serializable, {}",
-                    BINARY.settings()
+                    SERVER_BINARY.settings()
                 ));
             }
         }
@@ -133,7 +134,7 @@ impl System for Galera {
 
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         let chosen = self.level.unwrap_or(REPEATABLE_READ);
-        let level = LEVELS.iter().find(|(name, _)| *name == chosen);
+        let level = ISOLATION_LEVELS.iter().find(|(name, _)| *name == chosen);
         let isolation = level.map_or(Isolation::ReadUncommitted, |(_, isolation)| *isolation);
         let isolation = Level::new(isolation, Order::Free);
         let reads_wait = self.sync_wait.is_some_and(|wait| wait % 2 == 1);
@@ -144,16 +145,16 @@ impl System for Galera {
                 false => Guarantees { isolation: Some(isolation), ..Guarantees::eventual() },
             },
             has_leader: false,
-            ..hosted::profile()
+            ..managed_cluster::default_profile()
         })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        session::ACTIONS.map(String::from).into()
+        session::ADMIN_ACTIONS.map(String::from).into()
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        BINARY.variants(&self.name())
+        SERVER_BINARY.variants(&self.name())
     }
 
     /// Returns the time needed to exclude an unreachable node, since Galera has no leader to elect.
@@ -161,7 +162,7 @@ impl System for Galera {
     /// view.
     fn election_time(&self) -> Duration {
         Duration::from_secs(
-            u64::from(self.common.configured("evs.suspect_timeout").unwrap_or(5)) + 3,
+            u64::from(self.common.configured_number("evs.suspect_timeout").unwrap_or(5)) + 3,
         )
     }
 
@@ -170,7 +171,7 @@ impl System for Galera {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.resolved().map(|galera| galera.common.program)
+        self.with_paths_and_config().map(|galera| galera.common.program)
     }
 
     fn inputs(&self) -> Inputs {
@@ -183,7 +184,8 @@ impl System for Galera {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let cluster = Hosted::start(self.resolved()?, plan, directory).await?;
+            let cluster =
+                ManagedCluster::start(self.with_paths_and_config()?, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -245,10 +247,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 impl Galera {
     /// Returns a copy of these settings with the paths of the server binary and the Galera library
     /// filled in, and the user's configuration loaded.
-    fn resolved(&self) -> Result<Self, SystemError> {
+    fn with_paths_and_config(&self) -> Result<Self, SystemError> {
         let paths = |names: &[&str]| names.iter().map(PathBuf::from).collect();
-        let program = BINARY.find(&self.common, paths(&SERVER_DIRS))?;
-        let library = LIBRARY.find(&CommonSettings::default(), paths(&LIBRARY_DIRS))?;
+        let program = SERVER_BINARY.find(&self.common, paths(&SERVER_DIRS))?;
+        let library = GALERA_LIBRARY.find(&CommonSettings::default(), paths(&LIBRARY_DIRS))?;
         let common = CommonSettings { program: Some(program), ..self.common.clone() };
         Ok(Galera { config: common.configuration()?, common, library, ..self.clone() })
     }
@@ -293,7 +295,7 @@ impl Galera {
 /// Returns the value of the last `wsrep_provider_options` line in `config`, without the options for
 /// TLS and network addresses.
 fn provider_options(config: &str) -> String {
-    const OVERRIDDEN: [&str; 5] =
+    const OVERRIDDEN_SETTINGS: [&str; 5] =
         ["base_", "gmcast.listen_addr", "gmcast.mcast_", "ist.recv_", "socket.ssl"];
     let setting = |line: &str| {
         let (name, value) = line.split_once('=')?;
@@ -302,15 +304,15 @@ fn provider_options(config: &str) -> String {
     };
     let value = config.lines().rev().find_map(setting).unwrap_or_default();
     let options = value.split('#').next().unwrap_or_default().trim().trim_matches(['"', '\'']);
-    let is_kept = |option: &&str| !OVERRIDDEN.iter().any(|name| option.starts_with(name));
+    let is_kept = |option: &&str| !OVERRIDDEN_SETTINGS.iter().any(|name| option.starts_with(name));
     options.split(';').map(str::trim).filter(is_kept).collect::<Vec<_>>().join(";")
 }
 
 impl Database for Galera {
     /// Returns the monitoring rules. An exit is expected if the server finds no primary component,
     /// or if its state transfer is interrupted.
-    fn rules(&self) -> Rules {
-        Rules::default().expecting(ExpectedExit::after_logging(
+    fn monitoring_rules(&self) -> Rules {
+        Rules::default().expecting(ExpectedExit::with_log_line(
             "failed to reach primary view|failed to open gcomm backend|Will never receive state|\
              State transfer request failed|SST failed|Failed to prepare for .* SST|restart required",
         ))
@@ -339,7 +341,7 @@ impl Database for Galera {
     }
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
-        let data = hosted::data(directory, node);
+        let data = managed_cluster::data_directory(directory, node);
         let address = |endpoint: &Endpoint| endpoint.address.ip().to_string();
         let all: Vec<String> = endpoints.iter().map(address).collect();
         let own = all[usize::from(node.0) - 1].clone();
@@ -387,7 +389,7 @@ impl Database for Galera {
     }
 }
 
-impl Api for Galera {
+impl DatabaseApi for Galera {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             let query = async { Session::open(endpoint.address, "").await?.status().await };
@@ -415,7 +417,7 @@ impl Api for Galera {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(session::administer(action, at.address))
+        Box::pin(session::perform_admin_action(action, at.address))
     }
 
     fn connect(&self, _home: Endpoint, _: &Endpoints) -> Result<Box<dyn Connection>, SystemError> {

@@ -7,34 +7,34 @@ use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::api::unknown_action;
-use crate::sql::{self, Dialect, Preparation, ServerError, Style};
+use crate::sql::{self, ServerError, SqlDialect, StatementPreparation, StatementStyle};
 
-pub(super) const ACTIONS: [&str; 2] = ["flush-logs", "optimize"];
+pub(super) const ADMIN_ACTIONS: [&str; 2] = ["flush-logs", "optimize"];
 
-/// The statement that creates the secondary index which [`INDEXED`] uses. The index includes the
+/// The statement that creates the secondary index which [`INDEXED_DIALECT`] uses. The index includes the
 /// value column, so that every update modifies the index.
-const INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON rashomon.store (k, v(64))";
+const CREATE_INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON rashomon.store (k, v(64))";
 
-const PLAIN: Dialect = <Session as sql::Session>::DIALECT;
+const PLAIN_DIALECT: SqlDialect = <Session as sql::Session>::DIALECT;
 
 /// SQL statements that find rows through a secondary index, and overwrite them with `REPLACE`.
-const INDEXED: Dialect = Dialect {
+const INDEXED_DIALECT: SqlDialect = SqlDialect {
     read: "SELECT v FROM rashomon.store FORCE INDEX (by_key) WHERE k = ?",
     write: "REPLACE INTO rashomon.store VALUES (?, ?)",
     swap: "UPDATE rashomon.store FORCE INDEX (by_key) SET v = ? WHERE k = ? AND v = ?",
-    ..PLAIN
+    ..PLAIN_DIALECT
 };
 
 /// The statement that creates the key-value table. It uses a binary collation, so that `cas`
 /// matches only the exact value.
-const TABLE: &str = "CREATE TABLE IF NOT EXISTS rashomon.store (k VARCHAR(255) PRIMARY KEY, v LONGTEXT NOT NULL) \
+const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS rashomon.store (k VARCHAR(255) PRIMARY KEY, v LONGTEXT NOT NULL) \
                      ENGINE=InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
-const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_cluster_status', 'wsrep_ready', \
+const STATUS_QUERY: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_cluster_status', 'wsrep_ready', \
                       'wsrep_local_state_comment', 'wsrep_cluster_conf_id', 'wsrep_last_committed')";
 
 /// Statements that force a round trip through the cluster. They fail unless the node is in the
 /// primary component (the partition that has a quorum).
-const BARRIER: [&str; 3] = [
+const CLUSTER_ROUND_TRIP: [&str; 3] = [
     "SET SESSION wsrep_sync_wait = 1",
     "SELECT 1 FROM rashomon.store LIMIT 1",
     "SET SESSION wsrep_sync_wait = DEFAULT",
@@ -44,16 +44,16 @@ const BARRIER: [&str; 3] = [
 /// in favour of another node's transaction. Galera also returns it if the node loses contact with
 /// the cluster while the aborted transaction is being replicated: see `error_connection_failed` in
 /// `certify_commit` of wsrep-lib's `transaction.cpp`.
-const DEADLOCK: u16 = 1213;
+const DEADLOCK_ERROR: u16 = 1213;
 /// Error code of a node that has lost contact with the cluster, or has not joined it yet.
-const NOT_READY: u16 = 1047;
+const NOT_READY_ERROR: u16 = 1047;
 /// Error code of a read-only server, such as a replica.
-const READ_ONLY: u16 = 1290;
+const READ_ONLY_ERROR: u16 = 1290;
 
 /// Returns the statements that create the key-value table on a server that the user specifies by
 /// URL.
-pub(crate) fn url_schema() -> String {
-    format!("CREATE DATABASE IF NOT EXISTS rashomon; {TABLE}")
+pub(crate) fn schema_for_user_database() -> String {
+    format!("CREATE DATABASE IF NOT EXISTS rashomon; {CREATE_TABLE}")
 }
 
 /// Runs `statement` at `url`, and returns the first value of the result.
@@ -70,9 +70,12 @@ pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> 
     first.await.map_err(|error: Error| error.to_string())
 }
 
-/// Performs the admin action `action`, which must be one of [`ACTIONS`]. Galera replicates the
+/// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`]. Galera replicates the
 /// statement to every node.
-pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
+pub(super) async fn perform_admin_action(
+    action: &str,
+    address: SocketAddr,
+) -> Result<String, String> {
     let statement = match action {
         "flush-logs" => "FLUSH LOGS",
         "optimize" => "OPTIMIZE TABLE rashomon.store",
@@ -104,7 +107,7 @@ fn inline_parameters(statement: &str, texts: &[&str]) -> String {
 pub(crate) struct Session {
     connection: Conn,
     is_closed: bool,
-    style: Style,
+    style: StatementStyle,
     /// The id of the primary component when the connection was opened.
     component: Option<String>,
 }
@@ -113,9 +116,9 @@ impl Session {
     /// Creates the key-value table. Galera replicates it to the other nodes.
     pub(super) async fn create_table(&mut self, is_indexed: bool) -> Result<(), Error> {
         self.connection.query_drop("CREATE DATABASE IF NOT EXISTS rashomon").await?;
-        self.connection.query_drop(TABLE).await?;
+        self.connection.query_drop(CREATE_TABLE).await?;
         if is_indexed {
-            self.connection.query_drop(INDEX).await?;
+            self.connection.query_drop(CREATE_INDEX).await?;
         }
         Ok(())
     }
@@ -127,7 +130,7 @@ impl Session {
         statement: &'static str,
         texts: &[&str],
     ) -> Result<(Option<String>, u64), Error> {
-        if self.style.preparation == Preparation::Unprepared {
+        if self.style.preparation == StatementPreparation::Unprepared {
             let found = self.connection.query_first(inline_parameters(statement, texts)).await?;
             return Ok((found, self.connection.affected_rows()));
         }
@@ -135,7 +138,7 @@ impl Session {
         let values = Params::Positional(texts.iter().map(|text| Value::from(*text)).collect());
         let found = self.connection.exec_first(prepared.clone(), values).await?;
         let changed = self.connection.affected_rows();
-        if self.style.preparation == Preparation::Fresh {
+        if self.style.preparation == StatementPreparation::Fresh {
             // Closing the statement also removes it from the connection's statement cache.
             self.connection.close(prepared).await?;
         }
@@ -144,7 +147,7 @@ impl Session {
 
     /// Returns the node's cluster status variables as name-value pairs.
     pub(super) async fn status(&mut self) -> Result<Vec<(String, String)>, Error> {
-        self.connection.query(STATUS).await
+        self.connection.query(STATUS_QUERY).await
     }
 
     /// Returns the id of the node's primary component, which changes with every membership change.
@@ -164,7 +167,7 @@ impl Session {
 
 impl sql::Session for Session {
     type Error = Error;
-    const DIALECT: Dialect = Dialect {
+    const DIALECT: SqlDialect = SqlDialect {
         read: "SELECT v FROM rashomon.store WHERE k = ?",
         write: "INSERT INTO rashomon.store VALUES (?, ?) ON DUPLICATE KEY UPDATE v = VALUES(v)",
         delete: "DELETE FROM rashomon.store WHERE k = ?",
@@ -178,7 +181,7 @@ impl sql::Session for Session {
     /// Opens a connection. `settings` is empty for a server that Rashomon has started and
     /// configured. Otherwise it holds an isolation level and a URL, from [`sql::url_settings`].
     async fn open(address: SocketAddr, settings: &str) -> Result<Self, Error> {
-        let options = match sql::level_and_url(settings) {
+        let options = match sql::unpack_level_and_url(settings) {
             Some((level, url)) => OptsBuilder::from_opts(Opts::from_url(url)?)
                 .init(vec![format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")]),
             None => OptsBuilder::default()
@@ -189,18 +192,19 @@ impl sql::Session for Session {
         // Count matched rows instead of changed rows, so that a compare-and-set to the same value
         // succeeds.
         let connection = Conn::new(options.client_found_rows(true).prefer_socket(false)).await?;
-        let style = Style { dialect: &PLAIN, preparation: Preparation::Cached };
+        let style =
+            StatementStyle { dialect: &PLAIN_DIALECT, preparation: StatementPreparation::Cached };
         let mut session = Session { connection, is_closed: false, style, component: None };
         session.component = session.primary_component().await?;
         Ok(session)
     }
 
-    fn dialect(&self) -> &'static Dialect {
+    fn dialect(&self) -> &'static SqlDialect {
         self.style.dialect
     }
 
-    fn vary(&mut self, rng: &mut ChaCha8Rng) {
-        self.style = Style::random(&[&PLAIN, &INDEXED], rng);
+    fn randomise_statement_style(&mut self, rng: &mut ChaCha8Rng) {
+        self.style = StatementStyle::random(&[&PLAIN_DIALECT, &INDEXED_DIALECT], rng);
     }
 
     fn is_closed(&self) -> bool {
@@ -212,12 +216,20 @@ impl sql::Session for Session {
         self.track_closed(result)
     }
 
-    async fn find(&mut self, statement: &'static str, key: &str) -> Result<Option<String>, Error> {
+    async fn select_value(
+        &mut self,
+        statement: &'static str,
+        key: &str,
+    ) -> Result<Option<String>, Error> {
         let result = self.run(statement, &[key]).await;
         Ok(self.track_closed(result)?.0)
     }
 
-    async fn change(&mut self, statement: &'static str, texts: &[&str]) -> Result<u64, Error> {
+    async fn execute_write(
+        &mut self,
+        statement: &'static str,
+        texts: &[&str],
+    ) -> Result<u64, Error> {
         let result = self.run(statement, texts).await;
         Ok(self.track_closed(result)?.1)
     }
@@ -226,16 +238,16 @@ impl sql::Session for Session {
         let code = if let Error::Server(error) = error { Some(error.code) } else { None };
         ServerError {
             why: error.to_string(),
-            is_definite_abort: code == Some(DEADLOCK),
-            is_unavailable: matches!(code, Some(NOT_READY | READ_ONLY)),
+            is_definite_abort: code == Some(DEADLOCK_ERROR),
+            is_unavailable: matches!(code, Some(NOT_READY_ERROR | READ_ONLY_ERROR)),
         }
     }
 
-    /// Returns whether a [`DEADLOCK`] error proves that the commit failed. It does if the node has
+    /// Returns whether a [`DEADLOCK_ERROR`] error proves that the commit failed. It does if the node has
     /// stayed in the same primary component. A round trip through the cluster is forced first,
     /// because the status variables may not show a lost connection yet.
-    async fn confirm_rejection(&mut self) -> bool {
-        for statement in BARRIER {
+    async fn is_commit_rejection_final(&mut self) -> bool {
+        for statement in CLUSTER_ROUND_TRIP {
             if self.command(statement).await.is_err() {
                 return false;
             }

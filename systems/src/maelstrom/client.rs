@@ -11,14 +11,14 @@ use serde_json::Value as Json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::acknowledged_writes::AcknowledgedWrites;
 use super::exchange::Session;
 use super::network::{Message, Router};
-use super::observations::Observations;
-use super::processes::Incidents;
+use super::processes::NodeIncidents;
 use super::protocol::Protocol;
 
 /// A client's endpoint on the network, which sends requests and waits for their responses.
-pub(super) struct Caller {
+pub(super) struct RpcClient {
     name: String,
     router: Router,
     inbox: mpsc::UnboundedReceiver<Message>,
@@ -37,10 +37,10 @@ pub(super) enum NoResponse {
     TimedOut,
 }
 
-impl Caller {
+impl RpcClient {
     pub(super) fn new(router: &Router) -> Self {
         let (name, inbox) = router.open_client();
-        Caller { name, router: router.clone(), inbox, last_msg_id: 0, ignored: None }
+        RpcClient { name, router: router.clone(), inbox, last_msg_id: 0, ignored: None }
     }
 
     /// Sends a request to a node, and returns the body of the response.
@@ -71,7 +71,7 @@ impl Caller {
     }
 }
 
-impl Drop for Caller {
+impl Drop for RpcClient {
     fn drop(&mut self) {
         self.router.close(&self.name);
     }
@@ -85,8 +85,8 @@ pub(super) struct NodeClient {
     /// The name under which the client's node is addressed in messages, such as `n0`.
     pub(super) address: String,
     pub(super) timeout: Duration,
-    pub(super) observations: Arc<Mutex<Observations>>,
-    pub(super) incidents: Incidents,
+    pub(super) observations: Arc<Mutex<AcknowledgedWrites>>,
+    pub(super) incidents: NodeIncidents,
 }
 
 impl NodeClient {
@@ -103,7 +103,7 @@ impl NodeClient {
         match result {
             Ok(parsed) => parsed.unwrap_or_else(|error| {
                 self.incidents
-                    .note_violation(&self.address, format!("sent an invalid response: {error}"));
+                    .record_violation(&self.address, format!("sent an invalid response: {error}"));
                 indeterminate(error)
             }),
             Err(reason) => {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rashomon_harness::system::System;
 
 use super::Maelstrom;
-use super::journal::{Consumer, Entry, Filter};
+use super::event_queue::{EventConsumer, EventFilter, NetworkEvent};
 
 /// Maximum size of the messages waiting to be printed, in bytes.
 const QUEUE_BYTES: usize = 8 << 20;
@@ -19,7 +19,7 @@ const QUEUE_BYTES: usize = 8 << 20;
 const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum number of chunks of [`CHUNK_BYTES`] that are printed from each node's log after the
 /// nodes have stopped.
-const LAST_CHUNKS: usize = 8;
+const MAX_FINAL_CHUNKS: usize = 8;
 
 /// Options for printing messages and logs during a run.
 #[derive(Clone, Copy, Debug)]
@@ -51,23 +51,26 @@ impl Console {
     }
 
     /// Starts printing. `logs` has the log file of each node in `names`.
-    pub(super) fn start(self, names: &[String], logs: &[PathBuf]) -> io::Result<Consumer> {
+    pub(super) fn start(self, names: &[String], logs: &[PathBuf]) -> io::Result<EventConsumer> {
         let followed = names.iter().zip(logs).filter(|_| self.stderr);
         let mut logs: Vec<LogTail> =
             followed.map(|(name, path)| LogTail::new(name, path)).collect();
-        let filter = Filter::Messages { sent: self.sent, received: self.received };
-        Consumer::spawn(filter, QUEUE_BYTES, move |batch, is_last| {
+        let filter = EventFilter::Messages { sent: self.sent, received: self.received };
+        EventConsumer::spawn(filter, QUEUE_BYTES, move |batch, is_last| {
             let mut text = String::new();
             for (_, entry) in &batch.entries {
                 let (verb, envelope) = match entry {
-                    Entry::Sent(envelope, _) => ("send ", envelope),
-                    Entry::Received(envelope) => ("recv ", envelope),
+                    NetworkEvent::Sent(envelope, _) => ("send ", envelope),
+                    NetworkEvent::Received(envelope) => ("recv ", envelope),
                     _ => continue,
                 };
                 text.extend([verb, &envelope.to_line()]);
             }
             if batch.dropped > 0 {
-                text += &format!("({} lines skipped, because printing could not keep up)\n", batch.dropped);
+                text += &format!(
+                    "({} lines skipped, because printing could not keep up)\n",
+                    batch.dropped
+                );
             }
             for log in &mut logs {
                 if is_last {
@@ -104,23 +107,25 @@ impl LogTail {
         let Some(file) = &self.file else { return true };
         let read = file.take(CHUNK_BYTES as u64).read_to_end(&mut self.partial).unwrap_or(0);
         match self.partial.iter().rposition(|byte| *byte == b'\n') {
-            Some(last) => self.emit(last + 1, text),
-            None if self.partial.len() >= CHUNK_BYTES => self.emit(self.partial.len(), text),
+            Some(last) => self.append_lines(last + 1, text),
+            None if self.partial.len() >= CHUNK_BYTES => {
+                self.append_lines(self.partial.len(), text)
+            }
             None => {}
         }
         read < CHUNK_BYTES
     }
 
     fn finish(&mut self, text: &mut String) {
-        let is_complete = (0..LAST_CHUNKS).any(|_| self.read(text));
-        self.emit(self.partial.len(), text);
+        let is_complete = (0..MAX_FINAL_CHUNKS).any(|_| self.read(text));
+        self.append_lines(self.partial.len(), text);
         if !is_complete {
             *text +=
                 &format!("(the rest of {}'s output is in {})\n", self.node, self.path.display());
         }
     }
 
-    fn emit(&mut self, bytes: usize, text: &mut String) {
+    fn append_lines(&mut self, bytes: usize, text: &mut String) {
         for line in String::from_utf8_lossy(&self.partial[..bytes]).lines() {
             text.extend([&self.node, " stderr: ", line, "\n"]);
         }

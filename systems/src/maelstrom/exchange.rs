@@ -6,14 +6,14 @@ use std::time::Duration;
 use rashomon_harness::operation::{Operation, Outcome};
 use serde_json::Value as Json;
 
-use super::client::{Caller, NoResponse};
+use super::client::{NoResponse, RpcClient};
 use super::kafka::KafkaClient;
 use super::network::Router;
 use super::protocol::Protocol;
 
 /// The client's next step in the request-response exchange of an operation.
 #[derive(Debug, PartialEq)]
-pub(super) enum ExchangeStep {
+pub(super) enum ClientStep {
     /// Send this request.
     Send(Json),
     /// The operation is complete.
@@ -21,40 +21,37 @@ pub(super) enum ExchangeStep {
 }
 
 /// The client side of a workload's protocol. It may keep state between operations.
-pub(super) trait Exchange: Send {
+pub(super) trait ClientProtocol: Send {
     /// Starts an operation.
-    fn begin(&mut self, operation: &Operation) -> ExchangeStep;
+    fn begin(&mut self, operation: &Operation) -> ClientStep;
 
     /// Handles a node's response.
     ///
     /// # Errors
     /// When the response is invalid. The message describes the expected response.
-    fn on_response(
-        &mut self,
-        operation: &Operation,
-        response: &Json,
-    ) -> Result<ExchangeStep, String>;
+    fn on_response(&mut self, operation: &Operation, response: &Json)
+    -> Result<ClientStep, String>;
 }
 
-impl Exchange for Protocol {
-    fn begin(&mut self, operation: &Operation) -> ExchangeStep {
-        ExchangeStep::Send(self.request(operation))
+impl ClientProtocol for Protocol {
+    fn begin(&mut self, operation: &Operation) -> ClientStep {
+        ClientStep::Send(self.request(operation))
     }
 
     fn on_response(
         &mut self,
         operation: &Operation,
         response: &Json,
-    ) -> Result<ExchangeStep, String> {
-        self.parse_response(operation, response).map(ExchangeStep::Complete)
+    ) -> Result<ClientStep, String> {
+        self.parse_response(operation, response).map(ClientStep::Complete)
     }
 }
 
 /// A client session, which performs operations at nodes.
 pub(super) struct Session {
-    caller: Caller,
+    caller: RpcClient,
     protocol: Protocol,
-    exchange: Box<dyn Exchange>,
+    exchange: Box<dyn ClientProtocol>,
     /// A warning for the latest response, if Rashomon accepted it but Maelstrom would reject it.
     pub(super) warning: Option<String>,
 }
@@ -62,16 +59,16 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(router: &Router, protocol: Protocol) -> Self {
         Session {
-            caller: Caller::new(router),
+            caller: RpcClient::new(router),
             protocol,
-            exchange: exchange_for(protocol),
+            exchange: client_protocol_for(protocol),
             warning: None,
         }
     }
 
     /// Resets the client's state.
     pub(super) fn renew(&mut self) {
-        self.exchange = exchange_for(self.protocol);
+        self.exchange = client_protocol_for(self.protocol);
     }
 
     /// Performs an operation at `node`. `timeout` applies to each request. The inner error
@@ -85,8 +82,8 @@ impl Session {
         let mut step = self.exchange.begin(operation);
         loop {
             let request = match step {
-                ExchangeStep::Send(request) => request,
-                ExchangeStep::Complete(outcome) => return Ok(Ok(outcome)),
+                ClientStep::Send(request) => request,
+                ClientStep::Complete(outcome) => return Ok(Ok(outcome)),
             };
             let response = self.caller.call(node, request, timeout).await?;
             step = match self.exchange.on_response(operation, &response) {
@@ -100,7 +97,7 @@ impl Session {
     }
 }
 
-fn exchange_for(protocol: Protocol) -> Box<dyn Exchange> {
+fn client_protocol_for(protocol: Protocol) -> Box<dyn ClientProtocol> {
     match protocol {
         Protocol::Kafka => Box::new(KafkaClient::default()),
         protocol => Box::new(protocol),

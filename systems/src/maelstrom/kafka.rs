@@ -15,7 +15,7 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Outcome};
 use serde_json::{Map, Value as Json, json};
 
-use super::exchange::{Exchange, ExchangeStep};
+use super::exchange::{ClientProtocol, ClientStep};
 use super::protocol::{error_outcome, invalid_response};
 
 /// The error code for a log that does not exist.
@@ -52,11 +52,7 @@ fn offsets_value(by_log: &BTreeMap<Value, i64>) -> Value {
 
 impl KafkaClient {
     /// Handles the payload of a successful response.
-    fn on_success(
-        &mut self,
-        operation: &Operation,
-        payload: &Json,
-    ) -> Result<ExchangeStep, String> {
+    fn on_success(&mut self, operation: &Operation, payload: &Json) -> Result<ClientStep, String> {
         if matches!(&*operation.f, "poll" | "read") && !payload.is_object() {
             return Err(", which lacks a map from keys to messages".to_owned());
         }
@@ -70,11 +66,12 @@ impl KafkaClient {
             ("read", Some(key)) => return self.on_read_batch(key, payload),
             _ => self.on_poll(payload)?,
         };
-        Ok(ExchangeStep::Complete(Outcome::Ok(outcome)))
+        Ok(ClientStep::Complete(Outcome::Ok(outcome)))
     }
 
     fn on_poll(&mut self, messages: &Json) -> Result<Value, String> {
-        let new = self.next.keys().map(|key| Ok((key.clone(), pairs(messages, key)?)));
+        let new =
+            self.next.keys().map(|key| Ok((key.clone(), offset_message_pairs(messages, key)?)));
         let mut new = new.collect::<Result<Vec<_>, String>>()?;
         new.retain(|(_, messages)| !messages.is_empty());
         for (key, messages) in &new {
@@ -87,20 +84,20 @@ impl KafkaClient {
     }
 
     /// Handles the next batch of a `read` of a whole log.
-    fn on_read_batch(&mut self, key: &Value, messages: &Json) -> Result<ExchangeStep, String> {
-        let messages = pairs(messages, key)?;
+    fn on_read_batch(&mut self, key: &Value, messages: &Json) -> Result<ClientStep, String> {
+        let messages = offset_message_pairs(messages, key)?;
         let before = last_offset(&self.collected);
         self.collected.extend(messages);
         let last = last_offset(&self.collected);
         // Stop when the last offset does not advance. Otherwise a node that keeps returning the
         // same messages would be polled forever.
         if last <= before {
-            return Ok(ExchangeStep::Complete(Outcome::Ok(Value::list(std::mem::take(
+            return Ok(ClientStep::Complete(Outcome::Ok(Value::list(std::mem::take(
                 &mut self.collected,
             )))));
         }
         let next = last.map_or(0, |last| last.saturating_add(1));
-        Ok(ExchangeStep::Send(json!({ "type": "poll", "offsets": { log_name(key): next } })))
+        Ok(ClientStep::Send(json!({ "type": "poll", "offsets": { log_name(key): next } })))
     }
 
     fn on_assign(&mut self, operation: &Operation, committed: &Json) -> Result<Value, String> {
@@ -124,7 +121,7 @@ fn last_offset(messages: &[Value]) -> Option<i64> {
 }
 
 /// Returns the `[offset, message]` pairs of one log in a poll response.
-fn pairs(logs: &Json, key: &Value) -> Result<Vec<Value>, String> {
+fn offset_message_pairs(logs: &Json, key: &Value) -> Result<Vec<Value>, String> {
     let Some(messages) = logs.get(log_name(key)).filter(|messages| !messages.is_null()) else {
         return Ok(Vec::new());
     };
@@ -137,10 +134,10 @@ fn pairs(logs: &Json, key: &Value) -> Result<Vec<Value>, String> {
     }
 }
 
-impl Exchange for KafkaClient {
-    fn begin(&mut self, operation: &Operation) -> ExchangeStep {
+impl ClientProtocol for KafkaClient {
+    fn begin(&mut self, operation: &Operation) -> ClientStep {
         let key = operation.key.as_ref().map(log_name);
-        ExchangeStep::Send(match &*operation.f {
+        ClientStep::Send(match &*operation.f {
             "send" => json!({ "type": "send", "key": key, "msg": operation.value }),
             "assign" => {
                 let keys: Vec<String> =
@@ -149,7 +146,7 @@ impl Exchange for KafkaClient {
             }
             // Maelstrom's clients commit only what they have read, and nodes may rely on that.
             "commit" if self.last.is_empty() => {
-                return ExchangeStep::Complete(Outcome::Ok(Value::map([])));
+                return ClientStep::Complete(Outcome::Ok(Value::map([])));
             }
             "commit" => json!({ "type": "commit_offsets", "offsets": offsets_json(&self.last) }),
             "read" => {
@@ -164,7 +161,7 @@ impl Exchange for KafkaClient {
         &mut self,
         operation: &Operation,
         response: &Json,
-    ) -> Result<ExchangeStep, String> {
+    ) -> Result<ClientStep, String> {
         let (request, result) = match &*operation.f {
             "send" => ("send", Some("offset")),
             "assign" => ("list_committed_offsets", Some("offsets")),
@@ -176,7 +173,7 @@ impl Exchange for KafkaClient {
         } else if request == "poll" && response["code"] == NO_SUCH_KEY {
             self.on_success(operation, &json!({}))
         } else if response["type"] == "error" {
-            Ok(ExchangeStep::Complete(error_outcome(operation, response)))
+            Ok(ClientStep::Complete(error_outcome(operation, response)))
         } else {
             Err(String::new())
         };
@@ -201,12 +198,12 @@ mod tests {
         let operation = text.parse().expect(text);
         let mut step = client.begin(&operation);
         for (request, response) in script {
-            assert_eq!(step, ExchangeStep::Send(json(request)), "{text}");
+            assert_eq!(step, ClientStep::Send(json(request)), "{text}");
             step = client.on_response(&operation, &json(response))?;
         }
         match step {
-            ExchangeStep::Complete(outcome) => Ok(outcome),
-            step @ ExchangeStep::Send(_) => panic!("{text}: {step:?}"),
+            ClientStep::Complete(outcome) => Ok(outcome),
+            step @ ClientStep::Send(_) => panic!("{text}: {step:?}"),
         }
     }
 
@@ -278,6 +275,6 @@ mod tests {
         let rejection = json(r#"{"type":"error","code":30,"text":"busy"}"#);
         let send = "send x1 7".parse().expect("a send");
         let step = KafkaClient::default().on_response(&send, &rejection);
-        assert_eq!(step, Ok(ExchangeStep::Complete(Outcome::Fail("error 30: busy".into()))));
+        assert_eq!(step, Ok(ClientStep::Complete(Outcome::Fail("error 30: busy".into()))));
     }
 }

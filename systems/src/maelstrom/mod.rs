@@ -5,17 +5,17 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `setup`, `options`, `names`, `topology` | settings |
+//! | `setup`, `options`, `node_names`, `topology` | settings |
 //! | `network` | message delivery, with latency, loss and partitions |
-//! | `wire` | JSON with exact numbers |
-//! | `journal`, `console` | the message record, and the `--log-*` options |
-//! | `command`, `processes` | the nodes' processes |
+//! | `exact_json` | JSON with exact numbers |
+//! | `event_queue`, `console` | the message record, and the `--log-*` options |
+//! | `node_arguments`, `processes` | the nodes' processes |
 //! | `services` | stores that nodes can build on |
 //! | `protocol`, `kafka` | the requests and responses of each workload |
 //! | `client`, `exchange` | clients |
-//! | `observations` | acknowledged writes, and how long they took to propagate |
-//! | `successes` | rules on how many operations must succeed |
-//! | `stricter` | advice on violations that Maelstrom does not check for |
+//! | `acknowledged_writes` | acknowledged writes, and how long they took to propagate |
+//! | `success_rules` | rules on how many operations must succeed |
+//! | `violation_advice` | advice on violations that Maelstrom does not check for |
 //!
 //! As in Maelstrom, `lww-kv` has two replicas that never merge and ignores `create_if_not_exists`,
 //! and services do not respond to unknown requests. Bodies pass between nodes byte for byte. `null`
@@ -24,24 +24,24 @@
 //! name in `src` counts as a client message: it has no latency and crosses partitions. A single
 //! node runs without faults and is not checked for convergence.
 
+mod acknowledged_writes;
 mod client;
-mod command;
 mod console;
+mod event_queue;
+mod exact_json;
 mod exchange;
-mod journal;
 mod kafka;
-mod names;
 mod network;
-mod observations;
+mod node_arguments;
+mod node_names;
 mod options;
 mod processes;
 mod protocol;
 mod services;
 mod setup;
-mod stricter;
-mod successes;
+mod success_rules;
 mod topology;
-mod wire;
+mod violation_advice;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -77,16 +77,16 @@ pub use protocol::Protocol;
 pub use setup::{Latency, LatencyDistribution, RECOVERY_S, Setup, parse_availability, parse_name};
 pub use topology::Topology;
 
-use crate::described::settings;
-use crate::faults::Faults;
+use crate::faults::FaultTracker;
 use crate::monitor::Monitor;
+use crate::store_file::settings;
 use crate::{SystemEntry, command_line};
-use client::{Caller, NoResponse, NodeClient};
+use acknowledged_writes::AcknowledgedWrites;
+use client::{NoResponse, NodeClient, RpcClient};
 use exchange::Session;
-use names::Names;
 use network::Router;
-use observations::Observations;
-use processes::{Incidents, Processes};
+use node_names::NodeNames;
+use processes::{NodeIncidents, NodeProcesses};
 
 pub use crate::deprecated::maelstrom::*;
 
@@ -107,12 +107,12 @@ const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum time for which one call of the final check polls the `kafka` workload's logs before it
 /// returns to report progress. There may be thousands of logs.
-const POLLING_SLICE: Duration = Duration::from_secs(2);
+const MAX_POLL_TIME_PER_CHECK: Duration = Duration::from_secs(2);
 
 struct Maelstrom {
     setup: Setup,
     /// The node names that the user chose, if any.
-    names: Option<Names>,
+    names: Option<NodeNames>,
     console: Option<Console>,
     options: WorkloadOptions,
 }
@@ -123,14 +123,17 @@ impl Maelstrom {
         let (mut names, mut options, mut others) = (None, WorkloadOptions::default(), Vec::new());
         for (name, value) in settings::read(given)? {
             if name == "names" {
-                names = Some(Names::parse(&value)?);
+                names = Some(NodeNames::parse(&value)?);
             } else if !options.set(&name, &value)? {
                 others.push((name, value));
             }
         }
         let setup = Setup::from_settings(others)?;
         if !options.models.is_empty() && setup.workload.functions() != ["txn"] {
-            return Err(format!("consistency-models cannot be used with the workload {}, which has no transactions", setup.workload));
+            return Err(format!(
+                "consistency-models cannot be used with the workload {}, which has no transactions",
+                setup.workload
+            ));
         }
         Ok(Maelstrom { setup, names, options, console: None })
     }
@@ -175,13 +178,15 @@ impl System for Maelstrom {
     fn inputs(&self) -> Inputs {
         let mut inputs = Inputs::default();
         inputs.programs.push(self.setup.bin.clone().into());
-        inputs.programs.extend(command_line::files(&self.setup.arguments(), Path::new(".")));
+        inputs
+            .programs
+            .extend(command_line::existing_input_files(&self.setup.arguments(), Path::new(".")));
         inputs.needs_working_directory = true;
         inputs
     }
 
     fn annotate(&self, judged: &mut Judged) {
-        stricter::annotate(self.setup.workload, judged);
+        violation_advice::annotate(self.setup.workload, judged);
         let results = &mut judged.results;
         if results.plan.rate == 0.0 {
             // `rashomon test` cannot express a rate of zero operations, so suggest `rashomon again`
@@ -198,10 +203,13 @@ impl System for Maelstrom {
         Box::pin(async {
             let (planned, supported) = (plan.workload.name, self.setup.workload.workload());
             if planned != supported {
-                let why = format!("{} supports only the workload {supported}, not {planned}", self.name());
+                let why = format!(
+                    "{} supports only the workload {supported}, not {planned}",
+                    self.name()
+                );
                 return Err(Unsuitable(why).into());
             }
-            let names = self.names.clone().unwrap_or_else(|| Names::numbered(plan.nodes));
+            let names = self.names.clone().unwrap_or_else(|| NodeNames::numbered(plan.nodes));
             let (console, keys) = (self.console, self.options.keys);
             let cluster =
                 MaelstromCluster::start(&self.setup, names, console, keys, plan, directory).await?;
@@ -212,7 +220,7 @@ impl System for Maelstrom {
 
 /// Returns whether and how final reads are performed after the workload. As in Maelstrom
 /// (`core.clj`), only some workloads wait for recovery and then perform final reads.
-fn ending(setup: &Setup, plan: &Plan) -> Ending {
+fn final_read_mode(setup: &Setup, plan: &Plan) -> Ending {
     let wait = Duration::from_secs(setup.recovery_s.into());
     let expects = |guarantee: &str| plan.expected && plan.guarantees.names().contains(guarantee);
     if setup.workload == Protocol::Kafka {
@@ -230,23 +238,23 @@ struct MaelstromCluster {
     protocol: Protocol,
     workload: WorkloadName,
     nodes: u16,
-    names: Names,
+    names: NodeNames,
     keys: KeyOptions,
     /// The scheduled end of the workload.
     work_ends: Instant,
     timeout: Duration,
     router: Router,
-    processes: Processes,
+    processes: NodeProcesses,
     /// The tasks that run Maelstrom's services, such as `lin-kv`. They are aborted on drop.
     _services: JoinSet<()>,
-    faults: Faults<Router>,
-    incidents: Incidents,
+    faults: FaultTracker<Router>,
+    incidents: NodeIncidents,
     /// Whether a node crash, or a failure of the test itself, has been reported.
     has_findings: AtomicBool,
     /// Number of (node, log) pairs in which the final check has found all acknowledged messages.
     /// These pairs are not polled again.
     complete_logs: AtomicUsize,
-    observations: Arc<Mutex<Observations>>,
+    observations: Arc<Mutex<AcknowledgedWrites>>,
     /// The fraction of operations that must succeed, if any.
     availability: Option<f64>,
     recovery_timeout: Duration,
@@ -259,17 +267,17 @@ struct MaelstromCluster {
 impl MaelstromCluster {
     async fn start(
         setup: &Setup,
-        names: Names,
+        names: NodeNames,
         console: Option<Console>,
         keys: KeyOptions,
         plan: &Plan,
         directory: &RunDir,
     ) -> Result<Self, SystemError> {
         let router = Router::new(names.clone(), setup.latency, plan.seed);
-        let (mut services, incidents) = (JoinSet::new(), Incidents::default());
+        let (mut services, incidents) = (JoinSet::new(), NodeIncidents::default());
         services::start(&router, &incidents, plan.seed, &mut services);
         let processes =
-            Processes::start(setup, plan.nodes, directory, &router, &incidents, console)?;
+            NodeProcesses::start(setup, plan.nodes, directory, &router, &incidents, console)?;
         let mut cluster = MaelstromCluster {
             protocol: setup.workload,
             workload: plan.workload,
@@ -278,7 +286,7 @@ impl MaelstromCluster {
             keys,
             work_ends: Instant::now(),
             timeout: setup.timeout(),
-            faults: Faults::new(
+            faults: FaultTracker::new(
                 Injector::new(router.clone(), []).seeded(plan.seed),
                 Monitor::default(),
             ),
@@ -291,18 +299,26 @@ impl MaelstromCluster {
             observations: Arc::default(),
             availability: setup.availability,
             recovery_timeout: Duration::from_secs(setup.recovery_s.into()),
-            ending: ending(setup, plan),
+            ending: final_read_mode(setup, plan),
             link_faults: BTreeSet::new(),
             remarks: directory.remarks(),
         };
         let ids = names.ids();
         cluster
-            .request_all("init", directory, |id| json!({ "node_id": id, "node_ids": ids }))
+            .request_from_all_nodes(
+                "init",
+                directory,
+                |id| json!({ "node_id": id, "node_ids": ids }),
+            )
             .await?;
         if setup.workload == Protocol::Broadcast {
             let neighbours = setup.topology.neighbours(ids);
             cluster
-                .request_all("topology", directory, |_| json!({ "topology": neighbours }))
+                .request_from_all_nodes(
+                    "topology",
+                    directory,
+                    |_| json!({ "topology": neighbours }),
+                )
                 .await?;
         }
         cluster.work_ends = Instant::now() + plan.time_limit();
@@ -310,7 +326,7 @@ impl MaelstromCluster {
     }
 
     /// Sends a request of type `kind` to every node, and waits until all have acknowledged it.
-    async fn request_all(
+    async fn request_from_all_nodes(
         &self,
         kind: &str,
         directory: &RunDir,
@@ -318,14 +334,14 @@ impl MaelstromCluster {
     ) -> Result<(), SystemError> {
         let mut responses = JoinSet::new();
         for node in Node::first(self.nodes) {
-            let (mut caller, name) = (Caller::new(&self.router), self.router.name(node));
+            let (mut caller, name) = (RpcClient::new(&self.router), self.router.name(node));
             let mut body = body(&name);
             body["type"] = kind.into();
             let incidents = self.incidents.clone();
             responses.spawn(async move {
                 let response = tokio::select! {
                     response = caller.call(&name, body, INIT_TIMEOUT) => response,
-                    () = incidents.wait_for(&name) => Err(NoResponse::NotSent),
+                    () = incidents.wait_for_incident(&name) => Err(NoResponse::NotSent),
                 };
                 (node, response, caller.ignored.take())
             });
@@ -368,7 +384,7 @@ impl MaelstromCluster {
 
     /// Describes an acknowledged message that is missing from a node's logs, if there is one. Only
     /// the `kafka` workload has logs to poll.
-    async fn find_missing(&self, nodes: &BTreeSet<Node>) -> Option<String> {
+    async fn find_missing_message(&self, nodes: &BTreeSet<Node>) -> Option<String> {
         // Skip the check if a node has violated the protocol or exited, because that already
         // decides the verdict.
         if !self.incidents.is_empty() {
@@ -379,11 +395,11 @@ impl MaelstromCluster {
         let names: Vec<String> = nodes.iter().map(|node| self.router.name(*node)).collect();
         let (started, all) = (Instant::now(), names.len() * reads.len());
         for index in self.complete_logs.load(Ordering::Relaxed)..all {
-            if started.elapsed() > POLLING_SLICE {
+            if started.elapsed() > MAX_POLL_TIME_PER_CHECK {
                 return Some(format!("the final check has polled only {index} of {all} logs"));
             }
             let (name, read) = (&names[index / reads.len()], &reads[index % reads.len()]);
-            if let Some(missing) = self.missing_at(name, read).await {
+            if let Some(missing) = self.missing_messages_at(name, read).await {
                 return Some(format!("{name} {missing}"));
             }
             self.complete_logs.store(index + 1, Ordering::Relaxed);
@@ -392,7 +408,7 @@ impl MaelstromCluster {
     }
 
     /// Performs `read` at a node, and describes the acknowledged messages that the result lacks.
-    async fn missing_at(&self, name: &str, read: &Operation) -> Option<String> {
+    async fn missing_messages_at(&self, name: &str, read: &Operation) -> Option<String> {
         let mut session = Session::new(&self.router, self.protocol);
         match session.perform(name, read, self.timeout).await {
             Ok(Ok(Outcome::Ok(value))) => {
@@ -467,7 +483,7 @@ impl Cluster for MaelstromCluster {
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
         Box::pin(async move {
-            let mut applied = self.faults.try_to_apply(action, (fault, ends)).await?;
+            let mut applied = self.faults.apply_or_skip(action, (fault, ends)).await?;
             if matches!(action, Action::Link(_, grudge) if !grudge.is_empty()) {
                 self.link_faults.extend(fault);
             }
@@ -522,7 +538,7 @@ impl Cluster for MaelstromCluster {
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async {
-            let Some(why) = self.find_missing(nodes).await else { return Ok(()) };
+            let Some(why) = self.find_missing_message(nodes).await else { return Ok(()) };
             let mut state = DefaultHasher::new();
             why.hash(&mut state);
             Err(Unsettled { why, state: state.finish() })

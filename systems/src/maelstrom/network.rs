@@ -18,10 +18,10 @@ use serde_json::Value as Json;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-use super::journal::{Entry, Queue};
-use super::names::Names;
+use super::event_queue::{EventQueue, NetworkEvent};
+use super::exact_json;
+use super::node_names::NodeNames;
 use super::setup::Latency;
-use super::wire;
 
 /// A message between nodes, clients and services.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Envelope {
 
 impl Message {
     pub(super) fn new(src: &str, dest: &str, body: &Json) -> Self {
-        let text = wire::write(body).into();
+        let text = exact_json::write(body).into();
         Message { id: 0, src: src.to_owned(), dest: dest.to_owned(), text, reservation: None }
     }
 
@@ -71,7 +71,7 @@ impl Message {
             _body: IgnoredAny,
         }
         let Fields { src, dest, .. } = serde_json::from_str(line).map_err(|it| it.to_string())?;
-        let text = wire::field(line, "body").ok_or("expected an object")?.into();
+        let text = exact_json::field(line, "body").ok_or("expected an object")?.into();
         Ok(Message { id: 0, src, dest, text, reservation: None })
     }
 
@@ -82,7 +82,7 @@ impl Message {
 
     /// Parses the body. Fails if it is nested too deeply or has a string that is not Unicode.
     pub(super) fn body(&self) -> serde_json::Result<Json> {
-        wire::parse(&self.text)
+        exact_json::parse(&self.text)
     }
 
     fn bytes(&self) -> usize {
@@ -97,7 +97,7 @@ pub(super) fn is_client(name: &str) -> bool {
 
 /// The reason why a message cannot be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Undeliverable {
+pub(super) enum SendError {
     /// No node or service has this name.
     Unknown,
     /// The receiver has exited.
@@ -106,17 +106,17 @@ pub(super) enum Undeliverable {
 
 /// A shared handle to the network.
 #[derive(Clone, Debug)]
-pub(super) struct Router(Arc<Shared>);
+pub(super) struct Router(Arc<RouterShared>);
 
 #[derive(Debug)]
-struct Shared {
-    names: Names,
+struct RouterShared {
+    names: NodeNames,
     latency: Latency,
-    state: Mutex<State>,
+    state: Mutex<NetworkState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct NetworkState {
     inboxes: HashMap<String, mpsc::UnboundedSender<Message>>,
     links: BTreeMap<(Node, Node), LinkFaults>,
     rng: ChaCha8Rng,
@@ -128,19 +128,19 @@ struct State {
     /// Number of messages from one node to another.
     node_messages: u64,
     /// The event queues, for the message file and the console, that are notified of every message.
-    queues: Vec<Arc<Queue>>,
-    lateness: Lateness,
+    queues: Vec<Arc<EventQueue>>,
+    lateness: LateDeliveryStats,
 }
 
 /// Counts how many messages were delivered much later than their simulated latency, because the
 /// machine was busy.
 #[derive(Clone, Copy, Debug, Default)]
-struct Lateness {
+struct LateDeliveryStats {
     all: u64,
     late: u64,
 }
 
-impl Lateness {
+impl LateDeliveryStats {
     const THRESHOLD: Duration = Duration::from_millis(50);
 
     fn record(&mut self, excess: Duration) {
@@ -208,8 +208,8 @@ impl LinkFaults {
     }
 }
 
-impl State {
-    fn record(&self, entry: &Entry) {
+impl NetworkState {
+    fn record(&self, entry: &NetworkEvent) {
         let now = std::time::Instant::now();
         self.queues.iter().for_each(|queue| queue.push(now, entry));
     }
@@ -217,7 +217,7 @@ impl State {
     /// Records that the receiver of message `id` no longer exists.
     fn record_receiver_gone(&self, id: u64, dest: &str) {
         let reason = if is_client(dest) { "the client has closed" } else { "the node has exited" };
-        self.record(&Entry::Lost(id, reason));
+        self.record(&NetworkEvent::Lost(id, reason));
     }
 
     fn deliver(&mut self, link: Option<(Node, Node)>, message: Message) {
@@ -226,7 +226,7 @@ impl State {
         {
             faults.affected_bytes += message.bytes() as u64;
             if faults.is_cut {
-                self.record(&Entry::Lost(message.id, "the link is cut"));
+                self.record(&NetworkEvent::Lost(message.id, "the link is cut"));
             } else {
                 faults.held.push(message);
             }
@@ -234,7 +234,7 @@ impl State {
         }
         match self.inboxes.get(&message.dest).filter(|to| !to.is_closed()) {
             Some(to) => {
-                self.record(&Entry::Received(message.envelope()));
+                self.record(&NetworkEvent::Received(message.envelope()));
                 let _ = to.send(message);
             }
             None => self.record_receiver_gone(message.id, &message.dest),
@@ -254,8 +254,8 @@ impl State {
 }
 
 impl Router {
-    pub(super) fn new(names: Names, latency: Latency, seed: u64) -> Self {
-        let state = State {
+    pub(super) fn new(names: NodeNames, latency: Latency, seed: u64) -> Self {
+        let state = NetworkState {
             inboxes: HashMap::new(),
             links: BTreeMap::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -264,9 +264,9 @@ impl Router {
             server_messages: 0,
             node_messages: 0,
             queues: Vec::new(),
-            lateness: Lateness::default(),
+            lateness: LateDeliveryStats::default(),
         };
-        Router(Arc::new(Shared { names, latency, state: Mutex::new(state) }))
+        Router(Arc::new(RouterShared { names, latency, state: Mutex::new(state) }))
     }
 
     /// Returns the name that `node` has in messages.
@@ -274,13 +274,13 @@ impl Router {
         self.0.names.of(node).to_owned()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, NetworkState> {
         // The state stays consistent even if a lock holder panics.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reports all later messages to `queue`.
-    pub(super) fn report_to(&self, queue: Arc<Queue>) {
+    pub(super) fn subscribe(&self, queue: Arc<EventQueue>) {
         self.state().queues.push(queue);
     }
 
@@ -288,7 +288,7 @@ impl Router {
     /// the cluster's `nodes` nodes.
     pub(super) fn begin(&self, origin: std::time::Instant, nodes: u16) {
         let names = Node::first(nodes).map(|node| (node.to_string(), self.name(node)));
-        let entry = Entry::Begin(names.collect());
+        let entry = NetworkEvent::Begin(names.collect());
         self.state().queues.iter().for_each(|queue| queue.push(origin, &entry));
     }
 
@@ -343,12 +343,12 @@ impl Router {
 
     /// Sends a message, which may still be lost. `from` differs from the message's `src` if a node
     /// forwards a client's request.
-    pub(super) fn send(&self, from: &str, mut message: Message) -> Result<(), Undeliverable> {
+    pub(super) fn send(&self, from: &str, mut message: Message) -> Result<(), SendError> {
         let mut state = self.state();
         message.id = state.next_id;
         state.next_id += 1;
         let via = (from != message.src).then(|| from.to_owned());
-        state.record(&Entry::Sent(message.envelope(), via));
+        state.record(&NetworkEvent::Sent(message.envelope(), via));
         match state.inboxes.get(&message.dest) {
             // The destination is a client that has closed, so the message is dropped without an
             // error.
@@ -359,16 +359,16 @@ impl Router {
             None => {
                 let is_node = self.is_node(&message.dest);
                 let reason = if is_node { "the run has ended" } else { "unknown receiver" };
-                state.record(&Entry::Lost(message.id, reason));
-                return Err(Undeliverable::Unknown);
+                state.record(&NetworkEvent::Lost(message.id, reason));
+                return Err(SendError::Unknown);
             }
             Some(to) if to.is_closed() => {
                 state.record_receiver_gone(message.id, &message.dest);
-                return Err(Undeliverable::Gone);
+                return Err(SendError::Gone);
             }
             Some(_) => {}
         }
-        let State { links, rng, server_messages, node_messages, .. } = &mut *state;
+        let NetworkState { links, rng, server_messages, node_messages, .. } = &mut *state;
         let src_and_dest = [&*message.src, &*message.dest];
         let mut delay = Duration::ZERO;
         if !src_and_dest.iter().any(|end| is_client(end)) {
@@ -382,7 +382,7 @@ impl Router {
             match faults.delay(message.bytes(), rng) {
                 Some(extra) => delay += extra,
                 None => {
-                    state.record(&Entry::Lost(message.id, "the link dropped it"));
+                    state.record(&NetworkEvent::Lost(message.id, "the link dropped it"));
                     return Ok(());
                 }
             }
@@ -444,8 +444,8 @@ mod tests {
     }
 
     #[test]
-    fn overload_is_reported_from_a_tenth_of_the_messages() {
-        let mut lateness = Lateness::default();
+    fn overload_is_reported_if_a_tenth_of_messages_are_late() {
+        let mut lateness = LateDeliveryStats::default();
         assert_eq!(lateness.warning(), None);
         lateness.record(Duration::from_millis(51));
         (0..9).for_each(|_| lateness.record(Duration::from_millis(50)));
@@ -457,7 +457,7 @@ mod tests {
     #[tokio::test]
     async fn a_forwarded_client_request_has_no_latency_and_crosses_partitions() {
         let latency = Latency { mean_ms: 60_000, ..Latency::default() };
-        let mut router = Router::new(Names::numbered(3), latency, 1);
+        let mut router = Router::new(NodeNames::numbered(3), latency, 1);
         let [from, to] = [1, 2].map(|number| router.name(Node(number)));
         let mut inbox = router.open(&to);
         let [one, two] = [1, 2].map(|number| BTreeSet::from([Node(number)]));
@@ -469,7 +469,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_partition_separates_nodes_but_not_clients_or_services() {
-        let mut router = Router::new(Names::numbered(3), Latency::default(), 1);
+        let mut router = Router::new(NodeNames::numbered(3), Latency::default(), 1);
         let mut inboxes = ["n0", "n1", "lin-kv"].map(|name| router.open(name));
         let (client, _responses) = router.open_client();
         let [one, zero] = [1, 3].map(|number| BTreeSet::from([Node(number)]));
@@ -488,7 +488,7 @@ mod tests {
             assert!(impacts.iter().all(|it| it.took_effect() && it.from == Node(1)));
             assert_eq!(inboxes[0].try_recv().is_ok(), is_delayed);
         }
-        assert_eq!(router.send("n1", message("n1", "n7")), Err(Undeliverable::Unknown));
+        assert_eq!(router.send("n1", message("n1", "n7")), Err(SendError::Unknown));
         assert_eq!(router.send("n1", message("n1", "c99")), Ok(()));
     }
 }

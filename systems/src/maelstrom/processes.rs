@@ -18,34 +18,34 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 
 use super::console::Console;
-use super::journal::{self, Consumer};
-use super::network::{Message, Router, Undeliverable, is_client};
+use super::event_queue::{self, EventConsumer};
+use super::network::{Message, Router, SendError, is_client};
 use super::setup::Setup;
 use crate::api::last_line;
-use crate::limit::{BACKLOG_MAX, Backlog};
+use crate::message_limits::{MAX_UNDELIVERED_BYTES, MessageBudget};
 use crate::monitor::exit_finding;
-use crate::monitor::log::{SizeLimit, tail};
+use crate::monitor::log::{LogSizeLimit, tail};
 use crate::process_group::ProcessGroup;
 
 /// Time that nodes get to exit after their input is closed.
-const GRACE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum time for which messages from other nodes are buffered while a node has not responded to
 /// `init`. There is a limit because the node may need such a message to finish its initialisation.
-const HOLD_TIMEOUT: Duration = Duration::from_secs(5);
+const INIT_BUFFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of warnings that a test run reports.
 const WARNINGS_MAX: usize = 5;
 
 /// Maximum number of characters quoted from a panic message.
-const PANIC_WIDTH: usize = 300;
+const MAX_PANIC_CHARS: usize = 300;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The protocol violations and process exits of Maelstrom nodes. Only the first violation and the
 /// first exit of each node are kept.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Incidents(Arc<Mutex<IncidentLog>>);
+pub(super) struct NodeIncidents(Arc<Mutex<IncidentLog>>);
 
 #[derive(Debug, Default)]
 struct IncidentLog {
@@ -64,13 +64,13 @@ struct IncidentLog {
     incomplete_record: Option<String>,
 }
 
-impl Incidents {
+impl NodeIncidents {
     fn lock(&self) -> MutexGuard<'_, IncidentLog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a protocol violation.
-    pub(super) fn note_violation(&self, node: &str, what: String) {
+    pub(super) fn record_violation(&self, node: &str, what: String) {
         self.lock().violations.entry(node.to_owned()).or_insert(what);
     }
 
@@ -95,7 +95,7 @@ impl Incidents {
     }
 
     /// Records why some messages are missing from the message file.
-    pub(super) fn note_incomplete_record(&self, why: String) {
+    pub(super) fn record_missing_messages(&self, why: String) {
         self.lock().incomplete_record = Some(why);
     }
 
@@ -104,7 +104,7 @@ impl Incidents {
         self.lock().unfinished.contains(node)
     }
 
-    fn note_exit(&self, node: &str, status: ExitStatus, log: &Path) {
+    fn record_exit(&self, node: &str, status: ExitStatus, log: &Path) {
         let end = tail(log, 0);
         let mut finding = exit_finding(node, status, &end);
         let panic = panic_line(&String::from_utf8_lossy(&end));
@@ -120,12 +120,12 @@ impl Incidents {
 
     /// Records that a message from `node` exceeded the memory limit for undelivered messages. This
     /// ends the test run.
-    fn note_flood(&self, node: &str) {
+    fn record_message_overflow(&self, node: &str) {
         let mut record = self.lock();
         if !std::mem::replace(&mut record.has_flooded, true) {
             let message = format!(
                 "{node} sends messages faster than their receivers read them: {} MiB are waiting for delivery",
-                BACKLOG_MAX >> 20
+                MAX_UNDELIVERED_BYTES >> 20
             );
             record.unreported.push(Finding::new(FindingKind::RunFailed, message));
         }
@@ -139,7 +139,7 @@ impl Incidents {
     }
 
     /// Waits until `node` violates the protocol or exits.
-    pub(super) async fn wait_for(&self, node: &str) {
+    pub(super) async fn wait_for_incident(&self, node: &str) {
         while self.describe(node).is_none() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -174,29 +174,29 @@ fn panic_line(log: &str) -> Option<String> {
         let starts = ["panic: ", "fatal error: ", "Exception in thread "];
         starts.iter().any(|start| line.starts_with(start)).then(|| (*line).to_owned())
     })?;
-    Some(reason.trim_end().chars().take(PANIC_WIDTH).collect())
+    Some(reason.trim_end().chars().take(MAX_PANIC_CHARS).collect())
 }
 
 /// The running nodes. Dropping this kills them.
 #[derive(Debug)]
-pub(super) struct Processes {
+pub(super) struct NodeProcesses {
     names: Vec<String>,
     logs: Vec<PathBuf>,
-    log_limit: SizeLimit,
+    log_limit: LogSizeLimit,
     tasks: JoinSet<()>,
     /// The threads that write messages to the message file and the console. They finish after the
     /// nodes have stopped.
-    _consumers: Vec<Consumer>,
+    _consumers: Vec<EventConsumer>,
 }
 
-impl Processes {
+impl NodeProcesses {
     /// Starts all nodes. They can receive messages as soon as this returns.
     pub(super) fn start(
         setup: &Setup,
         nodes: u16,
         directory: &RunDir,
         router: &Router,
-        incidents: &Incidents,
+        incidents: &NodeIncidents,
         console: Option<Console>,
     ) -> Result<Self, SystemError> {
         let journal = CleanupJournal::begin(&directory.leases())?;
@@ -205,17 +205,17 @@ impl Processes {
         let inboxes: Vec<_> = names.iter().map(|name| router.open(name)).collect();
         let logs: Vec<PathBuf> =
             names.iter().map(|name| directory.node(name).join("log")).collect();
-        let consumers = std::iter::once(journal::record(directory, incidents.clone()))
+        let consumers = std::iter::once(event_queue::record(directory, incidents.clone()))
             .chain(console.map(|console| console.start(&names, &logs)))
             .collect::<Result<Vec<_>, _>>()
             .map_err(|source| {
                 let what = format!("cannot record messages in {}", directory.messages().display());
                 SystemError::Io { what, source }
             })?;
-        consumers.iter().for_each(|consumer| router.report_to(consumer.queue.clone()));
-        let (mut tasks, backlog) = (JoinSet::new(), Backlog::default());
+        consumers.iter().for_each(|consumer| router.subscribe(consumer.queue.clone()));
+        let (mut tasks, backlog) = (JoinSet::new(), MessageBudget::default());
         for ((name, log), inbox) in names.iter().zip(logs.clone()).zip(inboxes) {
-            let mut child = spawn(setup, name, &log, &journal)?;
+            let mut child = spawn_node(setup, name, &log, &journal)?;
             let group = ProcessGroup::of(&child);
             let identity = Identity::of(child.id().unwrap_or_default());
             let entry = journal.record(Resource::Process { of: name.clone(), identity })?;
@@ -230,11 +230,17 @@ impl Processes {
                 initialized: Notify::new(),
             };
             tasks.spawn(async move {
-                relay.serve(child, input, output, inbox).await;
+                relay.relay_until_exit(child, input, output, inbox).await;
                 drop((group, entry));
             });
         }
-        Ok(Processes { names, logs, log_limit: SizeLimit::default(), tasks, _consumers: consumers })
+        Ok(NodeProcesses {
+            names,
+            logs,
+            log_limit: LogSizeLimit::default(),
+            tasks,
+            _consumers: consumers,
+        })
     }
 
     /// Returns a finding for each log that is too large.
@@ -246,13 +252,13 @@ impl Processes {
     pub(super) async fn stop(mut self, router: &Router) {
         self.names.iter().for_each(|name| router.close(name));
         let exited = async { while self.tasks.join_next().await.is_some() {} };
-        if tokio::time::timeout(GRACE, exited).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, exited).await.is_err() {
             self.tasks.shutdown().await;
         }
     }
 }
 
-fn spawn(
+fn spawn_node(
     setup: &Setup,
     name: &str,
     log: &PathBuf,
@@ -278,8 +284,8 @@ struct NodeRelay {
     name: String,
     log: PathBuf,
     router: Router,
-    incidents: Incidents,
-    backlog: Backlog,
+    incidents: NodeIncidents,
+    backlog: MessageBudget,
     /// Notified when the node first sends a message to a client or another node, which shows that
     /// it has processed `init`.
     initialized: Notify,
@@ -287,7 +293,7 @@ struct NodeRelay {
 
 impl NodeRelay {
     /// Relays messages to and from a node until it exits.
-    async fn serve(
+    async fn relay_until_exit(
         &self,
         mut child: Child,
         input: ChildStdin,
@@ -297,7 +303,7 @@ impl NodeRelay {
         let mut reading = std::pin::pin!(self.read_output(output));
         // A closed inbox means that the node is being stopped.
         let read_result = tokio::select! {
-            () = self.write(input, inbox) => None,
+            () = self.write_input(input, inbox) => None,
             read_result = &mut reading => Some(read_result),
         };
         let (is_stopping, read_result) = match read_result {
@@ -306,23 +312,23 @@ impl NodeRelay {
         };
         if let Err(error) = read_result {
             let what = format!("wrote unreadable data to its standard output: {error}");
-            return self.incidents.note_violation(&self.name, what);
+            return self.incidents.record_violation(&self.name, what);
         }
         if let (Ok(status), false) = (child.wait().await, is_stopping) {
-            self.incidents.note_exit(&self.name, status, &self.log);
+            self.incidents.record_exit(&self.name, status, &self.log);
         }
     }
 
     /// Forwards each line of the node's standard output to the network, until the output ends.
     async fn read_output(&self, output: ChildStdout) -> std::io::Result<()> {
-        let mut output = crate::limit::lines(output).into_inner();
+        let mut output = crate::message_limits::lines(output).into_inner();
         while !output.fill_buf().await?.is_empty() {
             let mut line = String::new();
             self.incidents.lock().unfinished.insert(self.name.clone());
             output.read_line(&mut line).await?;
             self.incidents.lock().unfinished.remove(&self.name);
             if let Err(what) = self.send_line(line.trim_end()) {
-                self.incidents.note_violation(&self.name, what);
+                self.incidents.record_violation(&self.name, what);
             }
         }
         Ok(())
@@ -362,26 +368,30 @@ impl NodeRelay {
         }
         message.reservation = self.backlog.reserve(line.len());
         if message.reservation.is_none() {
-            self.incidents.note_flood(&self.name);
+            self.incidents.record_message_overflow(&self.name);
             return Ok(());
         }
         let dest = message.dest.clone();
         match self.router.send(&self.name, message) {
-            Err(Undeliverable::Unknown) => {
+            Err(SendError::Unknown) => {
                 Err(format!("sent a message to the unknown dest {dest:?}: {excerpt}"))
             }
             // As on a real network, the sender is not notified that the receiver has exited.
-            Ok(()) | Err(Undeliverable::Gone) => Ok(()),
+            Ok(()) | Err(SendError::Gone) => Ok(()),
         }
     }
 
     /// Writes messages to the node's standard input until its inbox is closed. Messages from other
     /// nodes are buffered until the node is initialised. Messages from services are delivered at
     /// once, because nodes use services while they handle `init`.
-    async fn write(&self, mut input: ChildStdin, mut inbox: mpsc::UnboundedReceiver<Message>) {
+    async fn write_input(
+        &self,
+        mut input: ChildStdin,
+        mut inbox: mpsc::UnboundedReceiver<Message>,
+    ) {
         let mut held = Vec::new();
         let mut release =
-            std::pin::pin!(tokio::time::timeout(HOLD_TIMEOUT, self.initialized.notified()));
+            std::pin::pin!(tokio::time::timeout(INIT_BUFFER_TIMEOUT, self.initialized.notified()));
         loop {
             let message = tokio::select! {
                 biased;

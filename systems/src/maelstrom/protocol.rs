@@ -10,8 +10,8 @@ use rashomon_harness::operation::{Operation, Outcome, Step};
 use rashomon_harness::workload::ONE_OBJECT;
 use serde_json::{Value as Json, json};
 
+use super::exact_json;
 use super::setup::name_of;
-use super::wire;
 
 /// A Maelstrom workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -266,7 +266,7 @@ pub(super) fn invalid_response(
 
 /// Formats a message body, truncated to 100 characters.
 pub(super) fn excerpt(body: &Json) -> String {
-    let text = wire::write(body);
+    let text = exact_json::write(body);
     let start: String = text.chars().take(100).collect();
     if start.len() < text.len() { start + "…" } else { start }
 }

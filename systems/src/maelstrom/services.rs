@@ -8,9 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 use tokio::task::JoinSet;
 
+use super::exact_json;
 use super::network::{Message, Router};
-use super::processes::Incidents;
-use super::wire;
+use super::processes::NodeIncidents;
 
 /// A built-in service that responds to nodes' requests.
 trait Service: Send {
@@ -24,19 +24,24 @@ trait Service: Send {
 }
 
 /// Starts all services.
-pub(super) fn start(router: &Router, incidents: &Incidents, seed: u64, tasks: &mut JoinSet<()>) {
+pub(super) fn start(
+    router: &Router,
+    incidents: &NodeIncidents,
+    seed: u64,
+    tasks: &mut JoinSet<()>,
+) {
     let rng = || ChaCha8Rng::seed_from_u64(seed);
-    serve("lin-kv", Linearizable::default(), router, incidents, tasks);
-    serve("seq-kv", Sequential::new(rng()), router, incidents, tasks);
-    serve("lww-kv", LastWriteWins::new(rng()), router, incidents, tasks);
-    serve("lin-tso", Timestamps::default(), router, incidents, tasks);
+    spawn_service("lin-kv", LinearizableKv::default(), router, incidents, tasks);
+    spawn_service("seq-kv", SequentialKv::new(rng()), router, incidents, tasks);
+    spawn_service("lww-kv", LastWriteWinsKv::new(rng()), router, incidents, tasks);
+    spawn_service("lin-tso", TimestampOracle::default(), router, incidents, tasks);
 }
 
-fn serve(
+fn spawn_service(
     name: &'static str,
     mut service: impl Service + 'static,
     router: &Router,
-    incidents: &Incidents,
+    incidents: &NodeIncidents,
     tasks: &mut JoinSet<()>,
 ) {
     let (router, incidents, mut inbox) = (router.clone(), incidents.clone(), router.open(name));
@@ -67,7 +72,7 @@ fn serve(
 
 /// Applies a request to the current `value` of its key. Returns the new value, if any, and the
 /// response.
-fn perform(value: Option<&Json>, request: &Json) -> (Option<Json>, Json) {
+fn apply_kv_request(value: Option<&Json>, request: &Json) -> (Option<Json>, Json) {
     let field = |name: &str| request.get(name).cloned().unwrap_or(Json::Null);
     let error =
         |code: u32, text: String| (None, json!({ "type": "error", "code": code, "text": text }));
@@ -82,7 +87,7 @@ fn perform(value: Option<&Json>, request: &Json) -> (Option<Json>, Json) {
             (Some(field("to")), json!({ "type": "cas_ok" }))
         }
         (_, Some(value)) => {
-            let [value, from] = [value, &field("from")].map(wire::write);
+            let [value, from] = [value, &field("from")].map(exact_json::write);
             error(22, format!("current value {value} is not {from}"))
         }
     }
@@ -94,23 +99,23 @@ fn key(request: &Json) -> String {
 }
 
 #[derive(Default)]
-struct Linearizable(BTreeMap<String, Json>);
+struct LinearizableKv(BTreeMap<String, Json>);
 
-impl Service for Linearizable {
+impl Service for LinearizableKv {
     fn handle(&mut self, _from: &str, request: &Json) -> Json {
-        let (change, response) = perform(self.0.get(&key(request)), request);
+        let (change, response) = apply_kv_request(self.0.get(&key(request)), request);
         self.0.extend(change.map(|value| (key(request), value)));
         response
     }
 }
 
 /// Number of recent versions of the `seq-kv` store that a stale read may observe.
-const MAX_LAG: u64 = 32;
+const MAX_STALE_VERSIONS: u64 = 32;
 
 /// The `seq-kv` service: a sequentially consistent store. Writes are totally ordered, and each
 /// node's view only moves forward in that order. A request that changes nothing may see an earlier
 /// version of the store.
-struct Sequential {
+struct SequentialKv {
     /// The recent values of each key, each with the store version at which it was written.
     values: BTreeMap<String, VecDeque<(u64, Json)>>,
     latest: u64,
@@ -119,9 +124,9 @@ struct Sequential {
     rng: ChaCha8Rng,
 }
 
-impl Sequential {
+impl SequentialKv {
     fn new(rng: ChaCha8Rng) -> Self {
-        Sequential { values: BTreeMap::new(), latest: 0, observed: BTreeMap::new(), rng }
+        SequentialKv { values: BTreeMap::new(), latest: 0, observed: BTreeMap::new(), rng }
     }
 
     fn value(&self, key: &str, state: u64) -> Option<&Json> {
@@ -130,26 +135,27 @@ impl Sequential {
     }
 }
 
-impl Service for Sequential {
+impl Service for SequentialKv {
     fn handle(&mut self, from: &str, request: &Json) -> Json {
         let key = key(request);
-        let oldest = self.latest.saturating_sub(MAX_LAG - 1);
+        let oldest = self.latest.saturating_sub(MAX_STALE_VERSIONS - 1);
         let observed = self.observed.get(from).copied().unwrap_or(0).max(oldest);
         let state = self.rng.random_range(observed..=self.latest);
         let value = self.value(&key, state);
-        let (change, response) = perform(value, request);
+        let (change, response) = apply_kv_request(value, request);
         // Writing the value that is already there does not count as a change.
         if change.is_none() || change.as_ref() == value {
             self.observed.insert(from.to_owned(), state);
             return response;
         }
-        let (change, response) = perform(self.value(&key, self.latest), request);
+        let (change, response) = apply_kv_request(self.value(&key, self.latest), request);
         if let Some(value) = change {
             self.latest += 1;
             let values = self.values.entry(key).or_default();
             values.push_back((self.latest, value));
             // Drop a key's oldest value once no stale read can return it any more.
-            while values.get(1).is_some_and(|(since, _)| since + MAX_LAG <= self.latest) {
+            while values.get(1).is_some_and(|(since, _)| since + MAX_STALE_VERSIONS <= self.latest)
+            {
                 values.pop_front();
             }
         }
@@ -161,18 +167,18 @@ impl Service for Sequential {
 /// The `lww-kv` service: two independent replicas, of which a random one handles each request.
 /// Maelstrom's documentation describes five replicas that merge, but its code has two, discards
 /// their merge, and ignores `create_if_not_exists` (`service.clj`).
-struct LastWriteWins {
-    replicas: [Linearizable; 2],
+struct LastWriteWinsKv {
+    replicas: [LinearizableKv; 2],
     rng: ChaCha8Rng,
 }
 
-impl LastWriteWins {
+impl LastWriteWinsKv {
     fn new(rng: ChaCha8Rng) -> Self {
-        LastWriteWins { replicas: Default::default(), rng }
+        LastWriteWinsKv { replicas: Default::default(), rng }
     }
 }
 
-impl Service for LastWriteWins {
+impl Service for LastWriteWinsKv {
     fn handle(&mut self, from: &str, request: &Json) -> Json {
         let mut request = request.clone();
         request["create_if_not_exists"] = false.into();
@@ -181,9 +187,9 @@ impl Service for LastWriteWins {
 }
 
 #[derive(Default)]
-struct Timestamps(u64);
+struct TimestampOracle(u64);
 
-impl Service for Timestamps {
+impl Service for TimestampOracle {
     fn requests(&self) -> &'static [&'static str] {
         &["ts"]
     }
@@ -211,8 +217,8 @@ mod tests {
     }
 
     #[test]
-    fn a_store_responds_as_documented() {
-        let mut store = Linearizable::default();
+    fn lin_kv_responds_as_maelstrom_documents() {
+        let mut store = LinearizableKv::default();
         let cas = |from: u64, to: u64, create: bool| json!({ "type": "cas", "key": 1, "from": from, "to": to, "create_if_not_exists": create });
         for (request, response) in [
             (read(), json!({ "type": "error", "code": 20, "text": "key does not exist" })),
@@ -237,15 +243,15 @@ mod tests {
     /// Checks that each node's reads are monotonic, that a writer reads its own write, and that
     /// other nodes sometimes read stale values.
     #[test]
-    fn a_sequential_store_may_be_behind_but_never_goes_back() {
-        let mut store = Sequential::new(rng());
+    fn seq_kv_reads_may_be_stale_but_are_monotonic() {
+        let mut store = SequentialKv::new(rng());
         let (mut last, mut was_behind) = (0, false);
         for value in 1..500 {
             store.handle("n1", &write(value));
             assert_eq!(store.handle("n1", &read())["value"], value);
             let observed = store.handle("n2", &read())["value"].as_u64().unwrap_or(0);
             assert!(
-                (last..=value).contains(&observed) && value - observed < MAX_LAG,
+                (last..=value).contains(&observed) && value - observed < MAX_STALE_VERSIONS,
                 "{last}, {observed}"
             );
             was_behind |= observed < value;
@@ -256,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_write_to_lww_kv_reaches_one_of_two_replicas() {
-        let mut store = LastWriteWins::new(rng());
+        let mut store = LastWriteWinsKv::new(rng());
         let create = json!({ "type": "cas", "key": 1, "to": 1, "create_if_not_exists": true });
         assert_eq!(store.handle("n1", &create)["code"], 20);
         store.handle("n1", &write(7));

@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::protocol::Protocol;
 use super::topology::Topology;
-use crate::described::settings;
+use crate::store_file::settings;
 
 /// The default time to wait for recovery before the final reads, in seconds. Maelstrom has the same
 /// default.

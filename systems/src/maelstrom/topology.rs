@@ -33,7 +33,7 @@ impl Topology {
 
     /// Whether the nodes `one` and `other` are neighbours in a cluster of `nodes` nodes. Requires
     /// `one < other`.
-    fn connects(self, one: u16, other: u16, nodes: u16) -> bool {
+    fn are_adjacent(self, one: u16, other: u16, nodes: u16) -> bool {
         match self {
             Topology::Grid => {
                 let side = (1..=nodes).find(|side| side * side >= nodes).unwrap_or(1);
@@ -49,7 +49,8 @@ impl Topology {
     pub(super) fn neighbours(self, ids: &[String]) -> Json {
         let nodes = u16::try_from(ids.len()).unwrap_or(u16::MAX);
         let id = |index: u16| ids[usize::from(index)].clone();
-        let are_neighbours = |a: u16, b: u16| a != b && self.connects(a.min(b), a.max(b), nodes);
+        let are_neighbours =
+            |a: u16, b: u16| a != b && self.are_adjacent(a.min(b), a.max(b), nodes);
         if self == Topology::Line && nodes < 2 {
             // For a line of one node, Maelstrom sends an empty topology map.
             return json!({});
@@ -79,7 +80,7 @@ mod tests {
                 let mut next = 0;
                 while let Some(&a) = reached.get(next) {
                     next += 1;
-                    let near = |b: &u16| topology.connects(a.min(*b), a.max(*b), nodes);
+                    let near = |b: &u16| topology.are_adjacent(a.min(*b), a.max(*b), nodes);
                     let new = (0..nodes).filter(|b| !reached.contains(b)).filter(near);
                     let new: Vec<u16> = new.collect();
                     reached.extend(new);
@@ -87,7 +88,8 @@ mod tests {
                 assert_eq!(reached.len(), usize::from(nodes), "{name} of {nodes}");
             }
         }
-        let grid = Topology::Grid.neighbours(crate::maelstrom::names::Names::numbered(5).ids());
+        let grid =
+            Topology::Grid.neighbours(crate::maelstrom::node_names::NodeNames::numbered(5).ids());
         let expected = r#"{"n0":["n3","n1"],"n1":["n4","n2","n0"],"n2":["n1"],"n3":["n0","n4"],"n4":["n1","n3"]}"#;
         assert_eq!(grid.to_string(), expected);
     }

@@ -14,30 +14,31 @@ const TAIL_BYTES: u64 = 32 << 10;
 /// Maximum number of log lines that are quoted in a report, and maximum number of characters per
 /// line.
 const QUOTED_LINES: usize = 10;
-const QUOTED_WIDTH: usize = 300;
+const MAX_QUOTED_CHARS: usize = 300;
 
 /// The initial size limit of a node's log, in bytes, and the amount by which the limit grows each
 /// second.
-const SIZE_MAX: u64 = 1 << 30;
-const SIZE_PER_SECOND: u64 = 1 << 20;
+const INITIAL_SIZE_LIMIT: u64 = 1 << 30;
+const SIZE_LIMIT_GROWTH_PER_SECOND: u64 = 1 << 20;
 
 /// A limit on the size of a node's log, which ends the test run before the log fills the disk.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SizeLimit {
+pub(crate) struct LogSizeLimit {
     since: Instant,
 }
 
-impl Default for SizeLimit {
+impl Default for LogSizeLimit {
     fn default() -> Self {
-        SizeLimit { since: Instant::now() }
+        LogSizeLimit { since: Instant::now() }
     }
 }
 
-impl SizeLimit {
+impl LogSizeLimit {
     /// Returns a finding that fails the test run if the log of `node` is too large.
     pub(crate) fn check(self, node: impl std::fmt::Display, log: &Path) -> Option<Finding> {
-        let limit = SIZE_MAX + SIZE_PER_SECOND * self.since.elapsed().as_secs();
-        (length_of(log) > limit).then(|| {
+        let limit =
+            INITIAL_SIZE_LIMIT + SIZE_LIMIT_GROWTH_PER_SECOND * self.since.elapsed().as_secs();
+        (file_length(log) > limit).then(|| {
             let message = format!(
                 "{node} wrote more than {} MiB to {}; lower its log level",
                 limit >> 20,
@@ -50,18 +51,18 @@ impl SizeLimit {
 
 /// A read position in a node's log file.
 #[derive(Debug, Default)]
-pub(super) struct Cursor {
+pub(super) struct LogCursor {
     /// The offset of the first byte that was not returned yet.
     offset: u64,
     /// The length of the log file at the previous read.
     length: u64,
 }
 
-impl Cursor {
+impl LogCursor {
     /// Returns the lines written since the last call, and the number of bytes skipped before them.
     /// An unterminated line is returned once the log has stopped growing.
     pub(super) fn read_new(&mut self, log: &Path) -> (Vec<u8>, u64) {
-        let length = length_of(log);
+        let length = file_length(log);
         if length < self.length {
             // The node has truncated its log.
             self.offset = 0;
@@ -77,18 +78,18 @@ impl Cursor {
 
     /// Moves to the end of the log without reading it.
     pub(super) fn skip(&mut self, log: &Path) {
-        self.length = length_of(log);
+        self.length = file_length(log);
         self.offset = self.length;
     }
 }
 
-pub(super) fn length_of(log: &Path) -> u64 {
+pub(super) fn file_length(log: &Path) -> u64 {
     std::fs::metadata(log).map_or(0, |metadata| metadata.len())
 }
 
 /// Returns the end of a log, but nothing before the offset `since`.
 pub(crate) fn tail(log: &Path, since: u64) -> Vec<u8> {
-    let length = length_of(log);
+    let length = file_length(log);
     let since = if since > length { 0 } else { since };
     read(log, since.max(length.saturating_sub(TAIL_BYTES)), length)
 }
@@ -96,7 +97,7 @@ pub(crate) fn tail(log: &Path, since: u64) -> Vec<u8> {
 /// Returns the last [`READ_LIMIT`] bytes of a log.
 #[cfg(target_os = "linux")]
 pub(super) fn read_end(log: &Path) -> Vec<u8> {
-    let length = length_of(log);
+    let length = file_length(log);
     read(log, length.saturating_sub(READ_LIMIT), length)
 }
 
@@ -126,7 +127,7 @@ pub(super) fn last_lines(text: &[u8]) -> Vec<String> {
 
 pub(super) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = String> {
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end);
-    let shorten = |line| String::from_utf8_lossy(line).chars().take(QUOTED_WIDTH).collect();
+    let shorten = |line| String::from_utf8_lossy(line).chars().take(MAX_QUOTED_CHARS).collect();
     lines.filter(|line| !line.is_empty()).map(shorten)
 }
 
@@ -137,8 +138,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_returned_once_and_whole_and_a_flood_is_skipped() {
-        let (mut log, mut cursor) = (tempfile::NamedTempFile::new().unwrap(), Cursor::default());
+    fn the_cursor_returns_each_complete_line_once_and_skips_excess_output() {
+        let (mut log, mut cursor) = (tempfile::NamedTempFile::new().unwrap(), LogCursor::default());
         let mut after = |text: &[u8]| {
             log.write_all(text).unwrap();
             cursor.read_new(log.path())

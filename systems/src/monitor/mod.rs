@@ -3,7 +3,7 @@
 //!
 //! The monitor only reports. It never restarts a node or ends a run.
 
-mod circumstances;
+mod fault_conditions;
 pub(crate) mod log;
 #[cfg(target_os = "linux")]
 mod replicas;
@@ -26,42 +26,42 @@ use rashomon_harness::system::Leader;
 use rashomon_nemesis::{Action, FileFault, Node, Outcome, Shutdown};
 use rustix::process::Signal;
 
-pub(crate) use circumstances::{Circumstance, Circumstances};
+pub(crate) use fault_conditions::{FaultCondition, FaultConditions};
 #[cfg(target_os = "linux")]
-pub(crate) use replicas::Replica;
+pub(crate) use replicas::ReplicaProperties;
 #[cfg(target_os = "linux")]
-pub(crate) use rules::GO_PANICS;
+pub(crate) use rules::GO_PANIC_PATTERNS;
 pub(crate) use rules::{ExpectedExit, Pattern, Rules};
 #[cfg(target_os = "linux")]
-pub(crate) use startup::failure_lines;
+pub(crate) use startup::startup_failure_lines;
 
 /// Timeout for connecting to a local node. A closed port refuses the connection immediately.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A fault that can destroy data which a node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum DataLoss {
+pub(crate) enum DataLossFault {
     DamagedFiles,
     PowerLoss,
 }
 
 /// Watches the nodes of one cluster. Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Monitor(Arc<Mutex<State>>);
+pub(crate) struct Monitor(Arc<Mutex<MonitorState>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct MonitorState {
     rules: Rules,
-    circumstances: Circumstances,
+    fault_conditions: FaultConditions,
     nodes: BTreeMap<Node, WatchedNode>,
     /// Nodes that are not monitored, because a fault action on them is in progress, failed or was
     /// cancelled, so that their state is unknown.
     ignored: BTreeSet<Node>,
-    terms: terms::Terms,
+    terms: terms::TermChecker,
     #[cfg(target_os = "linux")]
-    replicas: replicas::Replicas,
+    replicas: replicas::ReplicaComparer,
     /// The kinds of data-destroying fault that were injected into any node.
-    losses: BTreeSet<DataLoss>,
+    losses: BTreeSet<DataLossFault>,
     findings: Vec<Finding>,
 }
 
@@ -69,8 +69,8 @@ struct State {
 struct WatchedNode {
     log: PathBuf,
     address: Option<SocketAddr>,
-    cursor: log::Cursor,
-    size_limit: log::SizeLimit,
+    cursor: log::LogCursor,
+    size_limit: log::LogSizeLimit,
     /// The length of the log when the current process was started.
     start_offset: u64,
     /// The indices of the log patterns that have already matched. Each pattern is reported once per
@@ -86,10 +86,10 @@ struct WatchedNode {
 
 impl Monitor {
     pub(crate) fn new(rules: Rules) -> Self {
-        Monitor(Arc::new(Mutex::new(State { rules, ..State::default() })))
+        Monitor(Arc::new(Mutex::new(MonitorState { rules, ..MonitorState::default() })))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, MonitorState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -107,22 +107,22 @@ impl Monitor {
     /// Records that a node is joining or leaving the cluster, or that it has become a member.
     #[cfg(target_os = "linux")]
     pub(crate) fn set_member(&self, node: Node, is_member: bool) {
-        let circumstances = &mut self.state().circumstances;
+        let fault_conditions = &mut self.state().fault_conditions;
         match is_member {
-            true => circumstances.end(|of, it| (of, it) == (node, Circumstance::Membership)),
-            false => circumstances.begin(node, Circumstance::Membership),
+            true => fault_conditions.end(|of, it| (of, it) == (node, FaultCondition::Membership)),
+            false => fault_conditions.begin(node, FaultCondition::Membership),
         }
     }
 
     /// Records that an I/O error is about to be injected into a system call of `node`. An exit of
     /// the node is then expected, and the node is restarted afterwards.
     #[cfg(target_os = "linux")]
-    pub(crate) fn expect_failure(&self, node: Node) {
-        self.state().circumstances.begin(node, Circumstance::FailedCall);
+    pub(crate) fn expect_io_error(&self, node: Node) {
+        self.state().fault_conditions.begin(node, FaultCondition::InjectedIoError);
     }
 
-    /// Suspends monitoring of the nodes that `action` targets, until [`Monitor::after`] is called.
-    pub(crate) fn before(&self, action: &Action) {
+    /// Suspends monitoring of the nodes that `action` targets, until [`Monitor::after_action`] is called.
+    pub(crate) fn before_action(&self, action: &Action) {
         let mut state = self.state();
         if let Action::Shutdown(_, nodes) | Action::Node(_, nodes) | Action::Restart(nodes) = action
         {
@@ -130,13 +130,13 @@ impl Monitor {
         }
         if let Action::Restart(nodes) = action {
             for (_, watched) in state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node)) {
-                watched.start_offset = log::length_of(&watched.log);
+                watched.start_offset = log::file_length(&watched.log);
             }
         }
     }
 
     /// Resumes monitoring after a fault action, and records which nodes the action affected.
-    pub(crate) fn after(&self, outcome: &Outcome) {
+    pub(crate) fn after_action(&self, outcome: &Outcome) {
         let mut state = self.state();
         state.ignored.clear();
         let applied = match &outcome.action {
@@ -149,23 +149,23 @@ impl Monitor {
             Some(action) => action.clone(),
             None => return,
         };
-        state.circumstances.note(&applied);
+        state.fault_conditions.on_action(&applied);
         for node in &outcome.restarted {
-            state.terms.note_restart(*node, Instant::now());
+            state.terms.on_restart(*node, Instant::now());
         }
         if matches!(&applied, Action::File(fault, nodes) if *fault != FileFault::Save && !nodes.is_empty())
         {
             state.terms.disable();
-            state.losses.insert(DataLoss::DamagedFiles);
+            state.losses.insert(DataLossFault::DamagedFiles);
         }
         if matches!(&applied, Action::Shutdown(Shutdown::Unplug, _)) {
-            state.losses.insert(DataLoss::PowerLoss);
+            state.losses.insert(DataLossFault::PowerLoss);
         }
     }
 
     /// Whether a data-destroying fault of the kind `loss` was injected into any node.
     #[cfg(target_os = "linux")]
-    pub(crate) fn has_had(&self, loss: DataLoss) -> bool {
+    pub(crate) fn was_injected(&self, loss: DataLossFault) -> bool {
         self.state().losses.contains(&loss)
     }
 
@@ -173,75 +173,82 @@ impl Monitor {
     /// not claim to survive. If one of them was injected, the finding is reported but does not
     /// affect the verdict.
     #[cfg(target_os = "linux")]
-    pub(crate) fn report(&self, mut finding: Finding, excused: &[DataLoss]) {
+    pub(crate) fn report_replica_finding(&self, mut finding: Finding, excused: &[DataLossFault]) {
         let mut state = self.state();
         if let Some(loss) = excused.iter().find(|loss| state.losses.contains(loss)) {
             finding.waived = true;
             finding.message += match loss {
-                DataLoss::DamagedFiles => "; the store does not claim to survive damaged files",
-                DataLoss::PowerLoss => "; with these settings, the store does not claim to survive a power loss",
+                DataLossFault::DamagedFiles => {
+                    "; the store does not claim to survive damaged files"
+                }
+                DataLossFault::PowerLoss => {
+                    "; with these settings, the store does not claim to survive a power loss"
+                }
             };
         }
         state.findings.push(finding);
     }
 
-    /// Compares replicas that have applied the same log, and [reports](Self::report) a difference
+    /// Compares replicas that have applied the same log, and [reports](Self::report_replica_finding) a difference
     /// that has persisted.
     ///
     /// # Errors
     /// Describes a difference that is too recent to report, and may still go away.
     #[cfg(target_os = "linux")]
-    pub(crate) fn compare(
+    pub(crate) fn compare_replicas(
         &self,
-        replicas: &BTreeMap<Node, Replica>,
-        excused: &[DataLoss],
+        replicas: &BTreeMap<Node, ReplicaProperties>,
+        excused: &[DataLossFault],
     ) -> Result<(), String> {
         let comparison = self.state().replicas.observe(replicas, Instant::now());
         match comparison {
-            replicas::Comparison::Done => {}
-            replicas::Comparison::Pending(difference) => return Err(difference),
-            replicas::Comparison::Diverged(finding) => self.report(finding, excused),
+            replicas::ReplicaComparison::Done => {}
+            replicas::ReplicaComparison::Pending(difference) => return Err(difference),
+            replicas::ReplicaComparison::Diverged(finding) => {
+                self.report_replica_finding(finding, excused)
+            }
         }
         Ok(())
     }
 
     /// Checks that the term of `leader` is not lower than an earlier leader's. `sent_at` is the
     /// time at which the leader query was sent.
-    pub(crate) fn observe_leader(&self, leader: Leader, sent_at: Instant) {
-        let State { circumstances, terms, findings, .. } = &mut *self.state();
-        let is_partitioned = circumstances.is_partitioned(leader.node);
+    pub(crate) fn check_leader_term(&self, leader: Leader, sent_at: Instant) {
+        let MonitorState { fault_conditions, terms, findings, .. } = &mut *self.state();
+        let is_partitioned = fault_conditions.is_partitioned(leader.node);
         findings.extend(terms.observe(leader, is_partitioned, (sent_at, Instant::now())));
     }
 
     /// Checks the new lines of all logs for bug patterns, and checks whether `exits` are crashes.
     /// `exits` are the process exits that no kill, stop or power loss caused.
-    pub(crate) fn poll(&self, exits: &[(Node, ExitStatus)]) {
-        let State { rules, circumstances, nodes, ignored, findings, .. } = &mut *self.state();
+    pub(crate) fn check_nodes(&self, exits: &[(Node, ExitStatus)]) {
+        let MonitorState { rules, fault_conditions, nodes, ignored, findings, .. } =
+            &mut *self.state();
         for (node, watched) in nodes.iter_mut().filter(|(node, _)| !ignored.contains(node)) {
             findings.extend(watched.size_limit.check(node, &watched.log));
-            let circumstances = circumstances.of(*node, Instant::now());
-            if rules.log_patterns.is_empty() || rules.allow_any_failure(&circumstances) {
+            let fault_conditions = fault_conditions.of(*node, Instant::now());
+            if rules.log_patterns.is_empty() || rules.expects_any_exit(&fault_conditions) {
                 watched.cursor.skip(&watched.log);
             } else {
                 findings.extend(watched.search_log(*node, &rules.log_patterns));
             }
             let exit = exits.iter().find(|(of, _)| of == node).map(|(_, status)| *status);
-            findings.extend(watched.check_exit(*node, exit, rules, &circumstances));
+            findings.extend(watched.check_exit(*node, exit, rules, &fault_conditions));
         }
     }
 
     /// Returns the nodes that made an expected exit since the last call, and need a restart.
-    pub(crate) fn take_restartable(&self) -> BTreeSet<Node> {
+    pub(crate) fn take_nodes_to_restart(&self) -> BTreeSet<Node> {
         let take = |(node, watched): (&Node, &mut WatchedNode)| {
             std::mem::take(&mut watched.needs_restart).then_some(*node)
         };
         self.state().nodes.iter_mut().filter_map(take).collect()
     }
 
-    /// Returns the nodes that the fault condition `circumstance` currently affects.
-    pub(crate) fn nodes_in(&self, circumstance: Circumstance) -> BTreeSet<Node> {
+    /// Returns the nodes that the fault condition `condition` currently affects.
+    pub(crate) fn nodes_affected_by(&self, condition: FaultCondition) -> BTreeSet<Node> {
         let (state, now) = (self.state(), Instant::now());
-        let is_in = |node: &Node| state.circumstances.of(*node, now).contains(&circumstance);
+        let is_in = |node: &Node| state.fault_conditions.of(*node, now).contains(&condition);
         state.nodes.keys().copied().filter(is_in).collect()
     }
 
@@ -280,7 +287,7 @@ impl WatchedNode {
         node: Node,
         exit: Option<ExitStatus>,
         rules: &Rules,
-        circumstances: &[Circumstance],
+        fault_conditions: &[FaultCondition],
     ) -> Option<Finding> {
         let status = exit.or(self.detached)?;
         if let Some(address) = self.address.filter(|_| rules.may_detach) {
@@ -293,10 +300,11 @@ impl WatchedNode {
         }
         self.detached = None;
         let tail = log::tail(&self.log, self.start_offset);
-        if rules.expect(status, circumstances, &tail) {
-            // Under one of the `FATAL` fault conditions, no restart is needed here: either the
+        if rules.is_exit_expected(status, fault_conditions, &tail) {
+            // Under one of the `EXIT_CAUSING_CONDITIONS` fault conditions, no restart is needed here: either the
             // fault injector restarts the node, or the node is meant to stay down.
-            self.needs_restart = !circumstances.iter().any(|it| rules::FATAL.contains(it));
+            self.needs_restart =
+                !fault_conditions.iter().any(|it| rules::EXIT_CAUSING_CONDITIONS.contains(it));
             return None;
         }
         let mut finding = exit_finding(&node.to_string(), status, &tail);
@@ -337,19 +345,19 @@ mod tests {
     const N1: Node = Node(1);
 
     fn messages(monitor: &Monitor, exits: &[(Node, ExitStatus)]) -> Vec<String> {
-        monitor.poll(exits);
+        monitor.check_nodes(exits);
         monitor.take_findings().into_iter().map(|finding| finding.message).collect()
     }
 
     #[test]
-    fn a_pattern_is_reported_once_and_not_while_the_node_may_fail() {
+    fn a_log_pattern_is_reported_once_and_is_ignored_during_a_power_loss() {
         let mut log = tempfile::NamedTempFile::new().unwrap();
         let monitor = Monitor::new(Rules::with_patterns(&["^panic"]));
         monitor.watch(N1, log.path().to_owned(), None);
-        monitor.after(&Outcome::of(&"unplug n1".parse().unwrap()));
+        monitor.after_action(&Outcome::of(&"unplug n1".parse().unwrap()));
         writeln!(log, "panic: I/O error").unwrap();
         assert_eq!(messages(&monitor, &[]), [""; 0]);
-        monitor.after(&Outcome::of(&"restart n1".parse().unwrap()));
+        monitor.after_action(&Outcome::of(&"restart n1".parse().unwrap()));
         writeln!(log, "do not panic").unwrap();
         assert_eq!(messages(&monitor, &[]), [""; 0]);
         writeln!(log, "panic: one\npanic: two").unwrap();
@@ -359,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_outlives_its_start_command_has_crashed_when_its_port_closes() {
+    fn a_daemonised_server_counts_as_crashed_when_its_port_closes() {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let monitor = Monitor::new(Rules { may_detach: true, ..Rules::default() });
         monitor.watch(N1, PathBuf::new(), server.local_addr().ok());
@@ -385,7 +393,7 @@ mod tests {
         log.as_file().set_len(1 << 30).unwrap();
         assert_eq!(messages(&monitor, &[]), [""; 0]);
         log.as_file().set_len(2 << 30).unwrap();
-        monitor.poll(&[]);
+        monitor.check_nodes(&[]);
         let [finding] = &monitor.take_findings()[..] else { panic!("one finding") };
         assert_eq!(finding.kind, FindingKind::RunFailed);
         assert!(finding.message.starts_with("n1 wrote more than 1"), "{}", finding.message);
@@ -393,21 +401,22 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_finding_is_waived_only_after_a_fault_that_excuses_it() {
+    fn a_replica_finding_is_waived_only_after_a_fault_that_may_lose_data() {
         for (action, excused, is_waived) in [
-            ("unplug n1", DataLoss::PowerLoss, true),
-            ("unplug n1", DataLoss::DamagedFiles, false),
-            ("kill n1", DataLoss::PowerLoss, false),
+            ("unplug n1", DataLossFault::PowerLoss, true),
+            ("unplug n1", DataLossFault::DamagedFiles, false),
+            ("kill n1", DataLossFault::PowerLoss, false),
         ] {
             let monitor = Monitor::default();
-            monitor.after(&Outcome::of(&action.parse().unwrap()));
-            monitor.report(Finding::new(FindingKind::Invariant, "differ"), &[excused]);
+            monitor.after_action(&Outcome::of(&action.parse().unwrap()));
+            monitor
+                .report_replica_finding(Finding::new(FindingKind::Invariant, "differ"), &[excused]);
             assert_eq!(monitor.take_findings()[0].waived, is_waived, "{action}");
         }
     }
 
     #[test]
-    fn a_request_to_terminate_is_not_a_crash() {
+    fn an_exit_by_sigterm_is_not_a_crash() {
         let finding = |signal| exit_finding("n1", ExitStatus::from_raw(signal), b"");
         assert_eq!(finding(11).message, "n1 crashed with signal 11 (SIGSEGV)");
         assert_eq!(

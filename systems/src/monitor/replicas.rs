@@ -1,7 +1,7 @@
 //! Compares the state that each replica reports, once all replicas have applied the same log.
 //!
 //! Nodes respond at different moments, and may still be installing a snapshot. A difference
-//! therefore counts only if no value changes for [`STABLE_FOR`].
+//! therefore counts only if no value changes for [`MIN_DIFFERENCE_DURATION`].
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,18 +10,18 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
 /// Time for which a difference between replicas must stay unchanged before it is reported.
-const STABLE_FOR: Duration = Duration::from_secs(3);
+const MIN_DIFFERENCE_DURATION: Duration = Duration::from_secs(3);
 /// Number of times that a difference between replicas must be observed before it is reported.
 /// Elapsed time alone is not enough, because the whole machine may have stalled.
 const MIN_OBSERVATIONS: u32 = 5;
 
 /// A replica's properties by name, such as its revision. Only properties with the same name are
 /// compared, so a name includes the context of its value, as in "message count at sequence 9".
-pub(crate) type Replica = BTreeMap<String, String>;
+pub(crate) type ReplicaProperties = BTreeMap<String, String>;
 
 /// The result of comparing the replicas once.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Comparison {
+pub(super) enum ReplicaComparison {
     /// The replicas are equal, or a difference was reported before.
     Done,
     /// The replicas differ as described, but may still converge.
@@ -31,40 +31,40 @@ pub(super) enum Comparison {
 
 /// The state of the replica comparison for one cluster.
 #[derive(Debug, Default)]
-pub(super) struct Replicas {
+pub(super) struct ReplicaComparer {
     /// The current difference, the time of its first observation, and the number of observations.
     suspect: Option<(String, Instant, u32)>,
     has_reported: bool,
 }
 
-impl Replicas {
+impl ReplicaComparer {
     pub(super) fn observe(
         &mut self,
-        replicas: &BTreeMap<Node, Replica>,
+        replicas: &BTreeMap<Node, ReplicaProperties>,
         now: Instant,
-    ) -> Comparison {
+    ) -> ReplicaComparison {
         let previous = self.suspect.take();
-        let Some(difference) = difference(replicas).filter(|_| !self.has_reported) else {
-            return Comparison::Done;
+        let Some(difference) = describe_differences(replicas).filter(|_| !self.has_reported) else {
+            return ReplicaComparison::Done;
         };
         let (since, count) = match previous {
             Some((known, since, count)) if known == difference => (since, count + 1),
             _ => (now, 1),
         };
         let message = format!("replicas differ after applying the same log: {difference}");
-        if now < since + STABLE_FOR || count < MIN_OBSERVATIONS {
+        if now < since + MIN_DIFFERENCE_DURATION || count < MIN_OBSERVATIONS {
             self.suspect = Some((difference, since, count));
-            return Comparison::Pending(message);
+            return ReplicaComparison::Pending(message);
         }
         self.has_reported = true;
-        Comparison::Diverged(
+        ReplicaComparison::Diverged(
             Finding::new(FindingKind::NotRecovered, message).named("replicas-differ"),
         )
     }
 }
 
 /// Describes each property on which the replicas disagree.
-fn difference(replicas: &BTreeMap<Node, Replica>) -> Option<String> {
+fn describe_differences(replicas: &BTreeMap<Node, ReplicaProperties>) -> Option<String> {
     let mut properties: BTreeMap<&str, BTreeMap<&str, Vec<String>>> = BTreeMap::new();
     for (node, replica) in replicas {
         for (name, value) in replica {
@@ -86,16 +86,16 @@ mod tests {
     /// Feeds a sequence of observations, `seconds` apart, to the replica comparison. Each
     /// observation has one digit per node, or `-` for no value. Returns one character per result,
     /// and the message of the finding.
-    fn play(steps: &str, seconds: u64) -> (String, Option<String>) {
-        let (mut replicas, start, mut message) = (Replicas::default(), Instant::now(), None);
+    fn feed_observations(steps: &str, seconds: u64) -> (String, Option<String>) {
+        let (mut replicas, start, mut message) = (ReplicaComparer::default(), Instant::now(), None);
         let observe = |(index, step): (u64, &str)| {
             let values = (1..).map(Node).zip(step.chars()).filter(|(_, value)| *value != '-');
             let values = values.map(|(node, it)| (node, [("revision".into(), it.into())].into()));
             match replicas.observe(&values.collect(), start + Duration::from_secs(index * seconds))
             {
-                Comparison::Done => '=',
-                Comparison::Pending(_) => '?',
-                Comparison::Diverged(finding) => {
+                ReplicaComparison::Done => '=',
+                ReplicaComparison::Pending(_) => '?',
+                ReplicaComparison::Diverged(finding) => {
                     message = Some(finding.message);
                     '!'
                 }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_stable_difference_is_reported_and_only_once() {
+    fn a_replica_difference_is_reported_once_and_only_if_it_persists() {
         for (steps, seconds, expected) in [
             ("777 7-7", 1, "=="),
             ("767 767 767 767 767 767", 1, "????!="),
@@ -115,10 +115,10 @@ mod tests {
             ("727 737 747 757 767 777", 1, "?????="),
             ("767 767 767 777 767 767", 1, "???=??"),
         ] {
-            assert_eq!(play(steps, seconds).0, expected, "{steps}");
+            assert_eq!(feed_observations(steps, seconds).0, expected, "{steps}");
         }
         assert_eq!(
-            play("767 767 767 767 767", 1).1.unwrap(),
+            feed_observations("767 767 767 767 767", 1).1.unwrap(),
             "replicas differ after applying the same log: the revision is 6 at n2 but 7 at n1, n3"
         );
     }

@@ -7,20 +7,20 @@ use regex::bytes::{Regex, RegexBuilder};
 use rustix::process::Signal;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use super::Circumstance;
+use super::FaultCondition;
 
 /// Patterns that match the first line of a panic or of a fatal runtime error in a Go program.
 #[cfg(target_os = "linux")]
-pub(crate) const GO_PANICS: &[&str] = &["^panic: ", "^fatal error: "];
+pub(crate) const GO_PANIC_PATTERNS: &[&str] = &["^panic: ", "^fatal error: "];
 
 /// Fault conditions under which any exit of a node is expected, unless the store has a more
 /// specific rule for that condition.
-pub(super) const FATAL: [Circumstance; 5] = [
-    Circumstance::FullDisk,
-    Circumstance::LowMemory,
-    Circumstance::DamagedFiles,
-    Circumstance::Membership,
-    Circumstance::Stopping,
+pub(super) const EXIT_CAUSING_CONDITIONS: [FaultCondition; 5] = [
+    FaultCondition::FullDisk,
+    FaultCondition::LowMemory,
+    FaultCondition::DamagedFiles,
+    FaultCondition::Membership,
+    FaultCondition::Stopping,
 ];
 
 /// The monitoring rules of one store.
@@ -47,34 +47,37 @@ impl Rules {
         self
     }
 
-    /// Whether any exit or panic of a node is expected under the fault conditions `circumstances`.
+    /// Whether any exit or panic of a node is expected under the fault conditions `fault_conditions`.
     /// The node's log is then not searched for bug patterns, because many programs stop by
     /// panicking.
-    pub(crate) fn allow_any_failure(&self, circumstances: &[Circumstance]) -> bool {
-        circumstances.iter().any(|circumstance| {
+    pub(crate) fn expects_any_exit(&self, fault_conditions: &[FaultCondition]) -> bool {
+        fault_conditions.iter().any(|condition| {
             let mut rules =
-                self.expected_exits.iter().filter(|it| it.during == Some(*circumstance)).peekable();
+                self.expected_exits.iter().filter(|it| it.during == Some(*condition)).peekable();
             match rules.peek() {
-                None => FATAL.contains(circumstance) || *circumstance == Circumstance::FailedCall,
-                Some(_) => rules.any(|rule| !rule.needs_process()),
+                None => {
+                    EXIT_CAUSING_CONDITIONS.contains(condition)
+                        || *condition == FaultCondition::InjectedIoError
+                }
+                Some(_) => rules.any(|rule| !rule.needs_exit_status_or_log()),
             }
         })
     }
 
     /// Whether an exit is expected. `log` is the end of the node's log.
-    pub(super) fn expect(
+    pub(super) fn is_exit_expected(
         &self,
         status: ExitStatus,
-        circumstances: &[Circumstance],
+        fault_conditions: &[FaultCondition],
         log: &[u8],
     ) -> bool {
         let matches = |rule: &ExpectedExit| {
-            rule.during.is_none_or(|during| circumstances.contains(&during))
+            rule.during.is_none_or(|during| fault_conditions.contains(&during))
                 && rule.status.is_none_or(|code| status.code() == Some(code.into()))
                 && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
                 && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(log).is_some())
         };
-        self.allow_any_failure(circumstances) || self.expected_exits.iter().any(matches)
+        self.expects_any_exit(fault_conditions) || self.expected_exits.iter().any(matches)
     }
 }
 
@@ -91,7 +94,7 @@ pub(crate) struct ExpectedExit {
     pub(crate) signal: Option<i32>,
     /// This fault affects the node, or did in the last 10 s: `partition` (any link fault), `pause`
     /// (also a slow CPU), `clock`, `full-disk`, `low-memory`, `damaged-files` or `membership`.
-    pub(crate) during: Option<Circumstance>,
+    pub(crate) during: Option<FaultCondition>,
     /// A line in the last 32 KiB of the node's log matches this regular expression.
     pub(crate) log: Option<Pattern>,
 }
@@ -99,20 +102,20 @@ pub(crate) struct ExpectedExit {
 impl ExpectedExit {
     /// Creates a rule that expects an exit if a line near the end of the node's log matches
     /// `pattern`.
-    pub(crate) fn after_logging(pattern: &str) -> Self {
+    pub(crate) fn with_log_line(pattern: &str) -> Self {
         ExpectedExit { log: Some(Pattern::built_in(pattern)), ..ExpectedExit::default() }
     }
 
     /// Whether the rule refers to the exit status or the log, which are available only for nodes
     /// that Rashomon starts.
-    pub(crate) fn needs_process(&self) -> bool {
+    pub(crate) fn needs_exit_status_or_log(&self) -> bool {
         self.status.is_some() || self.signal.is_some() || self.log.is_some()
     }
 
     /// Whether the rule is valid: it has at least one condition, and does not require both an exit
     /// status and a signal.
-    pub(crate) fn is_meaningful(&self) -> bool {
-        (self.needs_process() || self.during.is_some())
+    pub(crate) fn is_valid(&self) -> bool {
+        (self.needs_exit_status_or_log() || self.during.is_some())
             && !(self.status.is_some() && self.signal.is_some())
     }
 }
@@ -197,13 +200,13 @@ impl<'de> Deserialize<'de> for Pattern {
 
 #[cfg(test)]
 mod tests {
-    use super::Circumstance::*;
+    use super::FaultCondition::*;
     use super::*;
 
     #[test]
     fn an_exit_is_expected_if_all_conditions_of_a_rule_hold() {
         let (code, abort) = (|code: i32| ExitStatus::from_raw(code << 8), ExitStatus::from_raw(6));
-        for (rule, status, circumstances, is_expected) in [
+        for (rule, status, fault_conditions, is_expected) in [
             ("status = 3", code(3), &[][..], true),
             ("status = 3", code(0), &[], false),
             ("signal = 'SIGABRT'", abort, &[], true),
@@ -220,8 +223,9 @@ mod tests {
             ("during = 'full-disk'\nstatus = 28", code(28), &[], false),
         ] {
             let rules = Rules::default().expecting(toml::from_str(rule).expect(rule));
-            let found = rules.expect(status, circumstances, b"starting\nlease lost\nbye\n");
-            assert_eq!(found, is_expected, "{rule}: {status} in {circumstances:?}");
+            let found =
+                rules.is_exit_expected(status, fault_conditions, b"starting\nlease lost\nbye\n");
+            assert_eq!(found, is_expected, "{rule}: {status} in {fault_conditions:?}");
         }
     }
 }

@@ -5,32 +5,35 @@ use std::path::Path;
 use super::{Pattern, log};
 
 /// Maximum number of error lines to quote, and number of lines to quote from the end of the log.
-const QUOTED: usize = 3;
+const QUOTED_LINES: usize = 3;
 
-const ERROR: &str = r"(?i)\b(error|fatal|panic|ftl|boot failed)\b|Exception\b| [CE] \| ";
+const ERROR_PATTERN: &str = r"(?i)\b(error|fatal|panic|ftl|boot failed)\b|Exception\b| [CE] \| ";
 /// Matches log lines whose level is below error. Such lines may mention harmless errors.
-const HARMLESS: &str =
+const NON_ERROR_LEVEL_PATTERN: &str =
     r#"(?i)[\[ "](debug|info|inf|note|notice|warn|warning|wrn)[\]: "]| [DINW] \| "#;
 /// Matches the first line of a usage text, which programs print after the line that names the bad
 /// argument.
-const USAGE: &str = r"(?i)^\s*usage( of \S+)?:";
+const USAGE_PATTERN: &str = r"(?i)^\s*usage( of \S+)?:";
 /// Matches a frame of a Java or Go stack trace.
-const FRAME: &str = r"^\s+(at |\.\.\. \d+ more|/\S+\.go:)|^goroutine \d+ |^[\w./]+\.\S+\(.*\)$";
+const STACK_FRAME_PATTERN: &str =
+    r"^\s+(at |\.\.\. \d+ more|/\S+\.go:)|^goroutine \d+ |^[\w./]+\.\S+\(.*\)$";
 
 /// Returns the first errors in `log` and its last lines, without usage texts and stack frames.
-pub(crate) fn failure_lines(log: &Path) -> Vec<String> {
-    select(&log::read_end(log))
+pub(crate) fn startup_failure_lines(log: &Path) -> Vec<String> {
+    select_failure_lines(&log::read_end(log))
 }
 
-fn select(text: &[u8]) -> Vec<String> {
-    let [error, harmless, usage, frame] = [ERROR, HARMLESS, USAGE, FRAME].map(Pattern::built_in);
+fn select_failure_lines(text: &[u8]) -> Vec<String> {
+    let [error, harmless, usage, frame] =
+        [ERROR_PATTERN, NON_ERROR_LEVEL_PATTERN, USAGE_PATTERN, STACK_FRAME_PATTERN]
+            .map(Pattern::built_in);
     let is = |pattern: &Pattern, line: &str| pattern.find_line(line.as_bytes()).is_some();
     let end = usage.find_line(text).filter(|offset| !text[..*offset].trim_ascii().is_empty());
     let lines: Vec<String> =
         log::lines(&text[..end.unwrap_or(text.len())]).filter(|line| !is(&frame, line)).collect();
-    let (earlier, last) = lines.split_at(lines.len().saturating_sub(QUOTED));
+    let (earlier, last) = lines.split_at(lines.len().saturating_sub(QUOTED_LINES));
     let errors = earlier.iter().filter(|line| is(&error, line) && !is(&harmless, line));
-    errors.take(QUOTED).chain(last).map(|line| line.trim().to_owned()).collect()
+    errors.take(QUOTED_LINES).chain(last).map(|line| line.trim().to_owned()).collect()
 }
 
 #[cfg(test)]
@@ -38,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cause_is_quoted_whatever_follows_it() {
+    fn the_startup_error_is_quoted_despite_later_log_lines() {
         for (before, cause, after) in [
             ("", "flag provided but not defined: -x", "usage: etcd [flags]\n\t--a\n"),
             ("0 [Warning] error 1\n", "0 [ERROR] unknown variable 'x=1'", "0 [Note] Shutdown\n"),
@@ -47,9 +50,9 @@ mod tests {
             ("", "panic: no space", "goroutine 1 [running]:\nmain.main()\n\t/a/b.go:1\n"),
         ] {
             let log = format!("{}{cause}\n{}", before.repeat(5), after.repeat(20));
-            assert_eq!(select(log.as_bytes())[0], cause);
+            assert_eq!(select_failure_lines(log.as_bytes())[0], cause);
         }
-        assert_eq!(select(b"a\nb\n\nc\nd\n"), ["b", "c", "d"]);
-        assert_eq!(select(b"Usage: server FILE\n"), ["Usage: server FILE"]);
+        assert_eq!(select_failure_lines(b"a\nb\n\nc\nd\n"), ["b", "c", "d"]);
+        assert_eq!(select_failure_lines(b"Usage: server FILE\n"), ["Usage: server FILE"]);
     }
 }

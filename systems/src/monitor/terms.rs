@@ -14,11 +14,11 @@ use rashomon_nemesis::Node;
 
 /// Time for which a leader must keep reporting a lower term before that is flagged. Some stores
 /// report the term of their last applied entry, which lags behind the current term.
-const PERSISTENCE: Duration = Duration::from_secs(1);
+const MIN_LOWER_TERM_DURATION: Duration = Duration::from_secs(1);
 
 /// The terms that the leaders of one cluster have reported.
 #[derive(Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct TermChecker {
     /// The leader with the highest term seen, and the time at which it was first seen.
     highest: Option<(Leader, Instant)>,
     restarts: BTreeMap<Node, Instant>,
@@ -30,8 +30,8 @@ pub(super) struct Terms {
     is_disabled: bool,
 }
 
-impl Terms {
-    pub(super) fn note_restart(&mut self, node: Node, now: Instant) {
+impl TermChecker {
+    pub(super) fn on_restart(&mut self, node: Node, now: Instant) {
         self.restarts.insert(node, now);
     }
 
@@ -66,7 +66,7 @@ impl Terms {
         }
         let first = self.suspect.filter(|(suspect, _)| *suspect == leader);
         let (_, since) = *self.suspect.insert(first.unwrap_or((leader, now)));
-        if sent_at < since + PERSISTENCE {
+        if sent_at < since + MIN_LOWER_TERM_DURATION {
             return None;
         }
         self.is_disabled = true;
@@ -89,11 +89,11 @@ mod tests {
     /// means that n2 leads in term 5. `cut` marks a partitioned leader, and `late` marks a delayed
     /// response to a query sent at the start.
     fn findings(steps: &str) -> usize {
-        let (mut terms, start) = (Terms::default(), Instant::now());
-        let play = |(second, step): (u64, &str)| {
+        let (mut terms, start) = (TermChecker::default(), Instant::now());
+        let feed_observations = |(second, step): (u64, &str)| {
             let now = start + Duration::from_secs(second);
             match step.split([':', ',']).collect::<Vec<_>>()[..] {
-                ["restart", node] => terms.note_restart(Node(node.parse().unwrap()), now),
+                ["restart", node] => terms.on_restart(Node(node.parse().unwrap()), now),
                 [node, term, ref marks @ ..] => {
                     let leader =
                         Leader { node: Node(node.parse().unwrap()), term: term.parse().unwrap() };
@@ -104,11 +104,15 @@ mod tests {
             }
             None
         };
-        (1..).zip(steps.split(' ')).filter_map(play).inspect(|it| assert!(it.waived)).count()
+        (1..)
+            .zip(steps.split(' '))
+            .filter_map(feed_observations)
+            .inspect(|it| assert!(it.waived))
+            .count()
     }
 
     #[test]
-    fn only_a_lasting_lower_term_in_a_node_that_should_know_better_is_reported() {
+    fn a_lower_term_is_reported_only_if_it_persists_at_the_same_or_a_restarted_node() {
         for (steps, expected) in [
             ("1:5 1:1 1:1 1:1 1:1", 1),
             ("1:5 restart:2 2:1 2:1", 1),

@@ -7,10 +7,10 @@ use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
 use super::client::{self, connect, encode};
-use super::{Servers, log};
+use super::{NatsCluster, log};
 use crate::api::{Endpoint, unknown_action};
 
-pub(super) const ACTIONS: [&str; 10] = [
+pub(super) const ADMIN_ACTIONS: [&str; 10] = [
     "snapshot",
     "update-stream",
     "step-down",
@@ -25,7 +25,7 @@ pub(super) const ACTIONS: [&str; 10] = [
 
 /// The name of the temporary stream, subject and consumer that admin actions create. Workload
 /// clients do not use this name.
-const SCRATCH: &str = "scratch";
+const SCRATCH_NAME: &str = "scratch";
 
 /// Time for which the admin action `consumer` waits for a message.
 const PULL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,21 +36,21 @@ const ELECTION_PAUSE: Duration = Duration::from_millis(300);
 /// Number of bytes that the admin action `compact-log` writes. Replicas snapshot their state and
 /// truncate their Raft log once it exceeds 8 MiB (`compactSizeMin` in nats-server's
 /// `jetstream_cluster.go`).
-const LOG_BYTES: usize = 9 << 20;
+const COMPACT_LOG_BYTES: usize = 9 << 20;
 
-/// Performs the admin action `action`, which must be one of [`ACTIONS`], at the server `at`.
+/// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`], at the server `at`.
 pub(super) async fn perform(
     action: &str,
     at: Endpoint,
-    servers: &Servers,
+    servers: &NatsCluster,
 ) -> Result<String, String> {
     let (stream, replicas) = (servers.stream_name(), servers.replicas);
-    let prefix = if servers.has_logs { log::STREAM } else { client::SUBJECTS };
+    let prefix = if servers.has_logs { log::STREAM } else { client::SUBJECT_PREFIX };
     // Keys contain no dots, so clients never use this subject.
-    let subject = format!("{prefix}.{SCRATCH}.admin");
+    let subject = format!("{prefix}.{SCRATCH_NAME}.admin");
     let client = connect(at.address).await?;
     match action {
-        "snapshot" => snapshot(&client, stream).await,
+        "snapshot" => download_snapshot(&client, stream).await,
         "update-stream" => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             servers
@@ -61,24 +61,24 @@ pub(super) async fn perform(
         }
         "purge-subject" => {
             request(&client, subject.clone(), json!(1)).await?;
-            api(&client, "PURGE", stream, json!({ "filter": subject })).await?;
+            call_stream_api(&client, "PURGE", stream, json!({ "filter": subject })).await?;
             Ok("wrote to an unused subject and purged it".into())
         }
         "compact-log" => {
             let _guard =
                 servers.compacting.try_lock().map_err(|_| "this action is already running")?;
             let size = (client.server_info().max_payload / 2).clamp(1, 1 << 19);
-            for _ in 0..LOG_BYTES.div_ceil(size) {
+            for _ in 0..COMPACT_LOG_BYTES.div_ceil(size) {
                 send(&client, subject.clone(), vec![b' '; size]).await?;
             }
-            api(&client, "PURGE", stream, json!({ "filter": subject })).await?;
-            Ok(format!("wrote {} MiB to an unused subject and purged it", LOG_BYTES >> 20))
+            call_stream_api(&client, "PURGE", stream, json!({ "filter": subject })).await?;
+            Ok(format!("wrote {} MiB to an unused subject and purged it", COMPACT_LOG_BYTES >> 20))
         }
-        "consumer" => consumer(&client, stream).await,
-        "remove-peer" => servers.peers.replace(&client, Some(at.node)).await,
-        "rescale" => servers.peers.replace(&client, None).await,
+        "consumer" => exercise_consumer(&client, stream).await,
+        "remove-peer" => servers.peers.remove_and_restore_replica(&client, Some(at.node)).await,
+        "rescale" => servers.peers.remove_and_restore_replica(&client, None).await,
         "step-down" => {
-            api(&client, "LEADER.STEPDOWN", stream, Json::Null).await?;
+            call_stream_api(&client, "LEADER.STEPDOWN", stream, Json::Null).await?;
             Ok("the stream's leader stepped down".into())
         }
         // Only recent NATS releases can choose the next leader, so make leaders step down until the
@@ -89,18 +89,20 @@ pub(super) async fn perform(
                 Some(leader) if leader == at.node.to_string() => {
                     break Ok("the node is the stream's leader".into());
                 }
-                Some(_) => drop(api(&client, "LEADER.STEPDOWN", stream, Json::Null).await),
+                Some(_) => {
+                    drop(call_stream_api(&client, "LEADER.STEPDOWN", stream, Json::Null).await)
+                }
                 None => {}
             }
             tokio::time::sleep(ELECTION_PAUSE).await;
         },
         "scratch-stream" => {
             // Creation also succeeds if an interrupted action has left the stream behind.
-            let config = json!({ "name": SCRATCH, "subjects": [SCRATCH], "storage": "file", "num_replicas": replicas });
-            api(&client, "CREATE", SCRATCH, config).await?;
-            request(&client, SCRATCH.into(), json!(1)).await?;
-            api(&client, "PURGE", SCRATCH, Json::Null).await?;
-            api(&client, "DELETE", SCRATCH, Json::Null).await?;
+            let config = json!({ "name": SCRATCH_NAME, "subjects": [SCRATCH_NAME], "storage": "file", "num_replicas": replicas });
+            call_stream_api(&client, "CREATE", SCRATCH_NAME, config).await?;
+            request(&client, SCRATCH_NAME.into(), json!(1)).await?;
+            call_stream_api(&client, "PURGE", SCRATCH_NAME, Json::Null).await?;
+            call_stream_api(&client, "DELETE", SCRATCH_NAME, Json::Null).await?;
             Ok("created, purged and deleted another stream".into())
         }
         _ => Err(unknown_action(action)),
@@ -108,10 +110,10 @@ pub(super) async fn perform(
 }
 
 /// Downloads a backup of `stream`, and discards it.
-async fn snapshot(client: &Client, stream: &str) -> Result<String, String> {
+async fn download_snapshot(client: &Client, stream: &str) -> Result<String, String> {
     let inbox = client.new_inbox();
     let mut chunks = client.subscribe(inbox.clone()).await.map_err(|error| error.to_string())?;
-    api(client, "SNAPSHOT", stream, json!({ "deliver_subject": inbox })).await?;
+    call_stream_api(client, "SNAPSHOT", stream, json!({ "deliver_subject": inbox })).await?;
     let mut bytes = 0;
     while let Some(chunk) = chunks.next().await {
         if chunk.payload.is_empty() {
@@ -130,9 +132,9 @@ async fn snapshot(client: &Client, stream: &str) -> Result<String, String> {
 
 /// Creates a durable consumer, acknowledges a message if there is one, and deletes the consumer. The stream keeps
 /// acknowledged messages.
-async fn consumer(client: &Client, stream: &str) -> Result<String, String> {
-    let subject = |verb: &str| format!("$JS.API.CONSUMER.{verb}.{stream}.{SCRATCH}");
-    let config = json!({ "durable_name": SCRATCH, "ack_policy": "explicit" });
+async fn exercise_consumer(client: &Client, stream: &str) -> Result<String, String> {
+    let subject = |verb: &str| format!("$JS.API.CONSUMER.{verb}.{stream}.{SCRATCH_NAME}");
+    let config = json!({ "durable_name": SCRATCH_NAME, "ack_policy": "explicit" });
     let create = json!({ "stream_name": stream, "config": config });
     request(client, subject("DURABLE.CREATE"), create).await?;
     let next = encode(&json!({ "batch": 1, "no_wait": true }));
@@ -150,7 +152,7 @@ async fn consumer(client: &Client, stream: &str) -> Result<String, String> {
     Ok("created, used and deleted a consumer".into())
 }
 
-pub(super) async fn api(
+pub(super) async fn call_stream_api(
     client: &Client,
     verb: &str,
     stream: &str,

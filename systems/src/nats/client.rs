@@ -24,14 +24,14 @@ use rashomon_harness::system::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, no_response};
-use crate::optimistic::{OptimisticTransaction, State};
+use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, outcome_without_response};
+use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::stress;
 
 /// The stream that backs the bucket.
 pub(super) const STREAM: &str = "KV_rashomon";
 /// The prefix of the bucket's subjects.
-pub(super) const SUBJECTS: &str = "$KV.rashomon";
+pub(super) const SUBJECT_PREFIX: &str = "$KV.rashomon";
 
 /// Timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -39,9 +39,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The codes of the "wrong last sequence" errors, which a server sends instead of proposing or
 /// storing a message: see `checkMsgHeadersPreClusteredProposal` in nats-server's
 /// `jetstream_batching.go`, and `stream.go`.
-const WRONG_SEQUENCE: [i64; 2] = [10071, 10164];
+const WRONG_SEQUENCE_CODES: [i64; 2] = [10071, 10164];
 /// The error code for a key that has never been written.
-const NO_MESSAGE: i64 = 10037;
+const NO_MESSAGE_CODE: i64 = 10037;
 
 /// The single key under which the data of all multi-key transactions is stored, because NATS can
 /// update only one key atomically.
@@ -62,7 +62,7 @@ pub(super) struct NatsConnection {
 }
 
 /// The reason why a request got no usable response.
-pub(super) enum Failure {
+pub(super) enum RequestFailure {
     /// The connection is broken.
     Broken(String),
     /// The request failed, but the connection can be reused.
@@ -70,7 +70,7 @@ pub(super) enum Failure {
 }
 
 /// A key's value as JSON (empty if it has none), and its revision.
-pub(super) struct Entry {
+pub(super) struct StoredMessage {
     pub(super) json: Vec<u8>,
     pub(super) revision: u64,
 }
@@ -87,8 +87,8 @@ impl Connection for NatsConnection {
             let result = tokio::time::timeout(timeout, self.perform(endpoint, operation)).await;
             let why = match result {
                 Ok(Ok(attempt)) => return attempt,
-                Ok(Err(Failure::Server(why))) => why,
-                Ok(Err(Failure::Broken(why))) => {
+                Ok(Err(RequestFailure::Server(why))) => why,
+                Ok(Err(RequestFailure::Broken(why))) => {
                     self.client = None;
                     why
                 }
@@ -97,7 +97,7 @@ impl Connection for NatsConnection {
                     TIMEOUT.into()
                 }
             };
-            no_response(self.is_writing, why)
+            outcome_without_response(self.is_writing, why)
         })
     }
 }
@@ -117,14 +117,16 @@ impl NatsConnection {
         &mut self,
         endpoint: Endpoint,
         operation: &Operation,
-    ) -> Result<Attempt, Failure> {
+    ) -> Result<Attempt, RequestFailure> {
         let is_open = |(address, client): &(SocketAddr, Client)| {
             *address == endpoint.address
                 && client.connection_state() == connection::State::Connected
         };
         if !self.client.as_ref().is_some_and(is_open) {
-            self.client =
-                Some((endpoint.address, connect(endpoint.address).await.map_err(Failure::Broken)?));
+            self.client = Some((
+                endpoint.address,
+                connect(endpoint.address).await.map_err(RequestFailure::Broken)?,
+            ));
         }
         if self.offsets.is_some() {
             return self.perform_on_log(operation).await.map(Attempt::Done);
@@ -160,18 +162,21 @@ impl NatsConnection {
         &mut self,
         key: &str,
         txn: OptimisticTransaction<'_>,
-    ) -> Result<Attempt, Failure> {
+    ) -> Result<Attempt, RequestFailure> {
         let found = self.read(key).await?;
-        let mut state = State::from([(key.to_owned(), decode(&found.json))]);
+        let mut state = KeyValues::from([(key.to_owned(), decode(&found.json))]);
         let (changed, output) = txn.perform(&mut state);
         let new = if changed.is_empty() { None } else { Some(encode(&state[key])) };
         self.commit(key, &found, new, output).await
     }
 
     /// Performs a multi-key transaction as a read-modify-write of [`TRANSACTIONS_KEY`].
-    async fn transact(&mut self, txn: OptimisticTransaction<'_>) -> Result<Attempt, Failure> {
+    async fn transact(
+        &mut self,
+        txn: OptimisticTransaction<'_>,
+    ) -> Result<Attempt, RequestFailure> {
         let found = self.read(TRANSACTIONS_KEY).await?;
-        let mut state: State = serde_json::from_slice(&found.json).unwrap_or_default();
+        let mut state: KeyValues = serde_json::from_slice(&found.json).unwrap_or_default();
         let (changed, output) = txn.perform(&mut state);
         // Remove the nil entries that reads of missing keys have added to `state`.
         state.retain(|_, value| !value.is_nil());
@@ -183,10 +188,10 @@ impl NatsConnection {
     async fn commit(
         &mut self,
         key: &str,
-        found: &Entry,
+        found: &StoredMessage,
         new: Option<Vec<u8>>,
         output: Value,
-    ) -> Result<Attempt, Failure> {
+    ) -> Result<Attempt, RequestFailure> {
         let Some(new) = new else { return Ok(Attempt::Done(output)) };
         match self.write(key, &new, Some(found.revision)).await? {
             true => Ok(Attempt::Done(output)),
@@ -194,55 +199,55 @@ impl NatsConnection {
         }
     }
 
-    async fn call(&mut self, subject: String, request: Request) -> Result<Message, Failure> {
+    async fn call(&mut self, subject: String, request: Request) -> Result<Message, RequestFailure> {
         let Some((_, client)) = &self.client else {
-            return Err(Failure::Server("no connection".into()));
+            return Err(RequestFailure::Server("no connection".into()));
         };
         client.send_request(subject, request).await.map_err(|error| match error.kind() {
             RequestErrorKind::NoResponders => {
                 // The write definitely had no effect: the server returns "no responders" only if no
                 // subscriber got the request (`processInboundClientMsg` in `client.go`).
                 self.is_writing = false;
-                Failure::Server("no server responds for the stream".into())
+                RequestFailure::Server("no server responds for the stream".into())
             }
-            _ => Failure::Broken(error.to_string()),
+            _ => RequestFailure::Broken(error.to_string()),
         })
     }
 
-    async fn read(&mut self, key: &str) -> Result<Entry, Failure> {
-        let missing = Entry { json: Vec::new(), revision: 0 };
+    async fn read(&mut self, key: &str) -> Result<StoredMessage, RequestFailure> {
+        let missing = StoredMessage { json: Vec::new(), revision: 0 };
         if !self.is_direct {
-            let last = json!({ "last_by_subj": format!("{SUBJECTS}.{key}") });
-            return Ok(self.message(STREAM, last).await?.unwrap_or(missing));
+            let last = json!({ "last_by_subj": format!("{SUBJECT_PREFIX}.{key}") });
+            return Ok(self.fetch_message(STREAM, last).await?.unwrap_or(missing));
         }
-        let subject = format!("$JS.API.DIRECT.GET.{STREAM}.{SUBJECTS}.{key}");
+        let subject = format!("$JS.API.DIRECT.GET.{STREAM}.{SUBJECT_PREFIX}.{key}");
         let reply = self.call(subject, Request::new()).await?;
         let revision =
             reply.headers.as_ref().and_then(|it| it.get("Nats-Sequence")?.as_str().parse().ok());
         match (reply.status.map(|status| status.as_u16()), revision) {
             (Some(404), _) => Ok(missing),
-            (None, Some(revision)) => Ok(Entry { json: reply.payload.into(), revision }),
-            (status, _) => Err(Failure::Server(format!("status {}", status.unwrap_or(0)))),
+            (None, Some(revision)) => Ok(StoredMessage { json: reply.payload.into(), revision }),
+            (status, _) => Err(RequestFailure::Server(format!("status {}", status.unwrap_or(0)))),
         }
     }
 
     /// Fetches a message from the leader of `stream`.
-    pub(super) async fn message(
+    pub(super) async fn fetch_message(
         &mut self,
         stream: &str,
         selector: Json,
-    ) -> Result<Option<Entry>, Failure> {
+    ) -> Result<Option<StoredMessage>, RequestFailure> {
         let request = Request::new().payload(encode(&selector).into());
         let response =
             parse_reply(&self.call(format!("$JS.API.STREAM.MSG.GET.{stream}"), request).await?)?;
         let (message, error) = (&response["message"], &response["error"]);
-        if error["err_code"] == NO_MESSAGE {
+        if error["err_code"] == NO_MESSAGE_CODE {
             return Ok(None);
         }
         let json = STANDARD.decode(message["data"].as_str().unwrap_or_default()).ok();
         match (json, message["seq"].as_u64()) {
-            (Some(json), Some(revision)) => Ok(Some(Entry { json, revision })),
-            _ => Err(Failure::Server(format!("the response has no message: {response}"))),
+            (Some(json), Some(revision)) => Ok(Some(StoredMessage { json, revision })),
+            _ => Err(RequestFailure::Server(format!("the response has no message: {response}"))),
         }
     }
 
@@ -252,7 +257,7 @@ impl NatsConnection {
         subject: String,
         headers: HeaderMap,
         json: &[u8],
-    ) -> Result<Json, Failure> {
+    ) -> Result<Json, RequestFailure> {
         self.is_writing = true;
         let payload = stress::padded(json, self.value_size);
         let request = Request::new().headers(headers).payload(payload.into());
@@ -266,7 +271,7 @@ impl NatsConnection {
         key: &str,
         json: &[u8],
         revision: Option<u64>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, RequestFailure> {
         let mut headers = HeaderMap::new();
         if let Some(revision) = revision {
             headers.insert("Nats-Expected-Last-Subject-Sequence", revision.to_string());
@@ -274,27 +279,27 @@ impl NatsConnection {
         if json.is_empty() {
             headers.insert("KV-Operation", "DEL");
         }
-        let response = self.publish(format!("{SUBJECTS}.{key}"), headers, json).await?;
+        let response = self.publish(format!("{SUBJECT_PREFIX}.{key}"), headers, json).await?;
         is_stored(&response, revision.is_some())
     }
 }
 
 /// Returns whether a write was stored, given JetStream's `response`. Returns an error if the
 /// outcome is indeterminate.
-fn is_stored(response: &Json, is_conditional: bool) -> Result<bool, Failure> {
+fn is_stored(response: &Json, is_conditional: bool) -> Result<bool, RequestFailure> {
     let error = &response["error"];
     match error["err_code"].as_i64() {
         None if error.is_null() && response["seq"].is_u64() => Ok(true),
-        Some(code) if is_conditional && WRONG_SEQUENCE.contains(&code) => Ok(false),
+        Some(code) if is_conditional && WRONG_SEQUENCE_CODES.contains(&code) => Ok(false),
         // Any other error is indeterminate: the write may be in a Raft log that a later leader
         // commits.
-        _ => Err(Failure::Server(response.to_string())),
+        _ => Err(RequestFailure::Server(response.to_string())),
     }
 }
 
-fn parse_reply(reply: &Message) -> Result<Json, Failure> {
+fn parse_reply(reply: &Message) -> Result<Json, RequestFailure> {
     serde_json::from_slice(&reply.payload).map_err(|_| {
-        Failure::Server(format!(
+        RequestFailure::Server(format!(
             "the response is not JSON: {}",
             String::from_utf8_lossy(&reply.payload)
         ))
@@ -325,10 +330,10 @@ pub(super) async fn connect(address: SocketAddr) -> Result<Client, String> {
 
 /// Returns the stream configuration that NATS client libraries use for a key-value bucket that
 /// keeps only the latest value of each key.
-pub(super) fn bucket() -> Json {
+pub(super) fn bucket_config() -> Json {
     json!({
         "name": STREAM,
-        "subjects": [format!("{SUBJECTS}.>")],
+        "subjects": [format!("{SUBJECT_PREFIX}.>")],
         "max_msgs_per_subject": 1,
         "storage": "file",
         "retention": "limits",
@@ -340,7 +345,7 @@ pub(super) fn bucket() -> Json {
 }
 
 /// Creates a stream. Fails if the cluster is not ready yet.
-pub(super) async fn create(address: SocketAddr, stream: &Json) -> Result<(), String> {
+pub(super) async fn create_stream(address: SocketAddr, stream: &Json) -> Result<(), String> {
     let subject = format!("$JS.API.STREAM.CREATE.{}", stream["name"].as_str().unwrap_or_default());
     let reply = connect(address).await?.request(subject, encode(stream).into()).await;
     let reply = reply.map_err(|error| error.to_string())?;
@@ -356,7 +361,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_wrong_sequence_rejects_a_write() {
+    fn only_a_wrong_sequence_error_proves_that_a_write_failed() {
         let error = |code: i64| json!({ "error": { "err_code": code }, "seq": 0 });
         for (response, is_conditional, expected) in [
             (json!({ "seq": 7 }), true, Some(true)),

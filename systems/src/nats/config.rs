@@ -9,7 +9,7 @@ use crate::api::Endpoints;
 
 /// The settings that are removed from the user's configuration, because Rashomon controls them:
 /// addresses, logs, authentication, and the cluster.
-const OVERRIDDEN: [&str; 39] = [
+const OVERRIDDEN_SETTINGS: [&str; 39] = [
     "accounts",
     "addr",
     "authorization",
@@ -72,7 +72,7 @@ pub(super) fn for_node(
     let routes: Vec<String> =
         endpoints.iter().map(|it| format!("\"nats://{}:{ROUTE_PORT}\"", it.address.ip())).collect();
     let routes = routes.join(", ");
-    let mut text = without_overridden(user_config.unwrap_or_default());
+    let mut text = without_overridden_settings(user_config.unwrap_or_default());
     if let Some(interval) = sync_interval.and_then(interval) {
         text += &format!("jetstream {{ sync_interval: {interval} }}\n");
     }
@@ -87,22 +87,22 @@ pub(super) fn for_node(
     )
 }
 
-/// Removes the [`OVERRIDDEN`] settings and the data directory from `config`. Each server gets its
+/// Removes the [`OVERRIDDEN_SETTINGS`] settings and the data directory from `config`. Each server gets its
 /// data directory on the command line, and refuses to start if the configuration also names one
 /// (`parseJetStream` in `server/opts.go`).
-fn without_overridden(config: &str) -> String {
+fn without_overridden_settings(config: &str) -> String {
     let mut text = String::new();
-    for entry in entries(config) {
-        match (key(&entry).as_str(), block(&entry)) {
+    for entry in split_entries(config) {
+        match (key(&entry).as_str(), map_body(&entry)) {
             // A configuration in JSON syntax is a single block without a key.
-            ("", Some(body)) => text += &without_overridden(body),
+            ("", Some(body)) => text += &without_overridden_settings(body),
             ("jetstream", Some(body)) => {
-                let mut kept = entries(body);
+                let mut kept = split_entries(body);
                 kept.retain(|entry| !["store", "store_dir", "storedir"].contains(&&*key(entry)));
                 text += &format!("jetstream {{\n{}\n}}\n", kept.join("\n"));
             }
             ("store_dir" | "storedir", _) => {}
-            (key, _) if OVERRIDDEN.contains(&key) => {}
+            (key, _) if OVERRIDDEN_SETTINGS.contains(&key) => {}
             _ => text += &format!("{entry}\n"),
         }
     }
@@ -116,14 +116,14 @@ fn key(entry: &str) -> String {
 }
 
 /// Returns the text between the braces of an entry whose value is a map.
-fn block(entry: &str) -> Option<&str> {
+fn map_body(entry: &str) -> Option<&str> {
     Some(entry.strip_suffix('}')?.split_once('{')?.1)
 }
 
 /// Splits the body of a configuration map into its entries, and removes comments. As in NATS's
 /// lexer (`conf/lex.go`), quotes and comments begin only at the start of a token, and a value may
 /// be on the line after its key.
-fn entries(body: &str) -> Vec<String> {
+fn split_entries(body: &str) -> Vec<String> {
     let is_separator = |it: char| it.is_whitespace() || ":=".contains(it);
     let (mut entries, mut entry, mut depth) = (Vec::new(), String::new(), 0_usize);
     let mut characters = body.chars().chain(['\n', ';']).peekable();
@@ -180,7 +180,7 @@ mod tests {
                 "jetstream {\n\"max_mem\": 0\n}\n",
             ),
         ] {
-            assert_eq!(without_overridden(config), expected, "{config}");
+            assert_eq!(without_overridden_settings(config), expected, "{config}");
         }
     }
 
@@ -193,9 +193,15 @@ mod tests {
             ("jetstream { max_file_store: 1G } // store_dir: /a", "max_file_store: 1G"),
             ("store_dir = /a\njetstream { domain: \"store_dir: x\" }", "domain: \"store_dir: x\""),
         ] {
-            assert_eq!(without_overridden(config), format!("jetstream {{\n{expected}\n}}\n"));
+            assert_eq!(
+                without_overridden_settings(config),
+                format!("jetstream {{\n{expected}\n}}\n")
+            );
         }
-        assert_eq!(without_overridden("mappings { store: shop }"), "mappings { store: shop }\n");
+        assert_eq!(
+            without_overridden_settings("mappings { store: shop }"),
+            "mappings { store: shop }\n"
+        );
     }
 
     #[test]

@@ -9,9 +9,9 @@
 mod admin;
 mod client;
 mod config;
-mod contents;
 mod log;
-mod peers;
+mod replica_changes;
+mod replica_digest;
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,15 +32,17 @@ use rashomon_nemesis::{Launch, Node};
 use serde_json::Value as Json;
 
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, guarantees_for_size};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
+};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
-use crate::monitor::{DataLoss, GO_PANICS, Replica, Rules};
+use crate::managed_cluster::{self, Database, ManagedCluster};
+use crate::monitor::{DataLossFault, GO_PANIC_PATTERNS, ReplicaProperties, Rules};
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
 use crate::upgrade::{self, Upgrade};
 use client::NatsConnection;
-use peers::Peers;
+use replica_changes::StreamReplicas;
 
 /// The registry entry for NATS.
 pub(crate) const NATS: SystemEntry = SystemEntry {
@@ -51,7 +53,7 @@ pub(crate) const NATS: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<Nats>()?)),
 };
 
-const BINARY: Binary = Binary {
+const SERVER_BINARY: Binary = Binary {
     title: "NATS",
     file: "nats-server",
     package: "nats-server",
@@ -63,7 +65,7 @@ const ROUTE_PORT: u16 = 6222;
 const MONITOR_PORT: u16 = 8222;
 
 static FUNCTIONS: LazyLock<Vec<&str>> =
-    LazyLock::new(|| [hosted::FUNCTIONS, &["send", "fetch"]].concat());
+    LazyLock::new(|| [managed_cluster::FUNCTIONS, &["send", "fetch"]].concat());
 
 /// Maximum number of replicas that JetStream supports.
 const MAX_REPLICAS: u16 = 5;
@@ -104,12 +106,12 @@ impl FromStr for Nats {
                 Some(("sync_interval", text)) if config::interval(text).is_some() => {
                     nats.sync_interval = Some(text.to_owned());
                 }
-                _ if nats.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
+                _ if nats.common.parse_setting_or_upgrade(setting, &SERVER_BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "invalid nats setting {setting:?}; valid settings: reads=direct|leader, \
                          replicas=1..{MAX_REPLICAS}, sync_interval=always|DURATION, upgrade=PATH, {}",
-                        BINARY.settings()
+                        SERVER_BINARY.settings()
                     ));
                 }
             }
@@ -117,7 +119,8 @@ impl FromStr for Nats {
         if nats.sync_interval.is_some() && nats.common.config.is_some() {
             return Err(
                 "nats: sync_interval cannot be combined with config=FILE; set it in the jetstream \
-                 block of that file".into()
+                 block of that file"
+                    .into(),
             );
         }
         Ok(nats)
@@ -147,7 +150,7 @@ impl System for Nats {
         Ok(Profile {
             name: self.name(),
             functions: &FUNCTIONS,
-            guarantees: guarantees_for_size(
+            guarantees: guarantees_for_cluster_size(
                 nodes,
                 Guarantees {
                     // Transactions stay serializable despite stale reads, because one commits only
@@ -156,19 +159,19 @@ impl System for Nats {
                     ..Guarantees::eventual()
                 },
             ),
-            ..hosted::profile()
+            ..managed_cluster::default_profile()
         })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        upgrade::admin_actions(&admin::ACTIONS, &self.common)
+        upgrade::admin_actions(&admin::ADMIN_ACTIONS, &self.common)
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        let mut variants = BINARY.variants(&self.name());
+        let mut variants = SERVER_BINARY.variants(&self.name());
         // Add a variant with `sync_interval=always`. NATS claims to survive a power loss only with
         // this setting, which was added in 2.10.
-        let program = BINARY.find(&self.common, search_dirs()).ok();
+        let program = SERVER_BINARY.find(&self.common, binary_search_dirs()).ok();
         if self.sync_interval.is_none()
             && self.common.config.is_none()
             && program.and_then(|it| crate::program::version(&it, ": v")) >= Some((2, 10))
@@ -212,7 +215,7 @@ impl System for Nats {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        BINARY.find(&self.common, search_dirs()).map(Some)
+        SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
@@ -225,7 +228,7 @@ impl System for Nats {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = BINARY.find(&self.common, search_dirs())?;
+            let program = SERVER_BINARY.find(&self.common, binary_search_dirs())?;
             let config = self.common.configuration()?;
             let http = reqwest::Client::builder().no_proxy().timeout(STATUS_TIMEOUT).build();
             let http = http.map_err(|error| SystemError::Other {
@@ -236,10 +239,10 @@ impl System for Nats {
             let (settings, observed) = (self.clone(), Arc::default());
             let is_fully_replicated = replicas == plan.nodes;
             let has_logs = plan.workload.functions.contains(&"send");
-            let servers = Servers {
+            let servers = NatsCluster {
                 settings,
                 upgrade: Upgrade::of(&program, &self.common),
-                peers: Arc::new(Peers::new(stream_name(has_logs), replicas)),
+                peers: Arc::new(StreamReplicas::new(stream_name(has_logs), replicas)),
                 compacting: Arc::default(),
                 value_size: crate::stress::value_size(&self.common, plan),
                 program,
@@ -251,14 +254,14 @@ impl System for Nats {
                 has_logs,
                 observed,
             };
-            let cluster = Hosted::start(servers, plan, directory).await?;
+            let cluster = ManagedCluster::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
 /// Returns the directory of Debian's server binary, which is not in every user's `PATH`.
-fn search_dirs() -> Vec<PathBuf> {
+fn binary_search_dirs() -> Vec<PathBuf> {
     vec!["/usr/sbin".into()]
 }
 
@@ -269,7 +272,7 @@ fn stream_name(has_logs: bool) -> &'static str {
 
 /// A running NATS cluster.
 #[derive(Clone, Debug)]
-struct Servers {
+struct NatsCluster {
     settings: Nats,
     program: PathBuf,
     config: Option<Configuration>,
@@ -283,9 +286,9 @@ struct Servers {
     has_logs: bool,
     /// The size to which written values are padded, in bytes.
     value_size: usize,
-    observed: Arc<Mutex<Observed>>,
+    observed: Arc<Mutex<LatestStreamState>>,
     upgrade: Option<Upgrade>,
-    peers: Arc<Peers>,
+    peers: Arc<StreamReplicas>,
     /// A lock that is held during the admin action `compact-log`, so that only one runs at a time.
     compacting: Arc<tokio::sync::Mutex<()>>,
 }
@@ -293,16 +296,16 @@ struct Servers {
 /// The latest stream state that the servers have reported. NATS does not report Raft terms, so the
 /// number of leader changes is used as the term.
 #[derive(Debug, Default)]
-struct Observed {
+struct LatestStreamState {
     leader: Option<Node>,
     leader_changes: u64,
     /// Sequence number of the stream's last message.
     last_sequence: u64,
 }
 
-impl Database for Servers {
-    fn rules(&self) -> Rules {
-        Rules::with_patterns(GO_PANICS)
+impl Database for NatsCluster {
+    fn monitoring_rules(&self) -> Rules {
+        Rules::with_patterns(GO_PANIC_PATTERNS)
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -313,17 +316,21 @@ impl Database for Servers {
         CLIENT_PORT
     }
 
-    fn replica(&self, at: Endpoint, is_damaged: bool) -> BoxFuture<'_, Replica> {
+    fn replica_properties(
+        &self,
+        at: Endpoint,
+        is_damaged: bool,
+    ) -> BoxFuture<'_, ReplicaProperties> {
         Box::pin(async move {
             let (report, name) =
                 (self.monitoring_report(at).await.unwrap_or_default(), self.stream_name());
-            let Some(state) = stream(&report, name).map(|it| &it["state"]) else {
-                return Replica::new();
+            let Some(state) = find_stream(&report, name).map(|it| &it["state"]) else {
+                return ReplicaProperties::new();
             };
-            let mut replica = replica(state, self.upgrade.is_none());
+            let mut replica = replica_properties(state, self.upgrade.is_none());
             if is_damaged
                 && self.replicas > 1
-                && let Some(digest) = contents::digest(at, name, state).await
+                && let Some(digest) = replica_digest::digest(at, name, state).await
             {
                 replica
                     .insert(format!("readable content at sequence {}", state["last_seq"]), digest);
@@ -332,12 +339,12 @@ impl Database for Servers {
         })
     }
 
-    fn excused_losses(&self) -> &'static [DataLoss] {
-        if self.may_sync_every_write() { &[] } else { &[DataLoss::PowerLoss] }
+    fn faults_that_may_lose_data(&self) -> &'static [DataLossFault] {
+        if self.may_sync_every_write() { &[] } else { &[DataLossFault::PowerLoss] }
     }
 
-    fn restore<'a>(&'a self, endpoints: &'a Endpoints) -> BoxFuture<'a, ()> {
-        Box::pin(self.peers.restore(endpoints))
+    fn undo_interrupted_admin_action<'a>(&'a self, endpoints: &'a Endpoints) -> BoxFuture<'a, ()> {
+        Box::pin(self.peers.restore_replica_count(endpoints))
     }
 
     fn upgrade(&self) -> Option<&Upgrade> {
@@ -363,7 +370,7 @@ impl Database for Servers {
     }
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
-        let data = hosted::data(directory, node);
+        let data = managed_cluster::data_directory(directory, node);
         let node_dir = directory.node(&node.to_string());
         let file = node_dir.join("nats.conf");
         let (user_config, interval) =
@@ -377,13 +384,13 @@ impl Database for Servers {
 
     fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
         let address = endpoints[0].address;
-        let mut stream = if self.has_logs { log::stream() } else { client::bucket() };
+        let mut stream = if self.has_logs { log::stream_config() } else { client::bucket_config() };
         stream["num_replicas"] = self.replicas.into();
         Box::pin(async move {
             let started = Instant::now();
             loop {
                 let created =
-                    tokio::time::timeout(RESPONSE_TIMEOUT, client::create(address, &stream));
+                    tokio::time::timeout(RESPONSE_TIMEOUT, client::create_stream(address, &stream));
                 let why = match created.await {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(why)) => why,
@@ -401,7 +408,7 @@ impl Database for Servers {
     }
 }
 
-impl Api for Servers {
+impl DatabaseApi for NatsCluster {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             let report = self.monitoring_report(endpoint).await?;
@@ -410,7 +417,7 @@ impl Api for Servers {
             if !self.is_standalone {
                 report["meta_cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
             }
-            self.node_status(endpoint.node, stream(&report, self.stream_name()))
+            self.node_status(endpoint.node, find_stream(&report, self.stream_name()))
         })
     }
 
@@ -436,7 +443,7 @@ impl Api for Servers {
     }
 }
 
-impl Servers {
+impl NatsCluster {
     fn stream_name(&self) -> &'static str {
         stream_name(self.has_logs)
     }
@@ -479,7 +486,7 @@ impl Servers {
 }
 
 /// Returns the entry for the stream `name` in a monitoring report.
-fn stream<'a>(report: &'a Json, name: &str) -> Option<&'a Json> {
+fn find_stream<'a>(report: &'a Json, name: &str) -> Option<&'a Json> {
     let accounts = report["account_details"].as_array()?;
     let streams = accounts.iter().filter_map(|account| account["stream_detail"].as_array());
     streams.flatten().find(|stream| stream["name"] == name)
@@ -488,7 +495,7 @@ fn stream<'a>(report: &'a Json, name: &str) -> Option<&'a Json> {
 /// Returns the properties by which replicas are compared, from the stream's `state`. The size in
 /// bytes is included only if `has_one_release` is set, because it is not comparable across NATS
 /// releases.
-fn replica(state: &Json, has_one_release: bool) -> Replica {
+fn replica_properties(state: &Json, has_one_release: bool) -> ReplicaProperties {
     let size = has_one_release.then_some(("bytes", "size in bytes"));
     let properties = [("messages", "message count"), ("num_subjects", "subject count")];
     let property = |(field, name): (&str, &str)| {
@@ -531,15 +538,15 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_described_at_its_last_sequence() {
+    fn replica_property_names_include_the_last_sequence() {
         let state = json!({ "last_seq": 9, "messages": 4, "bytes": 200 });
-        let described = |has_one_release| json!(replica(&state, has_one_release));
+        let described = |has_one_release| json!(replica_properties(&state, has_one_release));
         assert_eq!(described(false), json!({ "message count at sequence 9": "4" }));
         assert_eq!(described(true)["size in bytes at sequence 9"], "200");
     }
 
     #[test]
-    fn a_leader_without_a_majority_of_followers_does_not_count() {
+    fn a_node_is_leader_only_if_a_majority_follows_it() {
         let cluster = |silent: [u64; 2]| {
             let replicas = silent.map(|seconds| json!({ "active": seconds * 1_000_000_000 }));
             json!({ "leader": "n1", "replicas": replicas })

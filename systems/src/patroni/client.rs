@@ -9,8 +9,8 @@ use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use serde_json::Value as Json;
 
-use super::{REST_PORT, Servers};
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
+use super::{PatroniCluster, REST_PORT};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use crate::postgres::{self, session, session::Session};
 use crate::sql::{Session as _, SqlClient};
 
@@ -30,7 +30,10 @@ pub(super) fn http_client() -> Result<reqwest::Client, SystemError> {
 
 /// Waits until all servers are running and, in synchronous mode, one of them is a synchronous
 /// standby. Then creates the key-value table.
-pub(super) async fn set_up(servers: Servers, endpoints: Endpoints) -> Result<(), SystemError> {
+pub(super) async fn set_up(
+    servers: PatroniCluster,
+    endpoints: Endpoints,
+) -> Result<(), SystemError> {
     let started = Instant::now();
     loop {
         if let Some(leader) = servers.primary_if_ready(&endpoints).await
@@ -50,7 +53,7 @@ pub(super) async fn set_up(servers: Servers, endpoints: Endpoints) -> Result<(),
     }
 }
 
-impl Servers {
+impl PatroniCluster {
     async fn get(&self, endpoint: Endpoint, path: &str) -> reqwest::Result<Json> {
         let url = format!("http://{}:{REST_PORT}/{path}", endpoint.address.ip());
         self.http.get(url).send().await?.error_for_status()?.json().await
@@ -79,7 +82,7 @@ fn leader(members: &[Json], endpoints: &Endpoints) -> Option<Endpoint> {
     endpoints.iter().copied().find(|endpoint| leader["name"] == endpoint.node.to_string())
 }
 
-impl Api for Servers {
+impl DatabaseApi for PatroniCluster {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             let report = self.get(endpoint, "patroni").await.ok()?;
@@ -99,7 +102,7 @@ impl Api for Servers {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(session::administer(action, at.address))
+        Box::pin(session::perform_admin_action(action, at.address))
     }
 
     fn connect(
@@ -119,7 +122,7 @@ impl Api for Servers {
 
 /// A client's connection state.
 struct Client {
-    servers: Servers,
+    servers: PatroniCluster,
     endpoints: Endpoints,
     sql: SqlClient<Session>,
     /// The server that the client is connected to.

@@ -29,7 +29,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::api::{Endpoint, Endpoints};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
+use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
@@ -45,7 +45,7 @@ pub(crate) const PATRONI: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<Patroni>()?)),
 };
 
-const BINARY: Binary = Binary {
+const SERVER_BINARY: Binary = Binary {
     title: "Patroni",
     file: "patroni",
     package: "patroni",
@@ -81,12 +81,12 @@ impl FromStr for Patroni {
                 ("synchronous_mode=on", _) => patroni.is_synchronous = true,
                 ("synchronous_mode=off", _) => patroni.is_synchronous = false,
                 (_, Some(level)) => patroni.level = level,
-                _ if patroni.common.parse_setting(setting, &BINARY)? => {}
+                _ if patroni.common.parse_setting(setting, &SERVER_BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "invalid patroni setting {setting:?}; valid settings: synchronous_mode=on|off, \
                          isolation=read-committed|repeatable-read|serializable, {}",
-                        BINARY.settings()
+                        SERVER_BINARY.settings()
                     ));
                 }
             }
@@ -126,12 +126,12 @@ impl System for Patroni {
                 [FaultKind::Partition, FaultKind::Link, FaultKind::Kill, FaultKind::Restart].into(),
             ),
             guarantees: Guarantees::only(guarantees, Clocks::PERFECT),
-            ..hosted::profile()
+            ..managed_cluster::default_profile()
         })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        postgres::session::ACTIONS.map(String::from).into()
+        postgres::session::ADMIN_ACTIONS.map(String::from).into()
     }
 
     /// Excludes the admin action `switch-wal`. Repeated WAL switches remove segments that a
@@ -141,13 +141,14 @@ impl System for Patroni {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        BINARY.variants(&self.name())
+        SERVER_BINARY.variants(&self.name())
     }
 
     /// Returns the time needed for a failover. The leader's lock expires after `ttl`. A replica
     /// notices within two `loop_wait` intervals, and its promotion takes a few more seconds.
     fn election_time(&self) -> Duration {
-        let setting = |name, default| u64::from(self.common.configured(name).unwrap_or(default));
+        let setting =
+            |name, default| u64::from(self.common.configured_number(name).unwrap_or(default));
         Duration::from_secs(
             setting("ttl", MIN_TTL_S).max(MIN_TTL_S.into()) + 2 * setting("loop_wait", 1) + 3,
         )
@@ -158,7 +159,7 @@ impl System for Patroni {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.find().map(|binaries| Some(binaries.patroni))
+        self.find_binaries().map(|binaries| Some(binaries.patroni))
     }
 
     fn inputs(&self) -> Inputs {
@@ -172,9 +173,9 @@ impl System for Patroni {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
             let http = client::http_client()?;
-            let (binaries, config) = (self.find()?, self.common.configuration()?);
-            let servers = Servers { binaries, patroni: self.clone(), config, http };
-            let cluster = Hosted::start(servers, plan, directory).await?;
+            let (binaries, config) = (self.find_binaries()?, self.common.configuration()?);
+            let servers = PatroniCluster { binaries, patroni: self.clone(), config, http };
+            let cluster = ManagedCluster::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -190,15 +191,15 @@ struct Binaries {
 }
 
 impl Patroni {
-    fn find(&self) -> Result<Binaries, SystemError> {
+    fn find_binaries(&self) -> Result<Binaries, SystemError> {
         let no_settings = CommonSettings::default();
         // Resolve symbolic links, because some installations link only a few of the binaries into
         // `PATH`.
-        let postgres = postgres::BINARY.find(&no_settings, postgres::debian_bin_dirs())?;
+        let postgres = postgres::SERVER_BINARY.find(&no_settings, postgres::debian_bin_dirs())?;
         let postgres = postgres.canonicalize().unwrap_or(postgres);
         Ok(Binaries {
-            patroni: BINARY.find(&self.common, Vec::new())?,
-            etcd: etcd::BINARY.find(&no_settings, Vec::new())?,
+            patroni: SERVER_BINARY.find(&self.common, Vec::new())?,
+            etcd: etcd::SERVER_BINARY.find(&no_settings, Vec::new())?,
             postgres: postgres.parent().map(PathBuf::from).unwrap_or_default(),
         })
     }
@@ -206,7 +207,7 @@ impl Patroni {
 
 /// A running Patroni cluster.
 #[derive(Clone, Debug)]
-struct Servers {
+struct PatroniCluster {
     binaries: Binaries,
     patroni: Patroni,
     config: Option<Configuration>,
@@ -241,12 +242,12 @@ while :; do "$etcd" "$@"; sleep 1; done > "$config/etcd.log" 2>&1 &
 exec "$patroni" "$config"
 "#;
 
-impl Database for Servers {
-    fn rules(&self) -> Rules {
+impl Database for PatroniCluster {
+    fn monitoring_rules(&self) -> Rules {
         // Patroni exits if it starts while etcd has no quorum, and relies on a service manager to
         // restart it, so that exit is expected.
-        Rules::with_patterns(postgres::BUGS)
-            .expecting(ExpectedExit::after_logging("EtcdConnectionFailed: No more machines"))
+        Rules::with_patterns(postgres::BUG_LOG_PATTERNS)
+            .expecting(ExpectedExit::with_log_line("EtcdConnectionFailed: No more machines"))
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -268,11 +269,12 @@ impl Database for Servers {
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let Binaries { patroni, etcd, .. } = &self.binaries;
-        let (data, node_dir) = (hosted::data(directory, node), directory.node(&node.to_string()));
+        let (data, node_dir) =
+            (managed_cluster::data_directory(directory, node), directory.node(&node.to_string()));
         let own = &endpoints[usize::from(node.0) - 1];
         // Patroni merges the files of a directory in order, and later files override earlier ones.
         let configuration = [
-            ("1-defaults.yml", Some(defaults().to_string())),
+            ("1-defaults.yml", Some(default_configuration().to_string())),
             ("2-yours.yml", self.config.as_ref().map(|config| config.text().to_owned())),
             ("3-elsewhere.yml", Some(removed_settings().to_string())),
             ("4-run.yml", Some(self.configuration(own, endpoints, &data).to_string())),
@@ -318,7 +320,7 @@ fn etcd_arguments(own: &Endpoint, endpoints: &Endpoints, data: &Path) -> Vec<OsS
 /// Returns Rashomon's defaults for Patroni, which the user's configuration may override. They
 /// shorten the failover: by default Patroni waits 30 s before it replaces an unresponsive primary,
 /// which is longer than most tests. Since 3.2, Patroni raises any `ttl` below 20 s to 20 s.
-fn defaults() -> Json {
+fn default_configuration() -> Json {
     json!({
         "bootstrap": { "dcs": {
             "ttl": MIN_TTL_S,
@@ -362,7 +364,7 @@ fn removed_settings() -> Json {
     all
 }
 
-impl Servers {
+impl PatroniCluster {
     /// Returns the Patroni settings that override the user's configuration: names, addresses,
     /// directories, and the options given after `patroni:` on the command line.
     fn configuration(&self, own: &Endpoint, endpoints: &Endpoints, data: &Path) -> Json {

@@ -24,9 +24,9 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
+use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::Rules;
 use crate::program::{self, Binary, CommonSettings};
 use crate::sql::{Session as _, SqlClient};
@@ -42,7 +42,7 @@ pub(crate) const POSTGRES: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<Postgres>()?)),
 };
 
-pub(crate) const BINARY: Binary = Binary {
+pub(crate) const SERVER_BINARY: Binary = Binary {
     title: "PostgreSQL",
     file: "postgres",
     package: "postgresql",
@@ -52,21 +52,21 @@ pub(crate) const BINARY: Binary = Binary {
 pub(crate) const SERIALIZABLE: &str = "serializable";
 
 /// PostgreSQL's isolation levels, and their equivalents in the literature.
-const LEVELS: [(&str, Isolation); 3] = [
+const ISOLATION_LEVELS: [(&str, Isolation); 3] = [
     ("read-committed", Isolation::ReadCommitted),
     ("repeatable-read", Isolation::SnapshotIsolation),
     (SERIALIZABLE, Isolation::Serializable),
 ];
 
-/// Parses an `isolation=` setting. Returns `None` unless it names one of [`LEVELS`].
+/// Parses an `isolation=` setting. Returns `None` unless it names one of [`ISOLATION_LEVELS`].
 pub(crate) fn level(setting: &str) -> Option<&'static str> {
     let chosen = setting.strip_prefix("isolation=")?;
-    LEVELS.iter().map(|(name, _)| *name).find(|name| *name == chosen)
+    ISOLATION_LEVELS.iter().map(|(name, _)| *name).find(|name| *name == chosen)
 }
 
 /// Returns the isolation that PostgreSQL guarantees at `level`.
 pub(crate) fn guaranteed_level(level: &str) -> Level {
-    let known = LEVELS.iter().find(|(name, _)| *name == level);
+    let known = ISOLATION_LEVELS.iter().find(|(name, _)| *name == level);
     Level::new(known.map_or(Isolation::ReadCommitted, |(_, isolation)| *isolation), Order::Free)
 }
 
@@ -85,12 +85,12 @@ impl FromStr for Postgres {
         for setting in program::settings(text) {
             match level(setting) {
                 Some(level) => postgres.level = level,
-                None if postgres.common.parse_setting(setting, &BINARY)? => {}
+                None if postgres.common.parse_setting(setting, &SERVER_BINARY)? => {}
                 None => {
-                    let names = LEVELS.map(|(name, _)| name).join("|");
+                    let names = ISOLATION_LEVELS.map(|(name, _)| name).join("|");
                     return Err(format!(
                         "invalid postgres setting {setting:?}; valid settings: isolation={names}, {}",
-                        BINARY.settings()
+                        SERVER_BINARY.settings()
                     ));
                 }
             }
@@ -116,25 +116,27 @@ impl System for Postgres {
             faults: FaultKinds([FaultKind::Kill, FaultKind::Restart].into()),
             guarantees: Guarantees::isolated(guaranteed_level(self.level)),
             has_leader: false,
-            ..hosted::profile()
+            ..managed_cluster::default_profile()
         })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        session::ACTIONS.map(String::from).into()
+        session::ADMIN_ACTIONS.map(String::from).into()
     }
 
     /// Returns the settings variants for stress tests. They include the weaker isolation levels,
     /// because the conflict checks of `serializable`, the default here, can mask a bug in a weaker
     /// level.
     fn stress_variants(&self) -> Vec<String> {
-        let weaker =
-            LEVELS.iter().rev().filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
+        let weaker = ISOLATION_LEVELS
+            .iter()
+            .rev()
+            .filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
         let varied = weaker.map(|(level, _)| {
             let name = Postgres { level, common: self.common.clone() }.name();
             crate::stress::variants(&name, &[Stress::Statements.setting()]).pop().unwrap_or(name)
         });
-        varied.chain(BINARY.variants(&self.name())).collect()
+        varied.chain(SERVER_BINARY.variants(&self.name())).collect()
     }
 
     /// Returns a short time, because a single server has no election for a fault to outlast.
@@ -147,7 +149,7 @@ impl System for Postgres {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        BINARY.find(&self.common, debian_bin_dirs()).map(Some)
+        SERVER_BINARY.find(&self.common, debian_bin_dirs()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
@@ -160,12 +162,12 @@ impl System for Postgres {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = BINARY.find(&self.common, debian_bin_dirs())?;
+            let program = SERVER_BINARY.find(&self.common, debian_bin_dirs())?;
             // PostgreSQL's other binaries are in the same directory.
             let bin_dir = program.parent().map(PathBuf::from).unwrap_or_default();
             let config = self.common.configuration()?;
             let server = Server { bin_dir, level: self.level, config, common: self.common.clone() };
-            let cluster = Hosted::start(server, plan, directory).await?;
+            let cluster = ManagedCluster::start(server, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -181,8 +183,8 @@ pub(crate) fn debian_bin_dirs() -> Vec<PathBuf> {
 }
 
 /// Log patterns that indicate a bug: a failed assertion, or a segmentation fault of a backend
-/// process. Neither makes the main server process exit.
-pub(crate) const BUGS: &[&str] = &["^TRAP: ", "was terminated by signal 11"];
+/// process, which the main server process survives.
+pub(crate) const BUG_LOG_PATTERNS: &[&str] = &["^TRAP: ", "was terminated by signal 11"];
 
 /// Shell script that initialises the data directory if necessary, and starts the server.
 ///
@@ -253,8 +255,8 @@ struct Server {
 }
 
 impl Database for Server {
-    fn rules(&self) -> Rules {
-        Rules::with_patterns(BUGS)
+    fn monitoring_rules(&self) -> Rules {
+        Rules::with_patterns(BUG_LOG_PATTERNS)
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -272,7 +274,7 @@ impl Database for Server {
     }
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
-        let data = hosted::data(directory, node);
+        let data = managed_cluster::data_directory(directory, node);
         let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START_SCRIPT];
         // Use a subdirectory: `initdb` needs an empty directory, and `data` also holds the node's
         // private copies of the paths in the user's configuration.
@@ -293,7 +295,7 @@ impl Database for Server {
     }
 }
 
-impl Api for Server {
+impl DatabaseApi for Server {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             let session = Session::open(endpoint.address, self.level);
@@ -312,7 +314,7 @@ impl Api for Server {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(session::administer(action, at.address))
+        Box::pin(session::perform_admin_action(action, at.address))
     }
 
     fn connect(&self, _home: Endpoint, _: &Endpoints) -> Result<Box<dyn Connection>, SystemError> {

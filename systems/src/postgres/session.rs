@@ -12,32 +12,33 @@ use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement
 
 use crate::api::unknown_action;
 use crate::program::CommonSettings;
-use crate::sql::{self, Dialect, Preparation, ServerError, Style};
+use crate::sql::{self, ServerError, SqlDialect, StatementPreparation, StatementStyle};
 use crate::stress::Stress;
 
-pub(crate) const ACTIONS: [&str; 4] = ["checkpoint", "vacuum", "switch-wal", "reindex"];
+pub(crate) const ADMIN_ACTIONS: [&str; 4] = ["checkpoint", "vacuum", "switch-wal", "reindex"];
 
-const TABLE: &str = "CREATE TABLE IF NOT EXISTS store (k text PRIMARY KEY, v text NOT NULL);";
+const CREATE_TABLE: &str =
+    "CREATE TABLE IF NOT EXISTS store (k text PRIMARY KEY, v text NOT NULL);";
 
-/// The statements that create the secondary index which [`INDEXED`] uses. The index includes a hash
+/// The statements that create the secondary index which [`INDEXED_DIALECT`] uses. The index includes a hash
 /// of the value, so that every update modifies the index. Sequential scans are disabled, because
 /// the planner would prefer them for such a small table.
-const INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON store (reverse(k), md5(v)); \
+const CREATE_INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON store (reverse(k), md5(v)); \
                      ALTER DATABASE postgres SET enable_seqscan = off;";
 
-const PLAIN: Dialect = <Session as sql::Session>::DIALECT;
+const PLAIN_DIALECT: SqlDialect = <Session as sql::Session>::DIALECT;
 
 /// SQL statements that find rows through a secondary index.
-const INDEXED: Dialect = Dialect {
+const INDEXED_DIALECT: SqlDialect = SqlDialect {
     read: "SELECT v FROM store WHERE reverse(k) = reverse($1)",
     delete: "DELETE FROM store WHERE reverse(k) = reverse($1)",
     swap: "UPDATE store SET v = $1 WHERE reverse(k) = reverse($2) AND v = $3",
-    ..PLAIN
+    ..PLAIN_DIALECT
 };
 
 /// SQL statements that write with `MERGE` (PostgreSQL 15 and later). If two transactions insert the
 /// same key, one fails before its commit.
-const MERGING: Dialect = Dialect {
+const MERGE_DIALECT: SqlDialect = SqlDialect {
     write: "MERGE INTO store USING (SELECT $1 AS key) s ON k = s.key \
             WHEN MATCHED THEN UPDATE SET v = $2 WHEN NOT MATCHED THEN INSERT VALUES ($1, $2)",
     delete: "MERGE INTO store USING (SELECT $1 AS key) s ON k = s.key WHEN MATCHED THEN DELETE",
@@ -47,17 +48,20 @@ const MERGING: Dialect = Dialect {
                 WHEN MATCHED THEN UPDATE SET v = (v::bigint + $2::bigint)::text \
                 WHEN NOT MATCHED THEN INSERT VALUES ($1, $2)",
     swap: "MERGE INTO store USING (SELECT $2 AS key) s ON k = s.key WHEN MATCHED AND v = $3 THEN UPDATE SET v = $1",
-    ..PLAIN
+    ..PLAIN_DIALECT
 };
 
 /// Returns the idempotent statements that create the table, on one line.
 pub(crate) fn schema(common: &CommonSettings) -> String {
-    [TABLE, if common.has(Stress::Statements) { INDEX } else { "" }].concat()
+    [CREATE_TABLE, if common.has(Stress::Statements) { CREATE_INDEX } else { "" }].concat()
 }
 
-/// Performs the admin action `action`, which must be one of [`ACTIONS`]. A replica supports only
+/// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`]. A replica supports only
 /// `checkpoint`.
-pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
+pub(crate) async fn perform_admin_action(
+    action: &str,
+    address: SocketAddr,
+) -> Result<String, String> {
     let why = |error| <Session as sql::Session>::classify_error(&error).why;
     // Set a lock timeout, because `REINDEX` blocks clients while it waits for its lock.
     let session = Session::connect(address, "-c lock_timeout=2s", TargetSessionAttrs::Any);
@@ -76,10 +80,10 @@ pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<Stri
 
 /// Returns the statements that create the key-value table, in a separate schema, in a database that
 /// the user specifies by URL.
-pub(crate) fn url_schema() -> String {
+pub(crate) fn schema_for_user_database() -> String {
     format!(
         "CREATE SCHEMA IF NOT EXISTS rashomon; {}",
-        TABLE.replace(" store ", " rashomon.store ")
+        CREATE_TABLE.replace(" store ", " rashomon.store ")
     )
 }
 
@@ -101,7 +105,7 @@ pub(crate) struct Session {
     client: Client,
     /// The server's major version.
     major: u32,
-    style: Style,
+    style: StatementStyle,
     cache: BTreeMap<&'static str, Statement>,
 }
 
@@ -130,7 +134,10 @@ impl Session {
         // The connection task's result is not needed: it ends when the client is dropped, or on an
         // error that the client also returns.
         tokio::spawn(connection);
-        let style = Style { dialect: &PLAIN, preparation: Preparation::Unprepared };
+        let style = StatementStyle {
+            dialect: &PLAIN_DIALECT,
+            preparation: StatementPreparation::Unprepared,
+        };
         Ok(Session { client, major, style, cache: BTreeMap::new() })
     }
 
@@ -142,8 +149,8 @@ impl Session {
         count: usize,
     ) -> Result<Option<Statement>, Error> {
         match (self.style.preparation, self.cache.get(text)) {
-            (Preparation::Unprepared, _) => Ok(None),
-            (Preparation::Cached, Some(statement)) => Ok(Some(statement.clone())),
+            (StatementPreparation::Unprepared, _) => Ok(None),
+            (StatementPreparation::Cached, Some(statement)) => Ok(Some(statement.clone())),
             _ => {
                 let statement = self.client.prepare_typed(text, &vec![Type::TEXT; count]).await?;
                 self.cache.entry(text).or_insert_with(|| statement.clone());
@@ -155,7 +162,7 @@ impl Session {
 
 impl sql::Session for Session {
     type Error = Error;
-    const DIALECT: Dialect = Dialect {
+    const DIALECT: SqlDialect = SqlDialect {
         read: "SELECT v FROM store WHERE k = $1",
         write: "INSERT INTO store VALUES ($1, $2) ON CONFLICT (k) DO UPDATE SET v = $2",
         delete: "DELETE FROM store WHERE k = $1",
@@ -170,7 +177,7 @@ impl sql::Session for Session {
     /// from [`sql::url_settings`]. Without a URL, connecting to a replica fails, because its data
     /// may be stale.
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
-        if let Some((level, url)) = sql::level_and_url(level) {
+        if let Some((level, url)) = sql::unpack_level_and_url(level) {
             let session = Session::from_config(&url.parse()?).await?;
             let settings = format!(
                 "SET search_path = rashomon; SET default_transaction_isolation = '{}'",
@@ -182,13 +189,13 @@ impl sql::Session for Session {
         Session::connect(address, &options, TargetSessionAttrs::ReadWrite).await
     }
 
-    fn dialect(&self) -> &'static Dialect {
+    fn dialect(&self) -> &'static SqlDialect {
         self.style.dialect
     }
 
-    fn vary(&mut self, rng: &mut ChaCha8Rng) {
-        let dialects = [&PLAIN, &INDEXED, &MERGING];
-        self.style = Style::random(&dialects[..if self.major < 15 { 2 } else { 3 }], rng);
+    fn randomise_statement_style(&mut self, rng: &mut ChaCha8Rng) {
+        let dialects = [&PLAIN_DIALECT, &INDEXED_DIALECT, &MERGE_DIALECT];
+        self.style = StatementStyle::random(&dialects[..if self.major < 15 { 2 } else { 3 }], rng);
     }
 
     fn is_closed(&self) -> bool {
@@ -199,7 +206,11 @@ impl sql::Session for Session {
         self.client.batch_execute(text).await
     }
 
-    async fn find(&mut self, statement: &'static str, key: &str) -> Result<Option<String>, Error> {
+    async fn select_value(
+        &mut self,
+        statement: &'static str,
+        key: &str,
+    ) -> Result<Option<String>, Error> {
         let rows = match self.prepare(statement, 1).await? {
             Some(prepared) => self.client.query(&prepared, &[&key]).await?,
             None => self.client.query_typed(statement, &[(&key, Type::TEXT)]).await?,
@@ -207,7 +218,11 @@ impl sql::Session for Session {
         Ok(rows.first().map(|row| row.get(0)))
     }
 
-    async fn change(&mut self, statement: &'static str, texts: &[&str]) -> Result<u64, Error> {
+    async fn execute_write(
+        &mut self,
+        statement: &'static str,
+        texts: &[&str],
+    ) -> Result<u64, Error> {
         let texts: Vec<(&(dyn ToSql + Sync), Type)> =
             texts.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect();
         if let Some(prepared) = self.prepare(statement, texts.len()).await? {
@@ -246,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_listed_errors_reject_a_commit() {
+    fn only_conflict_and_constraint_errors_prove_that_a_commit_failed() {
         for code in ["40001", "40P01", "23505"] {
             assert!(rejects_commit(Some(Severity::Error), code), "{code}");
             for severity in [Some(Severity::Fatal), Some(Severity::Panic), None] {

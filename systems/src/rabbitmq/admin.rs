@@ -15,12 +15,15 @@ pub(super) const SCRIPT: &str = include_str!("admin.erl");
 /// The port that [`SCRIPT`] listens on.
 pub(super) const PORT: u16 = 5674;
 
-pub(super) const ACTIONS: [&str; 4] =
+pub(super) const ADMIN_ACTIONS: [&str; 4] =
     ["checkpoint", "roll-wal", "transfer-leader", "change-policy"];
 
-/// Performs the admin action `action`, which must be one of [`ACTIONS`], at the server `address`.
-pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
-    if !ACTIONS.contains(&action) {
+/// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`], at the server `address`.
+pub(super) async fn perform_admin_action(
+    action: &str,
+    address: SocketAddr,
+) -> Result<String, String> {
+    if !ADMIN_ACTIONS.contains(&action) {
         return Err(unknown_action(action));
     }
     let response = request(action, address).await.map_err(|error| error.to_string())?;
@@ -46,10 +49,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_ok_is_a_success() {
+    async fn an_admin_action_succeeds_only_on_the_response_ok() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        for (action, response) in ACTIONS.into_iter().zip(["ok", "undef", "already_leader", ""]) {
+        for (action, response) in
+            ADMIN_ACTIONS.into_iter().zip(["ok", "undef", "already_leader", ""])
+        {
             let server = async {
                 let mut stream = BufReader::new(listener.accept().await.unwrap().0);
                 let mut line = String::new();
@@ -57,7 +62,7 @@ mod tests {
                 assert!(SCRIPT.contains(&format!("({line:?}) ->")), "{line}");
                 stream.write_all(response.as_bytes()).await.unwrap();
             };
-            let (result, ()) = tokio::join!(administer(action, address), server);
+            let (result, ()) = tokio::join!(perform_admin_action(action, address), server);
             assert_eq!(result.is_ok(), response == "ok", "{result:?}");
         }
     }

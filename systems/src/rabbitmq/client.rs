@@ -27,8 +27,8 @@ use rashomon_harness::system::BoxFuture;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{QUEUE, status};
-use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT, no_response};
-use crate::connecting::Connecting;
+use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT, outcome_without_response};
+use crate::pending_connections::PendingConnections;
 
 /// Time for which an operation waits for a connection to one server.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -39,16 +39,16 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The messages that `drain` operations have removed from the queue but not yet returned, shared by
 /// all clients. If a drain times out, the next drain returns its messages.
-pub(super) type Drained = Arc<Mutex<Vec<Value>>>;
+pub(super) type DrainedMessages = Arc<Mutex<Vec<Value>>>;
 
 /// A client's connection state.
 pub(super) struct RabbitConnection {
     /// Whether the client waits for publisher confirms.
     confirms: bool,
     endpoints: Endpoints,
-    drained: Drained,
+    drained: DrainedMessages,
     session: Option<(SocketAddr, Session)>,
-    connecting: Connecting<Result<Session, Error>>,
+    connecting: PendingConnections<Result<Session, Error>>,
     /// Whether a message has been sent and may be enqueued.
     is_sent: bool,
 }
@@ -69,20 +69,20 @@ impl Connection for RabbitConnection {
             };
             // Closing the connection requeues its unacknowledged messages.
             self.session = None;
-            no_response(self.is_sent, why)
+            outcome_without_response(self.is_sent, why)
         })
     }
 }
 
 impl RabbitConnection {
-    pub(super) fn new(confirms: bool, endpoints: &Endpoints, drained: &Drained) -> Self {
+    pub(super) fn new(confirms: bool, endpoints: &Endpoints, drained: &DrainedMessages) -> Self {
         let (endpoints, drained) = (endpoints.clone(), drained.clone());
         RabbitConnection {
             confirms,
             endpoints,
             drained,
             session: None,
-            connecting: Connecting::default(),
+            connecting: PendingConnections::default(),
             is_sent: false,
         }
     }
@@ -108,7 +108,7 @@ impl RabbitConnection {
                 self.is_sent = true;
                 session.publish(&operation.value).await?;
                 match self.confirms {
-                    true => confirmation(&mut session.events, &operation.value).await,
+                    true => await_publisher_confirm(&mut session.events, &operation.value).await,
                     false => Ok(Attempt::Done(operation.value.clone())),
                 }
             }
@@ -124,7 +124,11 @@ impl RabbitConnection {
 }
 
 /// Dequeues messages until the queue is empty and no client holds an unacknowledged message.
-async fn drain(session: &Session, endpoints: &Endpoints, drained: &Drained) -> Result<(), Error> {
+async fn drain(
+    session: &Session,
+    endpoints: &Endpoints,
+    drained: &DrainedMessages,
+) -> Result<(), Error> {
     loop {
         while let Some(message) = session.get().await? {
             drained.lock().unwrap_or_else(PoisonError::into_inner).push(message);
@@ -151,7 +155,7 @@ struct Session {
 
 impl Session {
     async fn open(address: SocketAddr) -> Result<Self, Error> {
-        let opening = detached(async move {
+        let opening = run_uncancellable(async move {
             let (host, port) = (address.ip().to_string(), address.port());
             let connection =
                 Amqp::open(&OpenConnectionArguments::new(&host, port, "guest", "guest")).await?;
@@ -175,7 +179,9 @@ impl Session {
     async fn get(&self) -> Result<Option<Value>, Error> {
         let channel = self.channel.clone();
         let response =
-            detached(async move { channel.basic_get(BasicGetArguments::new(QUEUE)).await });
+            run_uncancellable(
+                async move { channel.basic_get(BasicGetArguments::new(QUEUE)).await },
+            );
         let Some((delivery, _, body)) = response.await? else { return Ok(None) };
         // The server does not respond to an acknowledgement. If this one is lost, the message is
         // delivered again.
@@ -190,7 +196,7 @@ impl Session {
 ///
 /// Only `basic.return` proves that no queue has the message: see `process_routing_mandatory` in
 /// RabbitMQ's `rabbit_channel.erl`. The server sends `basic.return` before the publisher confirm.
-async fn confirmation(
+async fn await_publisher_confirm(
     events: &mut UnboundedReceiver<PublishEvent>,
     message: &Value,
 ) -> Result<Attempt, Error> {
@@ -203,7 +209,7 @@ async fn confirmation(
                 continue;
             }
             PublishEvent::Confirmed if is_returned => {
-                no_response(false, "the server does not know the queue".into())
+                outcome_without_response(false, "the server does not know the queue".into())
             }
             PublishEvent::Confirmed => Attempt::Done(message.clone()),
             // A nack is indeterminate, because the message may have been enqueued before the error
@@ -215,7 +221,7 @@ async fn confirmation(
 
 /// Runs `request` in a separate task, so that it completes even if the caller is cancelled. The
 /// `amqprs` library panics if it cannot deliver a response.
-async fn detached<T: Send + 'static>(
+async fn run_uncancellable<T: Send + 'static>(
     request: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
     let result = tokio::spawn(request).await;
@@ -273,10 +279,10 @@ pub(super) async fn version(address: SocketAddr) -> Result<String, Error> {
 }
 
 /// Creates the queue. Fails if the cluster is not ready yet.
-pub(super) async fn declare(address: SocketAddr, arguments: FieldTable) -> Result<(), Error> {
+pub(super) async fn declare_queue(address: SocketAddr, arguments: FieldTable) -> Result<(), Error> {
     let session = Session::open(address).await?;
     let queue = QueueDeclareArguments::durable_client_named(QUEUE).arguments(arguments).finish();
-    detached(async move { session.channel.queue_declare(queue).await }).await.map(|_| ())
+    run_uncancellable(async move { session.channel.queue_declare(queue).await }).await.map(|_| ())
 }
 
 #[cfg(test)]
@@ -284,7 +290,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_returned_message_has_certainly_failed() {
+    async fn a_publish_definitely_fails_only_on_basic_return() {
         for (events, expected) in [
             (vec![PublishEvent::Confirmed], "Ok(Done"),
             (vec![PublishEvent::Returned, PublishEvent::Confirmed], "Ok(Elsewhere"),
@@ -293,7 +299,8 @@ mod tests {
         ] {
             let (sender, mut receiver) = unbounded_channel();
             assert!(events.into_iter().all(move |event| sender.send(event).is_ok()));
-            let outcome = format!("{:?}", confirmation(&mut receiver, &Value::Nil).await);
+            let outcome =
+                format!("{:?}", await_publisher_confirm(&mut receiver, &Value::Nil).await);
             assert!(outcome.starts_with(expected), "{outcome}");
         }
     }

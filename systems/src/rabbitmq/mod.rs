@@ -30,13 +30,13 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
+use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
-use client::{Drained, RabbitConnection};
+use client::{DrainedMessages, RabbitConnection};
 use version::Version;
 
 /// The registry entry for RabbitMQ.
@@ -48,7 +48,7 @@ pub(crate) const RABBITMQ: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<RabbitMq>()?)),
 };
 
-const BINARY: Binary = Binary {
+const SERVER_BINARY: Binary = Binary {
     title: "RabbitMQ",
     file: "rabbitmq-server",
     package: "rabbitmq-server",
@@ -88,12 +88,12 @@ impl FromStr for RabbitMq {
                 Some(("queue", "mirrored")) => rabbitmq.is_mirrored = true,
                 Some(("confirms", "on")) => rabbitmq.unconfirmed = false,
                 Some(("confirms", "off")) => rabbitmq.unconfirmed = true,
-                _ if rabbitmq.common.parse_setting(setting, &BINARY)? => {}
+                _ if rabbitmq.common.parse_setting(setting, &SERVER_BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "invalid rabbitmq setting {setting:?}; valid settings: queue=quorum, \
                          queue=mirrored, confirms=on, confirms=off, {}",
-                        BINARY.settings()
+                        SERVER_BINARY.settings()
                     ));
                 }
             }
@@ -103,14 +103,14 @@ impl FromStr for RabbitMq {
 }
 
 impl RabbitMq {
-    fn server(&self) -> Result<PathBuf, SystemError> {
-        let found = BINARY.find(&self.common, vec![DEBIAN_BIN_DIR.into()])?;
+    fn find_server_script(&self) -> Result<PathBuf, SystemError> {
+        let found = SERVER_BINARY.find(&self.common, vec![DEBIAN_BIN_DIR.into()])?;
         // conda's `rabbitmq-server` is a symbolic link to a wrapper, which uses its own file name
         // to choose the script to run. Resolving the link changed that name, so restore it.
         if found.ends_with("rabbitmq-script-wrapper") {
-            return Ok(found.with_file_name(BINARY.file));
+            return Ok(found.with_file_name(SERVER_BINARY.file));
         }
-        let debian_server = Path::new(DEBIAN_BIN_DIR).join(BINARY.file);
+        let debian_server = Path::new(DEBIAN_BIN_DIR).join(SERVER_BINARY.file);
         let is_debian_wrapper =
             found.parent() == Some(Path::new("/usr/sbin")) && debian_server.is_file();
         Ok(if is_debian_wrapper { debian_server } else { found })
@@ -141,23 +141,23 @@ impl System for RabbitMq {
             name: self.name(),
             functions: &["enqueue", "dequeue", "drain"],
             guarantees: Guarantees::only(guaranteed, Clocks::PERFECT),
-            ..hosted::profile()
+            ..managed_cluster::default_profile()
         })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        if self.is_mirrored { Vec::new() } else { admin::ACTIONS.map(String::from).into() }
+        if self.is_mirrored { Vec::new() } else { admin::ADMIN_ACTIONS.map(String::from).into() }
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        BINARY.variants(&self.name())
+        SERVER_BINARY.variants(&self.name())
     }
 
     /// Returns the time needed to replace a leader. A quorum queue elects one within ten seconds. A
     /// mirrored queue takes up to 1.25 times `net_ticktime` to notice the failure.
     fn election_time(&self) -> Duration {
         let default = if self.common.config.is_some() { 60 } else { 5 };
-        let tick = u64::from(self.common.configured("net_ticktime").unwrap_or(default));
+        let tick = u64::from(self.common.configured_number("net_ticktime").unwrap_or(default));
         Duration::from_secs(if self.is_mirrored { (tick + tick / 4).max(10) } else { 10 } + 2)
     }
 
@@ -168,13 +168,13 @@ impl System for RabbitMq {
     /// Returns the release directory, whose name contains the version. Passing `--version` to the
     /// server script would start the server.
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        let server = self.server()?;
+        let server = self.find_server_script()?;
         let server = std::fs::canonicalize(&server).unwrap_or(server);
         Ok(server.ancestors().nth(2).map(Path::to_owned))
     }
 
     fn inputs(&self) -> Inputs {
-        self.common.inputs(self.server().map(Some))
+        self.common.inputs(self.find_server_script().map(Some))
     }
 
     fn start<'a>(
@@ -183,16 +183,16 @@ impl System for RabbitMq {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = self.server()?;
+            let program = self.find_server_script()?;
             if let Some(why) =
                 Version::installed(&program).and_then(|it| it.unsupported_reason(self.is_mirrored))
             {
                 return Err(SystemError::Missing(why));
             }
             let config = self.common.configuration()?;
-            let drained = Drained::default();
-            let servers = Servers { settings: self.clone(), program, config, drained };
-            let cluster = Hosted::start(servers, plan, directory).await?;
+            let drained = DrainedMessages::default();
+            let servers = RabbitCluster { settings: self.clone(), program, config, drained };
+            let cluster = ManagedCluster::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -200,21 +200,22 @@ impl System for RabbitMq {
 
 /// A running RabbitMQ cluster.
 #[derive(Clone, Debug)]
-struct Servers {
+struct RabbitCluster {
     settings: RabbitMq,
     program: PathBuf,
     config: Option<Configuration>,
-    drained: Drained,
+    drained: DrainedMessages,
 }
 
 /// The settings that are used without a user configuration. Servers detect a lost peer after five
 /// seconds instead of a minute, which is longer than most runs. Partitions heal automatically,
 /// because no operator is there to restart nodes.
-const DEFAULTS: &str = "net_ticktime = 5\ncluster_partition_handling = autoheal\n";
+const DEFAULT_SETTINGS: &str = "net_ticktime = 5\ncluster_partition_handling = autoheal\n";
 
 /// Settings that make the write-ahead logs and segments of quorum queues small, so that they are
 /// rotated often.
-const FREQUENT_ROTATION: &str = "raft.wal_max_size_bytes = 65536\nraft.segment_max_entries = 128\n";
+const FREQUENT_LOG_ROTATION: &str =
+    "raft.wal_max_size_bytes = 65536\nraft.segment_max_entries = 128\n";
 
 /// Prefixes of the settings that are removed from the user's configuration: paths outside the
 /// test's directories, the user's own cluster, access control, and plugins, which are disabled.
@@ -242,7 +243,7 @@ const REMOVED_SETTINGS: [&str; 20] = [
 ];
 
 /// Returns the Erlang node name of a server.
-fn name(endpoint: &Endpoint) -> String {
+fn erlang_node_name(endpoint: &Endpoint) -> String {
     format!("rabbit@{}", endpoint.address.ip())
 }
 
@@ -252,7 +253,7 @@ fn configuration(node: Node, endpoints: &Endpoints, user_config: Option<&str>) -
     let is_kept =
         |line: &&str| !REMOVED_SETTINGS.iter().any(|name| line.trim_start().starts_with(name));
     let mut text: String = user_config
-        .unwrap_or(DEFAULTS)
+        .unwrap_or(DEFAULT_SETTINGS)
         .lines()
         .filter(is_kept)
         .map(|line| format!("{line}\n"))
@@ -263,14 +264,14 @@ fn configuration(node: Node, endpoints: &Endpoints, user_config: Option<&str>) -
          cluster_formation.discovery_retry_interval = 100\n"
     );
     for endpoint in endpoints.iter() {
-        let (number, name) = (endpoint.node.0, name(endpoint));
+        let (number, name) = (endpoint.node.0, erlang_node_name(endpoint));
         text += &format!("cluster_formation.classic_config.nodes.{number} = {name}\n");
     }
     text
 }
 
 /// Erlang code that sets a policy to mirror every classic queue on all nodes.
-const MIRRORING: &str = r#"
+const MIRRORING_POLICY_SCRIPT: &str = r#"
 rabbit_policy:parse_set(<<"/">>, <<"all">>, <<".*">>, <<"{\"ha-mode\":\"all\",\"ha-sync-mode\":\"automatic\"}">>,
     <<"0">>, <<"queues">>, <<"rashomon">>).
 "#;
@@ -293,11 +294,11 @@ export RABBITMQ_MNESIA_BASE="$data" RABBITMQ_LOG_BASE="$data"
 exec "$program" +S 1 -eval "ok = file:eval(\"$folder/status.erl\")."
 "#;
 
-impl Database for Servers {
+impl Database for RabbitCluster {
     /// Returns the monitoring rules. An exit is expected if a starting server times out waiting for
     /// its peers.
-    fn rules(&self) -> Rules {
-        Rules::default().expecting(ExpectedExit::after_logging("timeout_waiting_for_tables"))
+    fn monitoring_rules(&self) -> Rules {
+        Rules::default().expecting(ExpectedExit::with_log_line("timeout_waiting_for_tables"))
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -327,9 +328,10 @@ impl Database for Servers {
     }
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
-        let data = hosted::data(directory, node);
+        let data = managed_cluster::data_directory(directory, node);
         let node_dir = std::path::absolute(directory.node(&node.to_string()))?;
-        let extra_script = if self.settings.is_mirrored { MIRRORING } else { admin::SCRIPT };
+        let extra_script =
+            if self.settings.is_mirrored { MIRRORING_POLICY_SCRIPT } else { admin::SCRIPT };
         std::fs::write(node_dir.join("status.erl"), format!("{}{extra_script}", status::SCRIPT))?;
         std::fs::write(node_dir.join("plugins"), "[].\n")?;
         // Disable DNS lookups: the test's network has no DNS server, so RabbitMQ would retry them
@@ -338,10 +340,10 @@ impl Database for Servers {
         let mut config =
             configuration(node, endpoints, self.config.as_ref().map(Configuration::text));
         if self.settings.common.has(Stress::Snapshots) {
-            config += FREQUENT_ROTATION;
+            config += FREQUENT_LOG_ROTATION;
         }
         std::fs::write(node_dir.join("rabbitmq.conf"), config)?;
-        let name = name(&endpoints[usize::from(node.0) - 1]);
+        let name = erlang_node_name(&endpoints[usize::from(node.0) - 1]);
         let mut args: Vec<OsString> = vec!["-c".into(), START_SCRIPT.into(), data.clone().into()];
         args.extend([node_dir.clone().into(), name.into(), self.program.clone().into()]);
         Ok(Launch { program: "sh".into(), args, data, log: node_dir.join("log") })
@@ -352,12 +354,12 @@ impl Database for Servers {
         Box::pin(async move {
             let started = Instant::now();
             loop {
-                let why = match running_version(&endpoints).await {
+                let why = match version_once_all_running(&endpoints).await {
                     Ok(version) => {
                         if let Some(why) = version.unsupported_reason(is_mirrored) {
                             return Err(SystemError::Missing(why));
                         }
-                        let Err(why) = create(&endpoints, is_mirrored, version).await else {
+                        let Err(why) = create_queue(&endpoints, is_mirrored, version).await else {
                             return Ok(());
                         };
                         why
@@ -384,7 +386,7 @@ impl Database for Servers {
 
 /// Returns the RabbitMQ version. Fails until all servers have joined the cluster, because a queue
 /// created earlier would not get a replica on every server.
-async fn running_version(endpoints: &Endpoints) -> Result<Version, String> {
+async fn version_once_all_running(endpoints: &Endpoints) -> Result<Version, String> {
     for endpoint in endpoints.iter() {
         let running = status::query(*endpoint).await.map_or(0, |status| status.running);
         if running < endpoints.len() {
@@ -396,7 +398,11 @@ async fn running_version(endpoints: &Endpoints) -> Result<Version, String> {
 }
 
 /// Creates the queue. Fails if the cluster is not ready yet.
-async fn create(endpoints: &Endpoints, is_mirrored: bool, version: Version) -> Result<(), String> {
+async fn create_queue(
+    endpoints: &Endpoints,
+    is_mirrored: bool,
+    version: Version,
+) -> Result<(), String> {
     let mut arguments = FieldTable::new();
     let mut set = |name: &str, value: FieldValue| {
         arguments.insert(name.try_into().expect("a short name"), value);
@@ -413,14 +419,16 @@ async fn create(endpoints: &Endpoints, is_mirrored: bool, version: Version) -> R
             set("x-delivery-limit", FieldValue::l(-1));
         }
     }
-    client::declare(endpoints[0].address, arguments).await.map_err(|error| error.to_string())?;
+    client::declare_queue(endpoints[0].address, arguments)
+        .await
+        .map_err(|error| error.to_string())?;
     match status::query(endpoints[0]).await.and_then(|status| status.queue) {
         None if is_mirrored => Err("the server has not applied the mirroring policy".into()),
         _ => Ok(()),
     }
 }
 
-impl Api for Servers {
+impl DatabaseApi for RabbitCluster {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move { status::query(endpoint).await?.queue.map(|(node, _)| node) })
     }
@@ -431,7 +439,7 @@ impl Api for Servers {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(admin::administer(action, (at.address.ip(), admin::PORT).into()))
+        Box::pin(admin::perform_admin_action(action, (at.address.ip(), admin::PORT).into()))
     }
 
     fn connect(

@@ -10,12 +10,12 @@ use super::client::RedisConnection;
 use crate::api::unknown_action;
 use crate::stress;
 
-pub(super) const ACTIONS: [&str; 3] = ["rewrite-aof", "snapshot", "change-setting"];
+pub(super) const ADMIN_ACTIONS: [&str; 3] = ["rewrite-aof", "snapshot", "change-setting"];
 
 impl Redis {
-    /// Performs the admin action `action`, which must be one of [`ACTIONS`]. The server finishes
+    /// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`]. The server finishes
     /// `rewrite-aof` and `snapshot` in the background.
-    pub(super) async fn administer(
+    pub(super) async fn perform_admin_action(
         &self,
         action: &str,
         address: SocketAddr,

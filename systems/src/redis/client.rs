@@ -18,13 +18,14 @@ use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
 use super::{Redis, SENTINEL_PORT, SERVER_PORT};
 use crate::api::{
-    Api, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT, mismatch, no_response,
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, mismatch,
+    outcome_without_response,
 };
-use crate::optimistic::{OptimisticTransaction, State};
+use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
 
 /// Lua script that writes new values if all keys still have the expected ones. An empty string
 /// stands for a missing key.
-const SWAP_SCRIPT: &str = "
+const COMPARE_AND_SET_SCRIPT: &str = "
 for i, key in ipairs(KEYS) do
   if (redis.call('GET', key) or '') ~= ARGV[i] then return 0 end
 end
@@ -43,7 +44,7 @@ const DELETE_SCRIPT: &str = "redis.call('SET', KEYS[1], '') return redis.call('D
 /// `processCommand` in Redis's `src/server.c`, and `clusterRedirectClient` in `src/cluster.c`. A
 /// Lua script can get these errors only before its first write: see `scriptVerifyWriteCommandAllow`
 /// in `src/script.c`.
-const REJECTIONS: [&str; 9] = [
+const DEFINITE_ERROR_CODES: [&str; 9] = [
     "READONLY",
     "NOREPLICAS",
     "LOADING",
@@ -62,7 +63,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Timeout of a status query.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Api for Redis {
+impl DatabaseApi for Redis {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             if self.is_standalone {
@@ -114,7 +115,7 @@ impl Api for Redis {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(self.administer(action, at.address))
+        Box::pin(self.perform_admin_action(action, at.address))
     }
 
     fn connect(
@@ -160,7 +161,8 @@ impl Connection for RedisConnection {
             let why = match tokio::time::timeout(timeout, self.perform(endpoint, operation)).await {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => {
-                    self.is_writing &= !error.code().is_some_and(|code| REJECTIONS.contains(&code));
+                    self.is_writing &=
+                        !error.code().is_some_and(|code| DEFINITE_ERROR_CODES.contains(&code));
                     error.to_string()
                 }
                 Err(_) => TIMEOUT.into(),
@@ -168,7 +170,7 @@ impl Connection for RedisConnection {
             // Reconnect, so that a late response is not mistaken for the response to the next
             // request.
             self.connections.clear();
-            no_response(self.is_writing, why)
+            outcome_without_response(self.is_writing, why)
         })
     }
 
@@ -297,7 +299,10 @@ impl RedisConnection {
                 let _: redis::Value = self.query(server, &mut write).await?;
             }
             ("cas", Some((expected, new))) => {
-                if !self.swap(server, &[(key, encode(expected), encode(new))]).await? {
+                if !self
+                    .compare_and_set_all(server, &[(key, encode(expected), encode(new))])
+                    .await?
+                {
                     return Ok(mismatch());
                 }
             }
@@ -314,27 +319,29 @@ impl RedisConnection {
     ) -> Result<Attempt, RedisError> {
         let keys = txn.keys();
         let found: Vec<Option<String>> = self.query(server, cmd("MGET").arg(&keys)).await?;
-        let mut state: State = keys.iter().cloned().zip(found.into_iter().map(decode)).collect();
+        let mut state: KeyValues =
+            keys.iter().cloned().zip(found.into_iter().map(decode)).collect();
         let before = state.clone();
         let (changed, output) = txn.perform(&mut state);
         if changed.is_empty() {
             return Ok(Attempt::Done(output));
         }
         let change = |key: &String| (key.clone(), encode(&before[key]), encode(&state[key]));
-        match self.swap(server, &keys.iter().map(change).collect::<Vec<_>>()).await? {
+        match self.compare_and_set_all(server, &keys.iter().map(change).collect::<Vec<_>>()).await?
+        {
             true => self.wait_for_durability(server, output).await,
             false => Ok(Attempt::Refused("a key has changed since it was read".into())),
         }
     }
 
     /// Replaces the values of several keys, if all of them have the expected values.
-    async fn swap(
+    async fn compare_and_set_all(
         &mut self,
         server: SocketAddr,
         changes: &[(String, String, String)],
     ) -> Result<bool, RedisError> {
         let mut script = cmd("EVAL");
-        script.arg(SWAP_SCRIPT).arg(changes.len());
+        script.arg(COMPARE_AND_SET_SCRIPT).arg(changes.len());
         script.arg(changes.iter().map(|(key, ..)| key).collect::<Vec<_>>());
         script.arg(changes.iter().map(|(_, expected, _)| expected).collect::<Vec<_>>());
         script.arg(changes.iter().map(|(.., new)| new).collect::<Vec<_>>());
@@ -374,7 +381,7 @@ impl RedisConnection {
             Ok(None) => Attempt::Done(output),
             Ok(Some(why)) => Attempt::Unsure(why),
             // The write was already applied, so any error while waiting for durability leaves the
-            // operation indeterminate, even an error in `REJECTIONS`.
+            // operation indeterminate, even an error in `DEFINITE_ERROR_CODES`.
             Err(error) => {
                 self.connections.remove(&server);
                 Attempt::Unsure(error.to_string())
@@ -435,7 +442,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_of_wait_leaves_the_write_indeterminate() {
+    async fn an_error_from_the_wait_command_leaves_the_write_indeterminate() {
         assert_eq!(write("+OK", ":1").await, Attempt::Done(Value::Int(5)));
         let late = write("+OK", "-LOADING the dataset").await;
         assert!(matches!(&late, Attempt::Unsure(why) if why.contains("dataset")), "{late:?}");
@@ -449,7 +456,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_listed_errors_reject_a_write() {
+    async fn only_known_rejection_errors_prove_that_a_write_failed() {
         for (error, is_definite) in [
             ("-READONLY replica", true),
             ("-NOREPLICAS too few", true),

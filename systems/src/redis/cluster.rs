@@ -26,9 +26,9 @@ use redis::{Cmd, RedisError, cmd};
 use super::client::{RedisConnection, STATUS_TIMEOUT};
 use super::{Redis, SERVER_PORT, START_SCRIPT};
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
-use crate::hosted::{Database, Hosted};
+use crate::managed_cluster::{Database, ManagedCluster};
 use crate::monitor::Rules;
 
 /// The registry entry for Redis Cluster.
@@ -42,9 +42,9 @@ pub(crate) const REDIS_CLUSTER: SystemEntry = SystemEntry {
 
 /// Number of masters. With fewer than three, the surviving masters would not be a majority, and
 /// could not agree that one has failed.
-const SHARDS: usize = 3;
+const MASTER_COUNT: usize = 3;
 /// Number of hash slots.
-const SLOTS: usize = 16_384;
+const HASH_SLOTS: usize = 16_384;
 /// The supported operations. All of them use a single key, because different keys may be on
 /// different servers.
 const FUNCTIONS: &[&str] = &["read", "get", "write", "cas", "append", "add", "increment"];
@@ -58,7 +58,7 @@ struct RedisCluster(Redis);
 
 impl System for RedisCluster {
     fn name(&self) -> String {
-        self.0.full_name("redis-cluster")
+        self.0.name_with_settings("redis-cluster")
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -77,18 +77,18 @@ impl System for RedisCluster {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        super::admin::ACTIONS.map(String::from).into()
+        super::admin::ADMIN_ACTIONS.map(String::from).into()
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        super::BINARY.variants(&self.name())
+        super::SERVER_BINARY.variants(&self.name())
     }
 
     /// Returns the time needed for a failover. Servers agree on a failure within twice
     /// `cluster-node-timeout`, and a replica then waits about a second before it takes over.
     fn election_time(&self) -> Duration {
         let default = if self.0.common.config.is_some() { 15_000 } else { 1_500 };
-        let timeout = self.0.common.configured("cluster-node-timeout").unwrap_or(default);
+        let timeout = self.0.common.configured_number("cluster-node-timeout").unwrap_or(default);
         Duration::from_millis(timeout.into()) * 2 + Duration::from_secs(2)
     }
 
@@ -110,15 +110,20 @@ impl System for RedisCluster {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let cluster = Hosted::start(RedisCluster(self.0.resolved()?), plan, directory).await?;
+            let cluster = ManagedCluster::start(
+                RedisCluster(self.0.with_paths_and_config()?),
+                plan,
+                directory,
+            )
+            .await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
 impl Database for RedisCluster {
-    fn rules(&self) -> Rules {
-        self.0.rules()
+    fn monitoring_rules(&self) -> Rules {
+        self.0.monitoring_rules()
     }
 
     fn configuration(&self) -> Option<&Configuration> {
@@ -170,8 +175,9 @@ async fn form_cluster(client: &mut RedisConnection, endpoints: &Endpoints) {
         // collisions.
         retry_command::<()>(client, endpoint.address, cluster("SET-CONFIG-EPOCH").arg(number + 1))
             .await;
-        if number < SHARDS {
-            let slots = SLOTS * number / SHARDS..SLOTS * (number + 1) / SHARDS;
+        if number < MASTER_COUNT {
+            let slots =
+                HASH_SLOTS * number / MASTER_COUNT..HASH_SLOTS * (number + 1) / MASTER_COUNT;
             let slots: Vec<usize> = slots.collect();
             retry_command::<()>(client, endpoint.address, cluster("ADDSLOTS").arg(slots)).await;
             ids.push(retry_command::<String>(client, endpoint.address, &mut cluster("MYID")).await);
@@ -182,12 +188,12 @@ async fn form_cluster(client: &mut RedisConnection, endpoints: &Endpoints) {
         meet.arg(endpoint.address.ip().to_string()).arg(endpoint.address.port());
         retry_command::<()>(client, endpoints[0].address, &mut meet).await;
     }
-    for (number, endpoint) in endpoints.iter().enumerate().skip(SHARDS) {
+    for (number, endpoint) in endpoints.iter().enumerate().skip(MASTER_COUNT) {
         // `CLUSTER REPLICATE` fails until the replica has learnt about its master, so retry it.
         retry_command::<()>(
             client,
             endpoint.address,
-            cluster("REPLICATE").arg(&ids[number % SHARDS]),
+            cluster("REPLICATE").arg(&ids[number % MASTER_COUNT]),
         )
         .await;
     }
@@ -207,7 +213,7 @@ async fn retry_command<T: redis::FromRedisValue>(
     }
 }
 
-impl Api for RedisCluster {
+impl DatabaseApi for RedisCluster {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
             let queries = async {
@@ -235,7 +241,7 @@ impl Api for RedisCluster {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(self.0.administer(action, at.address))
+        Box::pin(self.0.perform_admin_action(action, at.address))
     }
 
     fn connect(

@@ -28,9 +28,9 @@ use rashomon_nemesis::{Launch, Node};
 pub(crate) use cluster::REDIS_CLUSTER;
 
 use crate::SystemEntry;
-use crate::api::{Endpoints, guarantees_for_size};
+use crate::api::{Endpoints, guarantees_for_cluster_size};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
+use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::monitor::Rules;
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::{self, Stress};
@@ -44,7 +44,7 @@ pub(crate) const REDIS: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<Redis>()?)),
 };
 
-const BINARY: Binary = Binary {
+const SERVER_BINARY: Binary = Binary {
     title: "Redis",
     file: "redis-server",
     package: "redis-server",
@@ -68,7 +68,7 @@ struct Redis {
     /// The `appendfsync` policy.
     fsync: Option<&'static str>,
     common: CommonSettings,
-    /// The user's configuration. Set by [`Self::resolved`].
+    /// The user's configuration. Set by [`Self::with_paths_and_config`].
     config: Option<Configuration>,
 }
 
@@ -93,13 +93,13 @@ impl std::str::FromStr for Redis {
                 Some(("appendfsync", policy)) if FSYNC_POLICIES.contains(&policy) => {
                     redis.fsync = FSYNC_POLICIES.into_iter().find(|known| *known == policy);
                 }
-                _ if redis.common.parse_setting(setting, &BINARY)? => {}
+                _ if redis.common.parse_setting(setting, &SERVER_BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "invalid redis setting {setting:?}; valid settings: \
                          min-replicas-to-write=NUMBER, wait=NUMBER, waitaof=1, \
                          appendfsync=always|everysec|no, {}",
-                        BINARY.settings()
+                        SERVER_BINARY.settings()
                     ));
                 }
             }
@@ -115,7 +115,7 @@ impl std::str::FromStr for Redis {
 
 impl System for Redis {
     fn name(&self) -> String {
-        self.full_name("redis")
+        self.name_with_settings("redis")
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -137,17 +137,20 @@ impl System for Redis {
         }
         Ok(Profile {
             name: self.name(),
-            guarantees: guarantees_for_size(nodes, Guarantees::only(guarantees, Clocks::PERFECT)),
-            ..hosted::profile()
+            guarantees: guarantees_for_cluster_size(
+                nodes,
+                Guarantees::only(guarantees, Clocks::PERFECT),
+            ),
+            ..managed_cluster::default_profile()
         })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        admin::ACTIONS.map(String::from).into()
+        admin::ADMIN_ACTIONS.map(String::from).into()
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        let mut variants = BINARY.variants(&self.name());
+        let mut variants = SERVER_BINARY.variants(&self.name());
         if self.fsync != Some("no") && self.has_waitaof() {
             variants.extend(stress::variants(&self.name(), &["waitaof=1"]));
         }
@@ -165,7 +168,7 @@ impl System for Redis {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        BINARY.find(&self.common, Vec::new()).map(Some)
+        SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
@@ -178,8 +181,8 @@ impl System for Redis {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let redis = Redis { is_standalone: plan.nodes == 1, ..self.resolved()? };
-            let cluster = Hosted::start(redis, plan, directory).await?;
+            let redis = Redis { is_standalone: plan.nodes == 1, ..self.with_paths_and_config()? };
+            let cluster = ManagedCluster::start(redis, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -213,7 +216,7 @@ shift 5
 
 /// The settings that are removed from the user's configuration, because Rashomon controls them:
 /// paths, replication, authentication, and process supervision.
-const OVERRIDDEN: [&str; 20] = [
+const OVERRIDDEN_SETTINGS: [&str; 20] = [
     "aclfile",
     "cluster-announce-",
     "cluster-config-file",
@@ -236,12 +239,14 @@ const OVERRIDDEN: [&str; 20] = [
     "user",
 ];
 
-/// Removes the [`OVERRIDDEN`] settings from `config`. An entry of that list which ends in `-`
+/// Removes the [`OVERRIDDEN_SETTINGS`] settings from `config`. An entry of that list which ends in `-`
 /// matches every setting with that prefix.
-fn without_overridden(config: &str) -> String {
+fn without_overridden_settings(config: &str) -> String {
     let is_kept = |line: &&str| {
         let name = line.split_whitespace().next().unwrap_or_default().to_lowercase();
-        !OVERRIDDEN.iter().any(|it| name == *it || it.ends_with('-') && name.starts_with(it))
+        !OVERRIDDEN_SETTINGS
+            .iter()
+            .any(|it| name == *it || it.ends_with('-') && name.starts_with(it))
     };
     config.lines().filter(is_kept).flat_map(|line| [line, "\n"]).collect()
 }
@@ -259,7 +264,7 @@ exec "$program" ${config:+"$config"} --port 6379 --bind "$own" --protected-mode 
 "#;
 
 impl Database for Redis {
-    fn rules(&self) -> Rules {
+    fn monitoring_rules(&self) -> Rules {
         Rules::with_patterns(&["=== [A-Z]+ BUG REPORT START"])
     }
 
@@ -295,7 +300,7 @@ impl Database for Redis {
 
 impl Redis {
     /// Returns the store name `system` followed by these settings, as in `redis:wait=1`.
-    fn full_name(&self, system: &str) -> String {
+    fn name_with_settings(&self, system: &str) -> String {
         let wait = (self.wait > 0).then(|| format!("wait={}", self.wait));
         let own = [
             self.min_replicas.map(|count| format!("min-replicas-to-write={count}")),
@@ -311,14 +316,14 @@ impl Redis {
 
     /// Returns whether the server supports `WAITAOF`, which was added in Redis 7.2.
     fn has_waitaof(&self) -> bool {
-        let program = BINARY.find(&self.common, Vec::new());
+        let program = SERVER_BINARY.find(&self.common, Vec::new());
         program.ok().and_then(|it| crate::program::version(&it, " v=")) >= Some((7, 2))
     }
 
     /// Returns a copy of these settings with the path of the server binary filled in, and the
     /// user's configuration loaded.
-    fn resolved(&self) -> Result<Redis, SystemError> {
-        let program = BINARY.find(&self.common, Vec::new())?;
+    fn with_paths_and_config(&self) -> Result<Redis, SystemError> {
+        let program = SERVER_BINARY.find(&self.common, Vec::new())?;
         if self.waitaof && !self.has_waitaof() {
             let why = "waitaof=1 needs Redis 7.2 or newer";
             return Err(SystemError::Missing(format!("{}: {why}", program.display())));
@@ -336,7 +341,7 @@ impl Redis {
         endpoints: &Endpoints,
         directory: &RunDir,
     ) -> io::Result<Launch> {
-        let data = hosted::data(directory, node);
+        let data = managed_cluster::data_directory(directory, node);
         let own = endpoints[usize::from(node.0) - 1].address.ip().to_string();
         let majority = (endpoints.len() / 2 + 1).to_string();
         let topology = [own, endpoints[0].address.ip().to_string(), majority].map(OsString::from);
@@ -346,7 +351,7 @@ impl Redis {
         let mut file = PathBuf::new();
         if let Some(config) = &self.config {
             file = node_dir.join("redis.conf");
-            std::fs::write(&file, without_overridden(config.text()))?;
+            std::fs::write(&file, without_overridden_settings(config.text()))?;
         }
         let args = ["-c".into(), script.into(), data.clone().into_os_string()]
             .into_iter()

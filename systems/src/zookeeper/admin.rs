@@ -9,7 +9,7 @@ use super::{client, server_line};
 use crate::api::{Endpoint, unknown_action};
 use crate::stress;
 
-pub(super) const ACTIONS: [&str; 2] = [RECONFIGURE, SCRATCH_TREE];
+pub(super) const ADMIN_ACTIONS: [&str; 2] = [RECONFIGURE, SCRATCH_TREE];
 const RECONFIGURE: &str = "reconfigure";
 const SCRATCH_TREE: &str = "scratch-tree";
 
@@ -22,11 +22,11 @@ pub(super) fn settings(plan: &Plan) -> &'static str {
     if schedule.directives().any(reconfigures) { "reconfigEnabled=true\nskipACL=yes\n" } else { "" }
 }
 
-/// Performs the admin action `action`, which must be one of [`ACTIONS`], at the server `at`.
-pub(super) async fn administer(action: &str, at: Endpoint) -> Result<String, String> {
+/// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`], at the server `at`.
+pub(super) async fn perform_admin_action(action: &str, at: Endpoint) -> Result<String, String> {
     let result = match action {
         RECONFIGURE => reconfigure(at).await,
-        SCRATCH_TREE => scratch_tree(at).await,
+        SCRATCH_TREE => create_and_delete_tree(at).await,
         _ => return Err(unknown_action(action)),
     };
     result.map_err(|error| error.to_string())
@@ -45,7 +45,7 @@ async fn reconfigure(at: Endpoint) -> Result<String, Error> {
 
 /// Creates and deletes a temporary tree of znodes, to exercise the transaction types that no
 /// workload uses: ephemeral and sequential znodes, ACLs and deletions.
-async fn scratch_tree(at: Endpoint) -> Result<String, Error> {
+async fn create_and_delete_tree(at: Endpoint) -> Result<String, Error> {
     let client = client::open(at.address).await?;
     let name: u64 = stress::rng().random();
     let root = format!("/scratch-{name:x}");

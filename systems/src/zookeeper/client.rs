@@ -19,9 +19,9 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 
-use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, no_response};
-use crate::connecting::Connecting;
-use crate::optimistic::{OptimisticTransaction, State};
+use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, outcome_without_response};
+use crate::optimistic_transaction::{KeyValues, OptimisticTransaction};
+use crate::pending_connections::PendingConnections;
 
 /// Time for which an operation waits for a connection to one server. A server that has just lost
 /// its quorum accepts connections but does not respond.
@@ -33,13 +33,13 @@ pub(super) struct ZooKeeperConnection {
     /// Whether each read is preceded by a `sync`.
     sync: bool,
     session: Option<(SocketAddr, Client)>,
-    connecting: Connecting<Result<Client, Error>>,
+    connecting: PendingConnections<Result<Client, Error>>,
     /// Whether a write has been sent and may take effect.
     is_writing: bool,
 }
 
 /// The value of a key and its version.
-struct Entry {
+struct VersionedValue {
     value: Value,
     version: i32,
 }
@@ -61,7 +61,7 @@ impl Connection for ZooKeeperConnection {
             };
             // Close the session, so that the next request does not queue behind this one.
             self.session = None;
-            no_response(self.is_writing, why)
+            outcome_without_response(self.is_writing, why)
         })
     }
 }
@@ -71,7 +71,7 @@ impl ZooKeeperConnection {
         ZooKeeperConnection {
             sync,
             session: None,
-            connecting: Connecting::default(),
+            connecting: PendingConnections::default(),
             is_writing: false,
         }
     }
@@ -124,14 +124,14 @@ impl ZooKeeperConnection {
         txn: OptimisticTransaction<'_>,
         is_single_key: bool,
     ) -> Result<Attempt, Error> {
-        let (mut state, mut versions) = (State::new(), BTreeMap::new());
+        let (mut state, mut versions) = (KeyValues::new(), BTreeMap::new());
         for key in txn.keys() {
             // Create a missing key, so that it has a version to check.
             let found = match self.read(&key).await? {
                 Some(found) => found,
                 None => {
                     self.create(&key, &Value::Nil).await?;
-                    Entry { value: Value::Nil, version: 0 }
+                    VersionedValue { value: Value::Nil, version: 0 }
                 }
             };
             state.insert(key.clone(), found.value);
@@ -176,13 +176,15 @@ impl ZooKeeperConnection {
         Ok(is_applied)
     }
 
-    async fn read(&self, key: &str) -> Result<Option<Entry>, Error> {
+    async fn read(&self, key: &str) -> Result<Option<VersionedValue>, Error> {
         let (client, path) = (self.client()?, path(key));
         if self.sync {
             client.sync(&path).await?;
         }
         match client.get_data(&path).await {
-            Ok((json, stat)) => Ok(Some(Entry { value: decode(&json), version: stat.version })),
+            Ok((json, stat)) => {
+                Ok(Some(VersionedValue { value: decode(&json), version: stat.version }))
+            }
             Err(Error::NoNode) => Ok(None),
             Err(error) => Err(error),
         }
@@ -237,7 +239,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_listed_errors_reject_a_write() {
+    async fn only_version_and_existence_errors_prove_that_a_write_failed() {
         for (error, is_definite) in [
             (Error::NoNode, true),
             (Error::NodeExists, true),

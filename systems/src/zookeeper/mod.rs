@@ -30,9 +30,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::SystemEntry;
-use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, guarantees_for_size};
+use crate::api::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
+};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted};
+use crate::managed_cluster::{self, Database, ManagedCluster};
 use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
 use client::ZooKeeperConnection;
@@ -46,7 +48,7 @@ pub(crate) const ZOOKEEPER: SystemEntry = SystemEntry {
     make: |text| Ok(Arc::new(text.parse::<ZooKeeper>()?)),
 };
 
-const BINARY: Binary = Binary {
+const SERVER_BINARY: Binary = Binary {
     title: "ZooKeeper",
     file: "zookeeper.jar",
     package: "zookeeper",
@@ -90,9 +92,9 @@ impl FromStr for ZooKeeper {
                         )
                     })?;
                     let jar = format!("program={}", jar.display());
-                    zookeeper.common.parse_setting(&jar, &BINARY)?;
+                    zookeeper.common.parse_setting(&jar, &SERVER_BINARY)?;
                 }
-                _ if zookeeper.common.parse_setting(setting, &BINARY)? => {}
+                _ if zookeeper.common.parse_setting(setting, &SERVER_BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "invalid zookeeper setting {setting:?}; valid settings: sync=true, sync=false, \
@@ -127,7 +129,7 @@ impl System for ZooKeeper {
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        let mut guarantees = guarantees_for_size(nodes, Guarantees::eventual());
+        let mut guarantees = guarantees_for_cluster_size(nodes, Guarantees::eventual());
         // Sequential consistency implies the session guarantees, for any data type.
         guarantees.others.extend([
             Guarantee::ReadYourWrites,
@@ -136,21 +138,22 @@ impl System for ZooKeeper {
             Guarantee::WritesFollowReads,
         ]);
         guarantees.isolation = Some(Level::STRICT_SERIALIZABLE);
-        Ok(Profile { name: self.name(), guarantees, ..hosted::profile() })
+        Ok(Profile { name: self.name(), guarantees, ..managed_cluster::default_profile() })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        admin::ACTIONS.map(String::from).into()
+        admin::ADMIN_ACTIONS.map(String::from).into()
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        BINARY.variants(&self.name())
+        SERVER_BINARY.variants(&self.name())
     }
 
     /// Returns the time needed to replace a leader. Followers abandon a leader after `syncLimit`
     /// times `tickTime`. Three more `tickTime` intervals allow for the vote and for catching up.
     fn election_time(&self) -> Duration {
-        let setting = |name, default| u64::from(self.common.configured(name).unwrap_or(default));
+        let setting =
+            |name, default| u64::from(self.common.configured_number(name).unwrap_or(default));
         Duration::from_millis(
             setting("tickTime", 1_000).saturating_mul(setting("syncLimit", 5) + 3),
         )
@@ -171,7 +174,7 @@ impl System for ZooKeeper {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         java()?;
-        BINARY.find(&self.common, search_dirs()).map(Some)
+        SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
@@ -184,12 +187,13 @@ impl System for ZooKeeper {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let (java, jar) = (java()?, BINARY.find(&self.common, search_dirs())?);
+            let (java, jar) = (java()?, SERVER_BINARY.find(&self.common, binary_search_dirs())?);
             let config = self.common.configuration()?;
-            let tuning = if self.common.has(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
-            let tuning = [tuning, admin::settings(plan)].concat();
-            let servers = Servers { sync: self.sync, tuning, java, jar, config };
-            let cluster = Hosted::start(servers, plan, directory).await?;
+            let extra_settings =
+                if self.common.has(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
+            let extra_settings = [extra_settings, admin::settings(plan)].concat();
+            let servers = ZooKeeperEnsemble { sync: self.sync, extra_settings, java, jar, config };
+            let cluster = ManagedCluster::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
@@ -201,16 +205,16 @@ fn java() -> Result<PathBuf, SystemError> {
 }
 
 /// Returns the directory of Debian's `zookeeper.jar`.
-fn search_dirs() -> Vec<PathBuf> {
+fn binary_search_dirs() -> Vec<PathBuf> {
     vec!["/usr/share/java".into()]
 }
 
 /// A running ZooKeeper ensemble.
 #[derive(Clone, Debug)]
-struct Servers {
+struct ZooKeeperEnsemble {
     sync: bool,
     /// Lines that are appended to each server's configuration.
-    tuning: String,
+    extra_settings: String,
     java: PathBuf,
     jar: PathBuf,
     config: Option<Configuration>,
@@ -229,7 +233,7 @@ const JAVA_OPTIONS: [&str; 6] = [
 
 /// The settings that are used without a user configuration. The timeouts are half those of
 /// ZooKeeper's sample configuration, so a server detects a lost quorum after five seconds.
-const DEFAULTS: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\n";
+const DEFAULT_SETTINGS: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\n";
 
 /// Settings for a snapshot and a new log after every 50 to 100 transactions. Logs grow in steps of
 /// 64 KB instead of 64 MB. Each start purges all but the last three snapshots, and their logs.
@@ -262,7 +266,7 @@ fn configuration(
     let own = endpoints[usize::from(node.0) - 1].address.ip();
     let is_kept =
         |line: &&str| !REMOVED_SETTINGS.iter().any(|name| line.trim_start().starts_with(name));
-    let mut text: String = user_config.map_or(DEFAULTS.to_owned(), |user_config| {
+    let mut text: String = user_config.map_or(DEFAULT_SETTINGS.to_owned(), |user_config| {
         user_config.lines().filter(is_kept).map(|line| format!("{line}\n")).collect()
     });
     text += &format!(
@@ -283,7 +287,7 @@ fn server_line(endpoint: Endpoint) -> String {
 const START_SCRIPT: &str =
     r#"[ -s "$0/myid" ] || { mkdir -p "$0" && echo "$1" > "$0/myid"; } && shift && exec "$@""#;
 
-impl Database for Servers {
+impl Database for ZooKeeperEnsemble {
     fn configuration(&self) -> Option<&Configuration> {
         self.config.as_ref()
     }
@@ -309,13 +313,13 @@ impl Database for Servers {
     }
 
     fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
-        let data = hosted::data(directory, node);
+        let data = managed_cluster::data_directory(directory, node);
         let node_dir = directory.node(&node.to_string());
         let file = node_dir.join("zoo.cfg");
         std::fs::write(
             &file,
             configuration(node, endpoints, &data, self.config.as_ref().map(Configuration::text))
-                + &self.tuning,
+                + &self.extra_settings,
         )?;
         let mut args: Vec<OsString> = vec!["-c".into(), START_SCRIPT.into(), data.clone().into()];
         args.push(node.0.to_string().into());
@@ -328,7 +332,7 @@ impl Database for Servers {
     }
 }
 
-impl Servers {
+impl ZooKeeperEnsemble {
     /// Returns the Java class path. An Apache release has all dependencies in one directory.
     /// Debian's JAR file references its dependencies itself, except for a logging backend.
     fn class_path(&self) -> OsString {
@@ -343,10 +347,15 @@ impl Servers {
     }
 }
 
-impl Api for Servers {
+impl DatabaseApi for ZooKeeperEnsemble {
     fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            parse_status(&tokio::time::timeout(STATUS_TIMEOUT, srvr(endpoint)).await.ok()?.ok()?)
+            parse_status(
+                &tokio::time::timeout(STATUS_TIMEOUT, send_srvr_command(endpoint))
+                    .await
+                    .ok()?
+                    .ok()?,
+            )
         })
     }
 
@@ -356,7 +365,7 @@ impl Api for Servers {
         at: Endpoint,
         _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(admin::administer(action, at))
+        Box::pin(admin::perform_admin_action(action, at))
     }
 
     fn connect(
@@ -370,7 +379,7 @@ impl Api for Servers {
 
 /// Returns a server's response to the admin command `srvr`, which is not part of the client
 /// protocol.
-async fn srvr(endpoint: Endpoint) -> io::Result<String> {
+async fn send_srvr_command(endpoint: Endpoint) -> io::Result<String> {
     let mut stream = TcpStream::connect(endpoint.address).await?;
     stream.write_all(b"srvr").await?;
     let mut response = String::new();

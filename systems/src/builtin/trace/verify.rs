@@ -72,7 +72,7 @@ pub fn verify(traces: &Traces) -> Result<Verified, VerifyError> {
     let sorted = sorted.map_err(|cycle| VerifyError::Cycle(EventId::of(graph[cycle.node_id()])))?;
     for index in sorted {
         let event = graph[index];
-        let expected = expected(&graph, index);
+        let expected = expected_clock(&graph, index);
         if event.clock != expected {
             let (name, found) = (EventId::of(event), event.clock.clone());
             return Err(VerifyError::Clock { name, found, expected });
@@ -83,7 +83,7 @@ pub fn verify(traces: &Traces) -> Result<Verified, VerifyError> {
 }
 
 /// Computes the clock of the event at `index` from the clocks of its direct predecessors.
-fn expected(graph: &Graph, index: NodeIndex) -> Vector {
+fn expected_clock(graph: &Graph, index: NodeIndex) -> Vector {
     let event = graph[index];
     let mut clock = Vector::new();
     let mut remote_predecessors = 0;

@@ -1,0 +1,130 @@
+//! Tracks which faults affect each node, so that an exit can be attributed to one of them.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rashomon_nemesis::{Action, FileFault, Node, NodeFault, Part, Shutdown};
+use serde::Deserialize;
+
+/// Grace period after a fault is healed, during which a node's exit is still attributed to that
+/// fault. A node may notice a failed write or an expired lease late.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+/// A situation in which a node may exit by design.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Circumstance"))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FaultCondition {
+    /// A link of the node is cut, slow or lossy.
+    Partition,
+    /// The process is paused or throttled.
+    Pause,
+    /// The clock was changed. This never ends, because the clock keeps its offset.
+    Clock,
+    /// The disk is full, or a sync fails.
+    FullDisk,
+    /// The process cannot allocate memory.
+    LowMemory,
+    /// Files were corrupted or rolled back. This never ends.
+    DamagedFiles,
+    /// The node is not a member yet, or its removal was requested.
+    Membership,
+    /// The node was asked to stop, or sees I/O errors because of a power loss. Some databases panic
+    /// then.
+    #[serde(skip)]
+    Stopping,
+    /// A disk call of the current process was made to fail.
+    #[serde(skip)]
+    InjectedIoError,
+}
+
+/// The fault conditions that affect each node. Each value is `None` while the fault is active, and
+/// the end of the grace period once it is healed.
+#[derive(Debug, Default)]
+pub(crate) struct FaultConditions(BTreeMap<(Node, FaultCondition), Option<Instant>>);
+
+impl FaultConditions {
+    /// Updates the nodes' fault conditions after `action` has injected or healed a fault.
+    pub(crate) fn on_action(&mut self, action: &Action) {
+        use FaultCondition::*;
+        let (condition, nodes) = match action {
+            Action::Link(_, grudge) => {
+                (Partition, grudge.links().flat_map(|(from, to)| [from, to]).collect())
+            }
+            Action::Node(NodeFault::Pause | NodeFault::Throttle(_), nodes) => {
+                (Pause, nodes.clone())
+            }
+            Action::Node(NodeFault::Squeeze, nodes) => (LowMemory, nodes.clone()),
+            Action::Node(NodeFault::Fill | NodeFault::Balk, nodes) => (FullDisk, nodes.clone()),
+            Action::Node(fault, nodes) if fault.part() == Part::Clock => (Clock, nodes.clone()),
+            Action::File(fault, nodes) if *fault != FileFault::Save => {
+                (DamagedFiles, nodes.clone())
+            }
+            Action::Shutdown(Shutdown::Stop | Shutdown::Unplug, nodes) => (Stopping, nodes.clone()),
+            Action::Restart(nodes) => {
+                return self.0.retain(|(node, it), _| {
+                    !matches!(it, Stopping | InjectedIoError) || !nodes.contains(node)
+                });
+            }
+            Action::Heal => return self.end(|_, it| it == Partition),
+            Action::Cure(Part::Process) => {
+                return self.end(|_, it| matches!(it, Pause | LowMemory));
+            }
+            Action::Cure(Part::Disk) => return self.end(|_, it| it == FullDisk),
+            _ => return,
+        };
+        for node in nodes {
+            self.begin(node, condition);
+        }
+    }
+
+    pub(crate) fn begin(&mut self, node: Node, condition: FaultCondition) {
+        self.0.insert((node, condition), None);
+    }
+
+    /// Marks the fault conditions that `is_selected` accepts as healed, which starts their grace
+    /// period.
+    pub(crate) fn end(&mut self, is_selected: impl Fn(Node, FaultCondition) -> bool) {
+        for (_, until) in self.0.iter_mut().filter(|((node, it), _)| is_selected(*node, *it)) {
+            until.get_or_insert_with(|| Instant::now() + GRACE_PERIOD);
+        }
+    }
+
+    /// Whether a link of `node` has a fault that was not healed yet.
+    pub(super) fn is_partitioned(&self, node: Node) -> bool {
+        self.0.get(&(node, FaultCondition::Partition)) == Some(&None)
+    }
+
+    /// Returns the fault conditions of `node` that are active at `now`, or were healed less than
+    /// [`GRACE_PERIOD`] earlier.
+    pub(crate) fn of(&self, node: Node, now: Instant) -> Vec<FaultCondition> {
+        let applies = |until: &Option<Instant>| until.is_none_or(|until| now < until);
+        let current = self.0.iter().filter(|((of, _), until)| *of == node && applies(until));
+        current.map(|((_, condition), _)| *condition).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FaultCondition::*;
+    use super::*;
+
+    #[test]
+    fn a_fault_condition_lasts_until_the_grace_period_after_healing() {
+        let after = |actions: &str, delay: Duration| {
+            let mut fault_conditions = FaultConditions::default();
+            actions
+                .split(';')
+                .for_each(|it| fault_conditions.on_action(&it.trim().parse().expect(it)));
+            fault_conditions.of(Node(1), Instant::now() + delay)
+        };
+        let (soon, later) = (Duration::ZERO, GRACE_PERIOD * 2);
+        assert_eq!(after("fill n1; cut n2 -> n1", later), [Partition, FullDisk]);
+        assert_eq!(after("fill n1; clear", soon), [FullDisk]);
+        assert_eq!(after("fill n1; clear", later), []);
+        assert_eq!(after("fill n2; kill n1; save n1", soon), []);
+        assert_eq!(after("flip n1; restart n1; clear", later), [DamagedFiles]);
+        assert_eq!(after("unplug n1", later), [Stopping]);
+        assert_eq!(after("unplug n1; restart n1", soon), []);
+    }
+}

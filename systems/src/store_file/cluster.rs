@@ -1,0 +1,283 @@
+//! The runtime state of a cluster that a store file describes: its connections, commands and status
+//! queries.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_harness::workload::{Generator, WorkloadName};
+use rashomon_nemesis::Node;
+
+use super::client_program::{ClientProcesses, WarmClientPool};
+use super::command::{self, NodeCommandTemplate};
+use super::external::{self, KeyPrefixConnection};
+use super::file::File;
+use super::http_client::{Http, HttpConnection};
+use super::leader::LeaderCache;
+use super::request_stats::RequestStats;
+use super::smoke_test_filter::SmokeTestDataFilter;
+use super::template::{MemberScope, NodePlaceholders, NodeScope, PlaceholderScope, Template};
+use super::{custom_faults, generator, steps};
+use crate::api::{Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, Target};
+
+/// The [`DatabaseApi`] implementation for a store file. Clones share their state.
+#[derive(Clone)]
+pub(super) struct StoreFileCluster {
+    pub(super) file: Arc<File>,
+    pub(super) http: Http,
+    /// The working directory of commands.
+    pub(super) directory: Arc<Path>,
+    run: RunDir,
+    workload: WorkloadName,
+    /// The initial nodes of the cluster.
+    pub(super) endpoints: Arc<OnceLock<Endpoints>>,
+    /// The shared counter of request ids.
+    next_id: Arc<AtomicU64>,
+    /// Number of concurrent workload clients.
+    clients: u16,
+    /// Client processes that were started before the workload.
+    pool: WarmClientPool,
+    /// A prefix for every key, unique to this test run. Used only with external nodes, which still
+    /// hold the keys of earlier runs.
+    prefix: Option<Arc<str>>,
+    /// Request statistics, collected only for external nodes.
+    pub(super) traffic: RequestStats,
+    pub(super) leader_cache: LeaderCache,
+    pub(super) active: custom_faults::ActiveFaults,
+}
+
+impl StoreFileCluster {
+    pub(super) fn new(
+        file: &Arc<File>,
+        directory: &Arc<Path>,
+        plan: &Plan,
+        run: &RunDir,
+    ) -> Result<Self, SystemError> {
+        let http = Http::new(file.clone()).map_err(|error| SystemError::Other {
+            what: "cannot build an HTTP client".into(),
+            source: Box::new(error),
+        })?;
+        let first_id = if file.starts_nodes() { 0 } else { external::first_request_id() };
+        Ok(StoreFileCluster {
+            file: file.clone(),
+            http,
+            directory: directory.clone(),
+            run: run.clone(),
+            workload: plan.workload,
+            endpoints: Arc::default(),
+            next_id: Arc::new(AtomicU64::new(first_id)),
+            clients: plan.concurrency,
+            pool: WarmClientPool::default(),
+            prefix: (!file.starts_nodes()).then(external::new_key_prefix),
+            traffic: RequestStats::default(),
+            leader_cache: LeaderCache::default(),
+            active: custom_faults::ActiveFaults::default(),
+        })
+    }
+
+    /// Fills in the placeholders of a command or request for a node.
+    pub(super) fn fill(
+        &self,
+        template: &Template<NodeScope>,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
+    ) -> String {
+        let list_format = self.file.list_format();
+        template.fill(|name| match name {
+            "data" => self.data_directory(endpoint.node).display().to_string(),
+            name => NodePlaceholders { endpoint, endpoints, list_format: &list_format }.get(name),
+        })
+    }
+
+    /// Returns the data directory of `node`; empty for an external node.
+    fn data_directory(&self, node: Node) -> PathBuf {
+        #[cfg(target_os = "linux")]
+        if self.file.starts_nodes() {
+            return crate::managed_cluster::data_directory(&self.run, node);
+        }
+        PathBuf::new()
+    }
+
+    /// Runs `command` to completion, and returns its standard output. `pid` is passed as
+    /// `NODE_PID`.
+    pub(super) async fn run(
+        &self,
+        command: &str,
+        pid: Option<u32>,
+        limit: Duration,
+    ) -> Result<String, String> {
+        command::run(command, &self.directory, pid, limit).await
+    }
+
+    /// Runs an SQL statement at a node, and returns the first value of the result.
+    pub(super) async fn query(
+        &self,
+        endpoint: Endpoint,
+        statement: &str,
+    ) -> Result<String, String> {
+        #[cfg(target_os = "linux")]
+        if let Some(url) = &self.file.sql {
+            return super::sql::query(url, endpoint, statement).await;
+        }
+        Err("SQL statements work only on Linux, and need a database URL in the store file's `sql`"
+            .into())
+    }
+
+    pub(super) fn start_client_processes(
+        &self,
+        command: &Template<NodeScope>,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<ClientProcesses, SystemError> {
+        let (list_format, directory) = (self.file.list_format(), self.directory.clone());
+        let shell = NodeCommandTemplate { command: command.clone(), list_format, directory };
+        let errors = self.run.path().join("clients.log");
+        ClientProcesses::new(shell, (home, endpoints), self.workload, errors, self.next_id.clone())
+    }
+
+    /// Runs the `setup` steps, and starts all client processes: those of the workload, one per node
+    /// for the final reads, and one for the smoke test.
+    pub(super) async fn run_setup_and_start_clients(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<(), SystemError> {
+        self.endpoints.get_or_init(|| endpoints.clone());
+        steps::set_up(self, endpoints).await?;
+        let Some(command) = &self.file.client else { return Ok(()) };
+        let serving =
+            || endpoints.iter().filter(|endpoint| self.file.serves_clients(endpoint.node));
+        let workers = serving().cycle().take(usize::from(self.clients));
+        let homes = workers.chain(serving()).chain(serving().take(1));
+        let start =
+            |home: &Endpoint| Ok((*home, self.start_client_processes(command, *home, endpoints)?));
+        let started = homes.map(start).collect::<Result<_, SystemError>>()?;
+        self.pool.warm_up_and_add(started).await;
+        Ok(())
+    }
+
+    fn open_connection(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        if let Some(command) = &self.file.client {
+            // Pass all nodes, because the placeholder `{role:NAME}` can list nodes that do not
+            // serve clients.
+            let all =
+                self.endpoints.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(endpoints);
+            return Ok(Box::new(match self.pool.take(home.node) {
+                Some(programs) => programs,
+                None => self.start_client_processes(command, home, all)?,
+            }));
+        }
+        #[cfg(target_os = "linux")]
+        if let Some(url) = &self.file.sql {
+            return super::sql::connect(&self.file, url).map_err(SystemError::Missing);
+        }
+        Ok(Box::new(HttpConnection::new(
+            self.http.clone(),
+            endpoints.clone(),
+            self.workload,
+            self.next_id.clone(),
+        )))
+    }
+}
+
+impl DatabaseApi for StoreFileCluster {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+        Box::pin(async move {
+            match self.file.leader.as_ref().filter(|_| self.is_replica(endpoint.node)) {
+                Some(leader) => self.query_leader(endpoint, leader).await,
+                None => {
+                    let status = NodeStatus { leads: false, term: 0, index: 0 };
+                    self.is_ready(endpoint).await.then_some(status)
+                }
+            }
+        })
+    }
+
+    fn admin<'a>(
+        &'a self,
+        action: &'a str,
+        at: Endpoint,
+        endpoints: &'a Endpoints,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(steps::run_admin_action(self, action, at, endpoints))
+    }
+
+    fn custom_fault<'a>(
+        &'a self,
+        name: &'a str,
+        target: Target,
+        is_active: bool,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(self.inject_or_heal_fault(name, target, is_active))
+    }
+
+    fn heal_custom_faults(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.heal_faults())
+    }
+
+    fn connect(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        let connection = self.open_connection(home, endpoints)?;
+        let connection = match self.prefix.clone() {
+            Some(prefix) => {
+                self.traffic.count_requests_of(Box::new(KeyPrefixConnection { connection, prefix }))
+            }
+            None => connection,
+        };
+        Ok(match self.workload.custom() {
+            Some(_) => connection,
+            None => Box::new(SmokeTestDataFilter::new(connection)),
+        })
+    }
+
+    fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
+        let workload = self.file.workloads.get(&plan.workload.custom()?.name)?.get_ref();
+        Some(generator::for_workload(
+            workload,
+            plan,
+            &self.directory,
+            &self.run.path().join("workload.log"),
+        ))
+    }
+
+    fn serves_clients(&self, node: Node) -> bool {
+        self.file.serves_clients(node)
+    }
+
+    fn is_replica(&self, node: Node) -> bool {
+        let role = self.file.leader.as_ref().and_then(|leader| leader.role.as_ref());
+        role.is_none_or(|role| self.file.role_of(node).is_some_and(|own| own.name == *role))
+    }
+
+    fn caller_selects_node(&self) -> bool {
+        let is_single_node = self
+            .endpoints
+            .get()
+            .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
+        self.file.client.as_ref().is_none_or(|command| {
+            is_single_node || MemberScope::NAMES.iter().any(|name| command.has(name))
+        })
+    }
+
+    fn has_leader(&self) -> bool {
+        self.file.leader.is_some()
+    }
+
+    fn final_reads_stay_on_one_node(&self) -> bool {
+        true
+    }
+
+    fn retries_safe(&self) -> bool {
+        self.file.retries_safe
+    }
+}

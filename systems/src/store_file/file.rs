@@ -1,0 +1,739 @@
+//! The schema and parser of a store file. `docs/your-store.md` is the user guide.
+//!
+//! Every error names the file, the line where there is one, and what to write instead.
+
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+
+use rashomon_harness::guarantees::Guarantees;
+use rashomon_harness::operation::Operation;
+use rashomon_harness::workload;
+use reqwest::Method;
+use reqwest::header::{HeaderMap, HeaderName};
+use serde::{Deserialize, Deserializer, de::Error as _};
+use toml::Spanned;
+
+use super::custom_faults::CustomFault;
+use super::custom_workloads::{CustomOperation, Workload};
+use super::faults::FaultCommands;
+use super::leader::Leader;
+use super::response::{Condition, Pointer};
+use super::roles::Role;
+use super::settings;
+use super::template::{
+    ListFormat, MemberScope, NodeScope, OperationScope, PlaceholderScope, Template,
+};
+use crate::monitor::{ExpectedExit, Pattern, Rules};
+
+/// The operations that have a dedicated table, such as `[read]`.
+const OPERATIONS_WITH_OWN_TABLE: [&str; 8] =
+    ["read", "write", "delete", "cas", "append", "add", "increment", "txn"];
+/// The operations that SQL clients support.
+const SQL_OPERATIONS: [&str; 9] =
+    ["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
+
+/// A store file, which describes how to start the nodes of a store and how to talk to them.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(super) struct File {
+    /// Settings with their default values. `{NAME}` in any string of the file is replaced by the
+    /// value, and `--store store.toml:NAME=VALUE` overrides it.
+    #[serde(default, rename = "settings")]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, serde_json::Value>"))]
+    _settings: BTreeMap<String, toml::Value>,
+    /// The store's name in reports and in the names of runs: letters, digits, hyphens, underscores
+    /// and dots. Default: the file's path.
+    pub(super) name: Option<String>,
+    /// The shell command that starts a node. Like all commands, it runs in the store file's
+    /// directory. Exactly one of `start`, `roles` and `nodes` is required.
+    pub(super) start: Option<Template<NodeScope>>,
+    /// A command that prepares a node's data before its first start. It runs before each start
+    /// until it has succeeded once.
+    pub(super) init: Option<Template<NodeScope>>,
+    /// Groups of nodes with their own commands, in start order. They may have 32 nodes in total.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<Role>"))]
+    pub(super) roles: Vec<Spanned<Role>>,
+    /// The container image that nodes run: a name, or the path of an OCI directory or an archive.
+    /// Such nodes are always confined. Default: nodes use this machine's files.
+    pub(super) image: Option<String>,
+    /// Whether nodes are root inside the sandbox. If false, they run as `nobody`. Default: true.
+    pub(super) run_as_root: Option<bool>,
+    /// Whether nodes have host names that resolve, which `{hostname}` requires. The nodes must be
+    /// confined. Default: false.
+    #[serde(default)]
+    pub(super) host_names: bool,
+    /// Steps to run for a node after each restart, once it is ready. Each is retried until it
+    /// succeeds. The steps have no `for`.
+    #[serde(default)]
+    pub(super) after_restart: Vec<Step>,
+    /// The URL of a node, which starts with `postgres://` or `mysql://`. SQL statements are sent to
+    /// it, and without `client`, clients run the built-in workloads in SQL.
+    pub(super) sql: Option<Template<MemberScope>>,
+    /// The isolation level that SQL clients request. Requires `sql`. Default: `serializable`.
+    pub(super) isolation: Option<Isolation>,
+    /// Timeout of one client operation, in milliseconds. Default: 1000. `--operation-timeout`
+    /// overrides it.
+    #[cfg_attr(feature = "schema", schemars(range(min = 100, max = 600_000)))]
+    pub(super) operation_timeout_ms: Option<u64>,
+    /// Custom operations, by name (letters, digits, hyphens and underscores).
+    #[serde(default)]
+    #[cfg_attr(
+        feature = "schema",
+        schemars(with = "BTreeMap<String, super::custom_workloads::CustomOperationFields>")
+    )]
+    pub(super) operations: BTreeMap<String, Spanned<CustomOperation>>,
+    /// Custom workloads, by name (lower-case letters, digits and hyphens). The first in the file is
+    /// the default workload.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Workload>"))]
+    pub(super) workloads: BTreeMap<String, Spanned<Workload>>,
+    /// Custom faults, by name (lower-case letters, digits and hyphens).
+    #[serde(default)]
+    pub(super) custom_faults: BTreeMap<String, CustomFault>,
+    /// Whether started nodes see this machine's files read-only. They can write to `{data}`, and
+    /// create private files in `/tmp` and next to the store file. Default: false.
+    #[serde(default)]
+    pub(super) confine: bool,
+    /// Directories of which each confined node gets a private, initially empty instance. They need
+    /// not exist, and may be relative to the store file.
+    #[serde(default)]
+    pub(super) private_directories: Vec<PathBuf>,
+    /// The addresses of external nodes, which are already running, as in `127.0.0.1:7001`.
+    #[serde(default)]
+    pub(super) nodes: Vec<Address>,
+    /// The commands that inject faults into external nodes.
+    #[serde(default)]
+    pub(super) faults: FaultCommands,
+    /// The port on which started nodes serve clients. Default: 8080.
+    #[serde(default = "default_port")]
+    pub(super) port: u16,
+    /// The format of one node in `{nodes}` and `{peers}`. Default: `{address}`.
+    #[serde(default = "default_member")]
+    pub(super) member: Template<MemberScope>,
+    /// The separator between nodes in `{nodes}` and `{peers}`. Default: a comma. With a space, each
+    /// node is a separate argument.
+    #[serde(default = "default_separator")]
+    separator: String,
+    /// The command that starts the client program, which replaces the HTTP requests and SQL
+    /// clients. Each client runs its own instance. Input lines also have the fields of Maelstrom's
+    /// `lin-kv` (`type`, `from`, `to`, `msg_id`), and its responses (`read_ok`, `error` with a
+    /// `code`) are accepted.
+    pub(super) client: Option<Template<NodeScope>>,
+    /// The guarantees that the store claims and is checked against, separated by commas. See
+    /// `rashomon list guarantees`. Default: `linearizable`.
+    #[serde(default = "Guarantees::linearizable")]
+    pub(super) guarantees: Guarantees,
+    /// A request that returns a 2xx status once a node is ready. Default: a node is ready when it
+    /// accepts connections.
+    pub(super) ready: Option<RequestLine<MemberScope>>,
+    /// Steps to run once all nodes are ready. Each is retried until it succeeds, for up to 60 s.
+    #[serde(default)]
+    pub(super) setup: Vec<Step>,
+    /// Steps that change the membership or the leader. `{nodes}` lists the members after the
+    /// change. Requests go to the leader, or to any member if there is none. Failed steps are
+    /// retried for six seconds. Unsupported with `nodes` or `roles`.
+    #[serde(default)]
+    pub(super) members: MembershipChangeSteps,
+    /// Administrative actions, by name (lower-case letters, digits and hyphens). The steps have no
+    /// `for`, and apply to the node that the schedule names. They run once, in order, until one
+    /// fails, for at most 10 s in total.
+    #[serde(default)]
+    pub(super) admin: BTreeMap<String, Vec<Step>>,
+    /// Time after which an unreachable leader has certainly been replaced, in milliseconds.
+    /// `rashomon hunt` scales the timing of its faults by it. Default: 3000.
+    #[serde(default = "default_election_time_ms")]
+    pub(super) election_time_ms: u32,
+    /// Headers of every HTTP request. A request with a body also gets `Content-Type:
+    /// application/json`.
+    #[serde(default)]
+    pub(super) headers: BTreeMap<String, String>,
+    /// Whether a write that is retried with the same `{id}` takes effect at most once. If true, an
+    /// indeterminate write is resent with the same `{id}` and `{version}`. If the retry fails, the
+    /// write stays indeterminate. For external nodes, `{id}` and `msg_id` start at a random number
+    /// below 2^30, so that runs do not share IDs. Default: false.
+    #[serde(default)]
+    pub(super) retries_safe: bool,
+    /// Responses, to any operation, which mean that it definitely failed. A response that no
+    /// condition matches is indeterminate, unless it is a success or a redirect.
+    #[serde(default)]
+    pub(super) fail: Vec<Condition>,
+    /// Responses which mean that the operation failed at this node and should be retried at
+    /// another.
+    #[serde(default)]
+    pub(super) elsewhere: Vec<Condition>,
+    /// Regular expressions for lines of a node's standard output and error. A match is a violation,
+    /// reported once per node and pattern. If a node writes more than 4 MiB between two searches,
+    /// normally 100 ms apart, the older part is skipped. Lines written while a node is being
+    /// stopped are not searched. Unsupported with `nodes`.
+    #[serde(default)]
+    pub(super) log_patterns: Vec<Pattern>,
+    /// Exits that are not reported as crashes. If `start` exits while the node's port stays open,
+    /// the node has crashed only when the port closes. An external node has crashed if a request
+    /// fails and its port then refuses three connections in a row; only `during` applies to such
+    /// nodes. Any exit during `full-disk`, `low-memory`, `damaged-files` or `membership` is
+    /// expected, unless an entry names that fault in `during`.
+    #[serde(default)]
+    pub(super) expected_exits: Vec<ExpectedExit>,
+    /// The query that determines whether a node is the leader. Default: the store has no leader.
+    pub(super) leader: Option<Leader>,
+    /// The HTTP request for the `read` and `get` operations.
+    read: Option<Request>,
+    /// The HTTP request for the `write` operation.
+    write: Option<Request>,
+    /// The HTTP request that deletes a key. Default: `[write]` with the value `null`.
+    delete: Option<Request>,
+    /// The HTTP request for the `cas` (compare-and-set) operation. Without it, every `cas` fails.
+    cas: Option<Request>,
+    /// The HTTP request for the `append` operation.
+    append: Option<Request>,
+    /// The HTTP request for the `add` operation.
+    add: Option<Request>,
+    /// The HTTP request for the `increment` operation.
+    increment: Option<Request>,
+    /// The HTTP request for the `txn` operation. `{value}` is the list of the transaction's steps,
+    /// and the response repeats them with the values that were read.
+    txn: Option<Request>,
+}
+
+/// The HTTP request for an operation, and the rules that classify its responses.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(super) struct Request {
+    /// The method and target, as in `GET /kv/{key}`. Keys, values and versions in the target are
+    /// percent-encoded.
+    pub(super) request: RequestLine<OperationScope>,
+    /// The request body. With the workload option `value-size`, the JSON value is padded with
+    /// spaces.
+    pub(super) body: Option<Template<OperationScope>>,
+    /// Headers of this request, as in `{ If-Match = "{version}" }`.
+    #[serde(default)]
+    pub(super) headers: Headers,
+    /// The location of the value in the response: a JSON Pointer such as `/data/value` or
+    /// `/kvs/0/value|base64`, or `header NAME`. Default: the whole body. The result of a custom
+    /// write with an empty response is its argument.
+    #[serde(default)]
+    pub(super) value: Pointer,
+    /// The location of the version in the response to `[read]`. A write that uses `{version}` reads
+    /// it first. A missing version counts as 0.
+    pub(super) version: Option<Pointer>,
+    /// Responses which mean that the key has no value. The conditions are tried in the order `nil`,
+    /// `elsewhere`, `fail`, `ok`.
+    #[serde(default)]
+    pub(super) nil: Vec<Condition>,
+    /// Responses which mean success. If empty, any 2xx status does.
+    #[serde(default)]
+    pub(super) ok: Vec<Condition>,
+    /// Responses which mean that the operation definitely failed, in addition to the top-level
+    /// `fail`. For `cas`, they mean that the key had another value.
+    #[serde(default)]
+    pub(super) fail: Vec<Condition>,
+    /// Responses which mean that the operation failed at this node and should be retried at
+    /// another, in addition to the top-level `elsewhere`.
+    #[serde(default)]
+    pub(super) elsewhere: Vec<Condition>,
+}
+
+impl Request {
+    /// Whether the URL, body or headers use the placeholder `name`.
+    pub(super) fn has(&self, name: &str) -> bool {
+        let uses_name = |text: &Template<OperationScope>| text.has(name);
+        uses_name(&self.request.target)
+            || self.body.as_ref().is_some_and(uses_name)
+            || self.headers.0.iter().any(|(_, it)| uses_name(it))
+    }
+}
+
+/// The headers of one operation's request.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(try_from = "BTreeMap<String, Template<OperationScope>>")]
+#[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, Template<OperationScope>>"))]
+pub(super) struct Headers(Vec<(HeaderName, Template<OperationScope>)>);
+
+impl TryFrom<BTreeMap<String, Template<OperationScope>>> for Headers {
+    type Error = String;
+
+    fn try_from(headers: BTreeMap<String, Template<OperationScope>>) -> Result<Self, String> {
+        let header = |(name, value): (String, _)| {
+            Ok((name.parse().map_err(|_| format!("invalid header name {name:?}"))?, value))
+        };
+        headers.into_iter().map(header).collect::<Result<_, _>>().map(Headers)
+    }
+}
+
+impl Headers {
+    pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> Result<HeaderMap, String> {
+        let header = |(name, template): &(HeaderName, Template<OperationScope>)| {
+            let text = template.fill(&value);
+            Ok((
+                name.clone(),
+                text.parse().map_err(|_| format!("{text:?} cannot be sent in a header"))?,
+            ))
+        };
+        self.0.iter().map(header).collect()
+    }
+}
+
+/// The isolation level that SQL clients request.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Isolation {
+    ReadUncommitted,
+    ReadCommitted,
+    RepeatableRead,
+    #[default]
+    Serializable,
+}
+
+impl Isolation {
+    pub(super) fn sql(self) -> &'static str {
+        ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"][self as usize]
+    }
+}
+
+/// The `[members]` table: the steps that add a member, remove a member or transfer leadership.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "MemberSteps"))]
+#[serde(deny_unknown_fields)]
+pub(super) struct MembershipChangeSteps {
+    /// Steps that add the node `{node}` to the cluster. Requires `remove`.
+    #[serde(default)]
+    pub(super) add: Vec<Step>,
+    /// Steps that remove the node `{node}` from the cluster. Requires `add`.
+    #[serde(default)]
+    pub(super) remove: Vec<Step>,
+    /// Steps that transfer leadership to the node `{node}`.
+    #[serde(default)]
+    pub(super) lead: Vec<Step>,
+}
+
+impl MembershipChangeSteps {
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
+        [&self.add, &self.remove, &self.lead].into_iter().flatten()
+    }
+}
+
+/// One step of the setup, a membership change or an administrative action: an HTTP request, a
+/// command or an SQL statement.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(super) struct Step {
+    /// The method and target of an HTTP request, as in `POST /init`. A step has exactly one of
+    /// `request`, `run` and `sql`.
+    pub(super) request: Option<RequestLine<NodeScope>>,
+    /// The body of `request`.
+    pub(super) body: Option<Template<NodeScope>>,
+    /// A shell command, which succeeds if it exits with status 0.
+    pub(super) run: Option<Template<NodeScope>>,
+    /// An SQL statement. Requires the top-level `sql`.
+    pub(super) sql: Option<Template<NodeScope>>,
+    /// Responses to `request` which mean success. If empty, any 2xx status does.
+    #[serde(default)]
+    pub(super) ok: Vec<Condition>,
+    /// The nodes for which a step of `setup` runs, each with its own placeholder values. They are
+    /// chosen from the role's nodes or, at the top level, from the nodes that serve clients.
+    /// Default: `first`.
+    #[serde(default, rename = "for")]
+    pub(super) nodes: NodeSelector,
+    /// Whether the request or statement is sent to the first node instead of the node that the step
+    /// runs for. It has no effect in `[members]`. Default: false.
+    #[serde(default)]
+    pub(super) at_first: bool,
+}
+
+/// The nodes that a step runs for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub(super) enum NodeSelector {
+    /// Only the first node, which is `n1` in a file without roles.
+    #[default]
+    First,
+    /// All nodes except the first.
+    Others,
+    /// All nodes.
+    All,
+}
+
+/// The method and target of an HTTP request, as in `GET /kv/{key}`.
+#[derive(Clone, Debug)]
+pub(super) struct RequestLine<S> {
+    pub(super) method: Method,
+    pub(super) target: Template<S>,
+}
+
+impl<'de, S: PlaceholderScope> Deserialize<'de> for RequestLine<S> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let invalid =
+            || D::Error::custom(format!("invalid request {text:?}: write it as in `GET /kv`"));
+        let (method, target) = text.split_once(' ').ok_or_else(invalid)?;
+        let is_target = target.starts_with('/') || target.starts_with("http://");
+        if !is_target || !method.chars().all(|c| c.is_ascii_uppercase()) {
+            return Err(invalid());
+        }
+        let method = method.parse().map_err(|_| invalid())?;
+        Ok(RequestLine { method, target: Template::parse(target).map_err(D::Error::custom)? })
+    }
+}
+
+/// The address of an external node.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
+pub(super) struct Address(pub(super) SocketAddr);
+
+impl<'de> Deserialize<'de> for Address {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let found = text.to_socket_addrs().map_err(|error| {
+            D::Error::custom(format!("invalid address {text:?}: {error}; write 127.0.0.1:7001"))
+        })?;
+        // Prefer IPv4, because servers on `localhost` often listen only on IPv4.
+        let found = found.min_by_key(SocketAddr::is_ipv6);
+        found
+            .map(Address)
+            .ok_or_else(|| D::Error::custom(format!("{text:?} does not resolve to an address")))
+    }
+}
+
+fn default_port() -> u16 {
+    8080
+}
+
+fn default_election_time_ms() -> u32 {
+    3_000
+}
+
+/// Whether `name` is a valid name for an action, role, workload or fault.
+pub(super) fn is_valid_name(name: &str) -> bool {
+    name.starts_with(|it: char| it.is_ascii_lowercase())
+        && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-')
+}
+
+fn default_member() -> Template<MemberScope> {
+    Template::parse("{address}").expect("the placeholder is valid")
+}
+
+fn default_separator() -> String {
+    ",".into()
+}
+
+impl File {
+    /// Reads a store file. `settings` override the values in its `[settings]` table.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is invalid.
+    pub(super) fn read(path: &Path, settings: &[(String, String)]) -> Result<Self, String> {
+        let name = path.display();
+        let text = rashomon_harness::text_file::read(path).map_err(|error| {
+            format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
+        })?;
+        let file = Self::parse(&text, settings);
+        file.map_err(|FileError { line, message }| match line {
+            Some(line) => format!("{name}, line {line}: {message}"),
+            None => format!("{name}: {message}"),
+        })
+    }
+
+    pub(super) fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, FileError> {
+        let (text, client) = settings::apply(text, settings)?;
+        let mut file: File = toml::from_str(&text).map_err(|error| FileError::of(&error, &text))?;
+        if let Some(client) = client {
+            let client = Template::parse(client).map_err(|message| format!("client: {message}"))?;
+            file.client = Some(client);
+        }
+        file.faults.add_defaults();
+        file.check(&text)?;
+        file.check_tables(&text)?;
+        Ok(file)
+    }
+
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
+        let from_roles = self
+            .numbered_roles()
+            .flat_map(|(role, _)| role.setup.iter().chain(role.after_restart.iter().flatten()));
+        let top_level = self.setup.iter().chain(&self.after_restart).chain(self.members.steps());
+        top_level.chain(self.admin.values().flatten()).chain(from_roles)
+    }
+
+    /// Whether Rashomon starts the nodes, instead of connecting to nodes that are already running.
+    pub(super) fn starts_nodes(&self) -> bool {
+        self.start.is_some() || !self.roles.is_empty()
+    }
+
+    /// Returns the operations that the file defines, in `[operations]` or in a dedicated table.
+    pub(super) fn declared_operations(&self) -> impl Iterator<Item = &str> {
+        let tables =
+            OPERATIONS_WITH_OWN_TABLE.into_iter().filter(|f| self.request_table_for(f).is_some());
+        self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
+    }
+
+    /// Whether the operation named `f` is read-only.
+    pub(super) fn is_read(&self, f: &str) -> bool {
+        self.operations
+            .get(f)
+            .and_then(|it| it.get_ref().read)
+            .unwrap_or(matches!(f, "read" | "get"))
+    }
+
+    /// Whether the file has `[write]` but no `[delete]`, so that a deletion is sent as a write of
+    /// `null`.
+    pub(super) fn deletes_by_writing_null(&self) -> bool {
+        self.write.is_some() && self.delete.is_none()
+    }
+
+    /// Returns the requests that modify the store.
+    pub(super) fn writes(&self) -> impl Iterator<Item = &Request> {
+        let Self { write, delete, cas, append, add, increment, txn, .. } = self;
+        let custom = self
+            .operations
+            .iter()
+            .filter(|(f, _)| !self.is_read(f))
+            .flat_map(|(_, it)| &it.get_ref().request);
+        [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(custom)
+    }
+
+    /// Returns the templates of the shell commands that start nodes and clients, run steps, and
+    /// inject or heal custom faults.
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Template<NodeScope>> {
+        let from_roles =
+            self.numbered_roles().flat_map(|(role, _)| role.init.iter().chain([&role.start]));
+        let faults = self.custom_faults.values().flat_map(|it| [&it.inject, &it.heal]);
+        let top_level = self.init.iter().chain(&self.start).chain(from_roles).chain(&self.client);
+        top_level.chain(self.steps().flat_map(|step| &step.run)).chain(faults)
+    }
+
+    /// Returns the text of every command in [`Self::commands`], and of the commands for workload
+    /// generators, models and `[leader]`.
+    pub(super) fn command_texts(&self) -> Vec<String> {
+        let leader = self.leader.iter().flat_map(|it| &it.run).map(Template::text);
+        let programs = self.workloads.values().flat_map(|it| it.get_ref().commands()).cloned();
+        self.commands().map(Template::text).chain(leader).chain(programs).collect()
+    }
+
+    /// Returns the log patterns and expected exits with which the nodes are monitored.
+    pub(super) fn monitoring_rules(&self) -> Rules {
+        Rules {
+            log_patterns: self.log_patterns.clone(),
+            expected_exits: self.expected_exits.clone(),
+            may_detach: true,
+        }
+    }
+
+    pub(super) fn list_format(&self) -> ListFormat {
+        let role = |(role, nodes): (&Role, _)| {
+            (role.name.clone(), nodes, role.member.as_ref().unwrap_or(&self.member).clone())
+        };
+        let roles = self.numbered_roles().map(role).collect();
+        ListFormat { member: self.member.clone(), separator: self.separator.clone(), roles }
+    }
+
+    /// Returns the `[read]` request.
+    pub(super) fn reads(&self) -> Option<&Request> {
+        self.read.as_ref()
+    }
+
+    /// Returns the request for `operation`, if the file has one.
+    pub(super) fn request(&self, operation: &Operation) -> Option<&Request> {
+        match &*operation.f {
+            "write" if operation.value.is_nil() && self.delete.is_some() => self.delete.as_ref(),
+            f => self.request_for(f),
+        }
+    }
+
+    fn request_for(&self, f: &str) -> Option<&Request> {
+        match self.operations.get(f) {
+            Some(declared_operations) => declared_operations.get_ref().request.as_ref(),
+            None => self.request_table_for(if f == "get" { "read" } else { f }),
+        }
+    }
+
+    /// Returns the HTTP request in the top-level table named `f`, such as `[read]`.
+    pub(super) fn request_table_for(&self, f: &str) -> Option<&Request> {
+        let request = match f {
+            "read" => &self.read,
+            "delete" => &self.delete,
+            "write" => &self.write,
+            "cas" => &self.cas,
+            "append" => &self.append,
+            "add" => &self.add,
+            "increment" => &self.increment,
+            "txn" => &self.txn,
+            _ => &None,
+        };
+        request.as_ref()
+    }
+
+    /// Returns the names of the operations that clients can perform. A client program is assumed to
+    /// support all operations unless `[operations]` lists them, and must reject the unsupported
+    /// ones. `cas` is included whenever `write` is, and always fails if the store does not support
+    /// it.
+    pub(super) fn functions(&self) -> Vec<&str> {
+        let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
+        let allows_any = self.client.is_some() && self.operations.is_empty();
+        let is_supported = |f: &&str| {
+            // The line protocol of client programs cannot express taking a lock or keeping a watch
+            // open.
+            allows_any && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
+                || self.sql.is_some() && self.client.is_none() && SQL_OPERATIONS.contains(f)
+                || self.request_for(f).is_some()
+                || *f == "cas" && self.declared_operations().any(|it| it == "write")
+        };
+        let mut functions: Vec<&str> = self.declared_operations().collect();
+        functions.extend(known.filter(is_supported));
+        functions.sort_unstable();
+        functions.dedup();
+        functions
+    }
+}
+
+/// An error in a store file, with its line if known.
+#[derive(Debug)]
+pub(super) struct FileError {
+    line: Option<usize>,
+    message: String,
+}
+
+impl From<String> for FileError {
+    fn from(message: String) -> Self {
+        FileError { line: None, message }
+    }
+}
+
+impl FileError {
+    /// Creates an error with `message`, at the line of `text` that contains the byte `offset`.
+    pub(super) fn at(offset: usize, text: &str, message: String) -> Self {
+        let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+        FileError { line: Some(line), message }
+    }
+
+    pub(super) fn of(error: &toml::de::Error, text: &str) -> Self {
+        let mut message = error.message().replace('\n', ", ");
+        let key = message.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
+        let is_top_level = |key: &str| {
+            let error = toml::from_str::<File>(&format!("{key} = 0")).err();
+            error.is_none_or(|error| !error.message().starts_with("unknown field"))
+        };
+        let is_table =
+            |key: &str| text.lines().any(|line| line.trim_start().starts_with(&format!("[{key}]")));
+        let advice = match key {
+            Some(key) if is_top_level(key) => "; move it above the first `[table]`".to_owned(),
+            Some(key) if is_table(key) => {
+                format!("; declare a custom operation as `[operations.{key}]`")
+            }
+            _ => String::new(),
+        };
+        message += &advice;
+        match error.span() {
+            Some(span) => FileError::at(span.start, text, message),
+            None => message.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// Parses `text` as a store file, and panics if it is invalid.
+    pub(in super::super) fn file(text: &str) -> File {
+        File::parse(text, &[]).unwrap_or_else(|error| panic!("{text}: {error:?}"))
+    }
+
+    const STORE: &str = r#"
+start = "./store {address}"
+[settings]
+stale = false
+[read]
+request = "GET /{key}?stale={stale}"
+[write]
+request = "PUT /{key}"
+"#;
+
+    #[test]
+    fn a_store_supports_the_operations_in_its_file() {
+        let store = file(STORE);
+        assert_eq!(store.functions(), ["cas", "get", "read", "write"]);
+        assert_eq!(store.port, 8080);
+        assert!(store.guarantees.linearizable);
+        let program = file("nodes = [\"localhost:7001\"]\nclient = \"./client {address}\"");
+        assert!(program.functions().len() > 5, "{:?}", program.functions());
+        assert!(program.nodes[0].0.ip().is_loopback());
+    }
+
+    #[test]
+    fn settings_replace_their_placeholders() {
+        let parse = |name: &str, value: &str| File::parse(STORE, &[(name.into(), value.into())]);
+        let target = |file: &File| {
+            file.reads().expect("the file has [read]").request.target.fill(|_| "x".into())
+        };
+        assert_eq!(target(&file(STORE)), "/x?stale=false");
+        assert_eq!(target(&parse("stale", "true").expect("a setting")), "/x?stale=true");
+        assert!(
+            parse("client", "./client.py {address}")
+                .expect("`client` is always a setting")
+                .client
+                .is_some()
+        );
+        let error = parse("stael", "true").unwrap_err();
+        assert_eq!(error.message, "unknown setting \"stael\"; known: stale, client");
+    }
+
+    #[test]
+    fn errors_include_the_line_number_and_a_fix() {
+        let read = "[read]\nrequest = \"GET /{key}\"\n";
+        for (text, line, words) in [
+            ("start = 5", Some(1), "string"),
+            ("\nstrat = \"./store\"", Some(2), "unknown field `strat`, expected one of"),
+            ("port = 80\nstart = \"./store {adress}\"", Some(2), "{address}"),
+            ("nodes = [\"127.0.0.1\"]", Some(1), "write 127.0.0.1:7001"),
+            ("start = \"./store\"\n[read]\nrequest = \"/{key}\"", Some(3), "`GET /kv`"),
+            ("start = \"./store\"\nfail = [\"never\"]", Some(2), "write a status as in `409`"),
+            ("guarantees = \"speed\"", Some(1), "expected linearizable"),
+            ("port = ", Some(1), ""),
+            ("log_patterns = ['(']", Some(1), "is not a regular expression: unclosed group"),
+            ("log_patterns = ['panic|']", Some(1), "matches an empty line"),
+            ("expected_exits = [{ signal = 'ABORT' }]", Some(1), "SIGABRT"),
+            ("expected_exits = [{ during = 'rain' }]", Some(1), "`full-disk`"),
+            (&format!("start = 'x'\nexpected_exits = [{{}}]\n{read}"), None, "needs `status`"),
+            (&format!("nodes = ['[::1]:1']\nlog_patterns = ['x']\n{read}"), None, "started by"),
+            (
+                &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\nkill = \"x\""),
+                None,
+                "needs `start`",
+            ),
+            (&format!("start = \"x\"\n{read}[faults]\nlogs = \"x\""), None, "already running"),
+            (
+                &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\ncut = \"{{to}}\""),
+                Some(5),
+                "{from}",
+            ),
+            ("start = 'x'\n[admin]\n'a b' = [{ run = 'x' }]", None, "lower-case letters"),
+            ("start = 'x'\n[admin]\na = [{ run = 'x', for = 'all' }]", None, "remove `for`"),
+            ("start = 'x'\n[admin]\na = [{}]", None, "exactly one of"),
+            (read, None, "the command that starts a node"),
+            (&format!("start = \"./store\"\nnodes = [\"[::1]:1\"]\n{read}"), None, "exclusive"),
+            (&format!("start = \"./store\"\nsetup = [{{}}]\n{read}"), None, "exactly one of"),
+            (
+                &format!("start = \"x\"\nretries_safe = true\n{read}[add]\nrequest = \"PUT /\""),
+                None,
+                "{id}",
+            ),
+            (
+                &format!("start = \"x\"\n{read}[cas]\nrequest = \"PUT /{{key}}?cas={{version}}\""),
+                None,
+                "version = \"/version\"",
+            ),
+        ] {
+            let error = File::parse(text, &[]).expect_err(text);
+            assert_eq!(error.line, line, "{text}\n{error:?}");
+            assert!(error.message.contains(words), "{text}\n{error:?}");
+        }
+    }
+}

@@ -1,0 +1,458 @@
+//! HTTP clients that send the requests defined in a store file.
+//!
+//! A response that matches none of the file's conditions is indeterminate, never failed. Two rules
+//! hold for every store: a request did not arrive if the connection could not be opened, and a
+//! redirect sends the client to another node.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use rashomon_checker::consistency::MISMATCH;
+use rashomon_checker::history::Value;
+use rashomon_harness::operation::{Operation, TRANSACTION};
+use rashomon_harness::retry::Attempt;
+use rashomon_harness::system::BoxFuture;
+use rashomon_harness::workload::WorkloadName;
+use rashomon_nemesis::Node;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
+use reqwest::redirect::Policy;
+use reqwest::{Method, StatusCode, Url};
+
+use super::file::{File, Request};
+use super::outcome::outcome_of_success;
+use super::response::{Condition, Response};
+use super::template::operation_placeholder_value;
+use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT};
+use crate::message_limits::MAX_MESSAGE_BYTES;
+
+/// Timeout for connecting to a node.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// An HTTP client that adds the store file's common headers to every request.
+#[derive(Clone, Debug)]
+pub(super) struct Http {
+    client: reqwest::Client,
+    file: Arc<File>,
+}
+
+/// The reason why a request has no usable response.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ExchangeError {
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
+    #[error("the response is longer than {} MiB", MAX_MESSAGE_BYTES >> 20)]
+    TooLong,
+}
+
+impl Http {
+    pub(super) fn new(file: Arc<File>) -> reqwest::Result<Self> {
+        // Following a redirect could turn a write into a `GET`.
+        let client = reqwest::Client::builder().no_proxy().redirect(Policy::none());
+        Ok(Http { client: client.connect_timeout(CONNECT_TIMEOUT).build()?, file })
+    }
+
+    /// Sends a request. Returns the response and, for a redirect, its `Location`.
+    pub(super) async fn exchange(
+        &self,
+        endpoint: Endpoint,
+        (method, target): (&Method, String),
+        body: Option<String>,
+        timeout: Duration,
+    ) -> Result<(Response, Option<String>), ExchangeError> {
+        self.exchange_with_headers(endpoint, (method, target), (HeaderMap::new(), body), timeout)
+            .await
+    }
+
+    /// Like [`Self::exchange`], with extra `headers` that override the store file's common headers.
+    async fn exchange_with_headers(
+        &self,
+        endpoint: Endpoint,
+        (method, target): (&Method, String),
+        (headers, body): (HeaderMap, Option<String>),
+        timeout: Duration,
+    ) -> Result<(Response, Option<String>), ExchangeError> {
+        let url = match target.starts_with('/') {
+            true => format!("http://{}{target}", endpoint.address),
+            false => target,
+        };
+        let mut request = self.client.request(method.clone(), url).timeout(timeout);
+        if let Some(body) = body {
+            request = request.header(CONTENT_TYPE, "application/json").body(body);
+        }
+        for (name, value) in &self.file.headers {
+            request = request.header(name, value);
+        }
+        let mut response = request.headers(headers).send().await?;
+        let (status, headers) = (response.status(), response.headers().clone());
+        let location = headers.get(LOCATION).and_then(|it| it.to_str().ok()).map(str::to_owned);
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await? {
+            if body.len() + chunk.len() > MAX_MESSAGE_BYTES {
+                return Err(ExchangeError::TooLong);
+            }
+            body.extend_from_slice(&chunk);
+        }
+        let mut response = Response::new(status.as_u16(), &String::from_utf8_lossy(&body));
+        for (name, value) in &headers {
+            response
+                .headers
+                .insert(name.to_string(), String::from_utf8_lossy(value.as_bytes()).into());
+        }
+        Ok((response, location.filter(|_| is_redirect(status))))
+    }
+}
+
+/// Whether `status` is a redirect, which means that the request was not executed.
+fn is_redirect(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 301 | 302 | 307 | 308)
+}
+
+/// The HTTP connection of one client.
+pub(super) struct HttpConnection {
+    http: Http,
+    endpoints: Endpoints,
+    workload: WorkloadName,
+    /// The shared counter of request ids, by which the store can deduplicate retries.
+    next_id: Arc<AtomicU64>,
+    request_id: u64,
+    /// The key version that an indeterminate attempt of the current conditional write sent. Retries
+    /// send the same version, because reading it again could return the version of the operation's
+    /// own write.
+    pending_version: Option<String>,
+    /// The expected value of the smoke test's last compare-and-set, and the key version that was
+    /// sent with that request.
+    smoke_test_version: Option<(Value, String)>,
+}
+
+impl HttpConnection {
+    pub(super) fn new(
+        http: Http,
+        endpoints: Endpoints,
+        workload: WorkloadName,
+        next_id: Arc<AtomicU64>,
+    ) -> Self {
+        HttpConnection {
+            http,
+            endpoints,
+            workload,
+            next_id,
+            request_id: 0,
+            pending_version: None,
+            smoke_test_version: None,
+        }
+    }
+
+    async fn perform(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Attempt {
+        let file = Arc::clone(&self.http.file);
+        let Some(request) = file.request(operation) else {
+            return Attempt::Refused(format!("the store file has no [{}]", operation.f));
+        };
+        let started = Instant::now();
+        let mut version = String::new();
+        if request.has("version") {
+            match self.version_to_send(endpoint, operation, timeout).await {
+                Ok(found) => version = found,
+                Err(attempt) => return attempt,
+            }
+        }
+        let remaining = timeout.saturating_sub(started.elapsed());
+        let attempt =
+            match self.send_once(endpoint, (operation, request), &version, remaining).await {
+                Ok((response, location)) => {
+                    let name = |name: &str| {
+                        operation_placeholder_value(
+                            &endpoint,
+                            operation,
+                            (&version, self.request_id),
+                            name,
+                        )
+                    };
+                    classify_response(
+                        (&self.http.file, self.workload),
+                        request,
+                        operation,
+                        (&response, &name),
+                    )
+                    .unwrap_or_else(|| match location {
+                        Some(location) => Attempt::Elsewhere {
+                            leader: self.redirect_target(&location),
+                            why: response.summary(),
+                        },
+                        None => Attempt::Unsure(response.summary()),
+                    })
+                }
+                Err(attempt) => attempt,
+            };
+        if matches!(attempt, Attempt::Unsure(_)) {
+            self.pending_version = Some(version);
+        }
+        attempt
+    }
+
+    /// Returns the key version to send with a conditional write. When the smoke test repeats a
+    /// compare-and-set with the same expected value, this returns the earlier, now stale version,
+    /// to test that the store itself rejects the write.
+    async fn version_to_send(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Result<String, Attempt> {
+        if let Some(version) = &self.pending_version {
+            return Ok(version.clone());
+        }
+        let is_smoke_test = operation.key_name().ends_with(super::smoke_test::SMOKE_TEST_KEY);
+        let old = operation.expected_and_new().filter(|_| is_smoke_test).map(|(old, _)| old);
+        if let Some((_, version)) = self.smoke_test_version.as_ref().filter(|it| Some(&it.0) == old)
+        {
+            return Ok(version.clone());
+        }
+        let version = self.read_key_version(endpoint, operation, timeout).await?;
+        self.smoke_test_version = old.map(|old| (old.clone(), version.clone()));
+        Ok(version)
+    }
+
+    /// Reads the key's current version for a conditional write. Nothing has been written yet, so
+    /// the operation definitely did not happen if this fails.
+    async fn read_key_version(
+        &self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Result<String, Attempt> {
+        let not_executed = |why: String| Attempt::Elsewhere { leader: None, why };
+        let key = operation.key.clone().unwrap_or_default();
+        let read = Operation::read("read", key);
+        let Some(request) = self.http.file.reads() else {
+            return Err(Attempt::Refused("the store file has no [read]".into()));
+        };
+        let (response, _) = match self.send_once(endpoint, (&read, request), "", timeout).await {
+            Ok(received) => received,
+            Err(Attempt::Unsure(why)) => return Err(not_executed(why)),
+            Err(attempt) => return Err(attempt),
+        };
+        let name =
+            |name: &str| operation_placeholder_value(&endpoint, &read, ("", self.request_id), name);
+        let found = match classify_response(
+            (&self.http.file, WorkloadName::default()),
+            request,
+            &read,
+            (&response, &name),
+        ) {
+            Some(Attempt::Done(found)) => found,
+            Some(Attempt::Unsure(why)) => return Err(not_executed(why)),
+            Some(attempt) => return Err(attempt),
+            None => return Err(not_executed(response.summary())),
+        };
+        if operation.expected_and_new().is_some_and(|(old, _)| *old != found) {
+            return Err(Attempt::Refused(format!("{MISMATCH}{found}")));
+        }
+        let version = request.version.as_ref().and_then(|version| version.text(&response));
+        // A key that does not exist yet has version 0.
+        Ok(version.unwrap_or_else(|| "0".into()))
+    }
+
+    async fn send_once(
+        &self,
+        endpoint: Endpoint,
+        (operation, request): (&Operation, &Request),
+        version: &str,
+        timeout: Duration,
+    ) -> Result<(Response, Option<String>), Attempt> {
+        let name = |name: &str| {
+            operation_placeholder_value(&endpoint, operation, (version, self.request_id), name)
+        };
+        let line = (&request.request.method, request.request.target.fill_url(name));
+        let padded = |word: &str| match (word, name(word), self.workload.value_size()) {
+            // Pad the value to the configured size with spaces, which JSON parsers skip.
+            ("value" | "old" | "new", json, Some(size)) if !operation.value.is_nil() => {
+                json.clone() + &" ".repeat(size.saturating_sub(json.len()))
+            }
+            (_, text, _) => text,
+        };
+        let body = request.body.as_ref().map(|body| body.fill(padded));
+        let headers = request.headers.fill(name).map_err(Attempt::Refused)?;
+        self.http.exchange_with_headers(endpoint, line, (headers, body), timeout).await.map_err(
+            |error| {
+                match error {
+                    // Without a connection, the request cannot have reached the node.
+                    ExchangeError::Http(error) if error.is_connect() => {
+                        Attempt::Elsewhere { leader: None, why: "no connection".into() }
+                    }
+                    ExchangeError::Http(error) if error.is_timeout() => {
+                        Attempt::Unsure(TIMEOUT.into())
+                    }
+                    error => Attempt::Unsure(error.to_string()),
+                }
+            },
+        )
+    }
+
+    /// Returns the node that a redirect points to.
+    fn redirect_target(&self, location: &str) -> Option<Node> {
+        let url = Url::parse(location).ok()?;
+        let address = format!("{}:{}", url.host_str()?, url.port_or_known_default()?);
+        self.endpoints.iter().find(|it| it.address.to_string() == address).map(|it| it.node)
+    }
+}
+
+/// Classifies a response by the store file's rules. Returns `None` if no rule applies.
+fn classify_response(
+    (file, workload): (&File, WorkloadName),
+    request: &Request,
+    operation: &Operation,
+    (response, name): (&Response, &dyn Fn(&str) -> String),
+) -> Option<Attempt> {
+    let matches_any =
+        |conditions: &[Condition]| conditions.iter().any(|it| it.holds(response, name));
+    let is_custom = workload.custom().is_some();
+    let returns_value =
+        operation.is_read() && &*operation.f != TRANSACTION || &*operation.f == "dequeue";
+    if (is_custom || returns_value) && matches_any(&request.nil) {
+        return Some(Attempt::Done(Value::Nil));
+    }
+    if matches_any(&request.elsewhere) || matches_any(&file.elsewhere) {
+        return Some(Attempt::Elsewhere { leader: None, why: response.summary() });
+    }
+    if matches_any(&request.fail) || matches_any(&file.fail) {
+        let is_mismatch = operation.expected_and_new().is_some() && matches_any(&request.fail);
+        let why = if is_mismatch { format!("{MISMATCH}another one") } else { response.summary() };
+        return Some(Attempt::Refused(why));
+    }
+    let is_ok = match request.ok.as_slice() {
+        [] => (200..300).contains(&response.status),
+        conditions => matches_any(conditions),
+    };
+    if !is_ok {
+        return None;
+    }
+    let indeterminate =
+        |why| Attempt::Unsure(format!("invalid response ({why}): {}", response.summary()));
+    let mut value = request.value.value(response);
+    if is_custom && !workload.is_read(operation) {
+        if value.is_none() {
+            return Some(indeterminate("an operation without its `value`"));
+        }
+        value.take_if(|it| request.value.is_whole_body() && it.as_text() == Some(""));
+    }
+    Some(outcome_of_success(workload, operation, value).unwrap_or_else(indeterminate))
+}
+
+impl Connection for HttpConnection {
+    fn begin(&mut self) {
+        self.request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        self.pending_version = None;
+    }
+
+    fn send<'a>(
+        &'a mut self,
+        endpoint: Endpoint,
+        operation: &'a Operation,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Attempt> {
+        Box::pin(self.perform(endpoint, operation, timeout))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::file::tests::file;
+    use super::super::template::tests::endpoints;
+    use super::*;
+
+    const STORE: &str = r#"
+start = "./store"
+fail = ["/error = full"]
+elsewhere = ["503 /error = not leader"]
+[read]
+request = "GET /{key}"
+value = "/value"
+nil = ["404"]
+[write]
+request = "PUT /{key}"
+[cas]
+request = "POST /{key}"
+ok = ["/done = true"]
+fail = ["/done = false"]
+[txn]
+request = "POST /txn"
+value = "/steps"
+"#;
+
+    #[tokio::test]
+    async fn an_endless_response_is_cut_off() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/x", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await?;
+            socket.read_u8().await?;
+            socket.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n").await?;
+            tokio::io::copy(&mut tokio::io::repeat(b'x'), &mut socket).await
+        });
+        let http = Http::new(Arc::new(file(STORE))).unwrap();
+        let response =
+            http.exchange(endpoints()[0], (&Method::GET, url), None, Duration::from_secs(120));
+        assert_eq!(response.await.unwrap_err().to_string(), "the response is longer than 64 MiB");
+    }
+
+    fn classify_test_response(operation: &str, status: u16, body: &str) -> Option<Attempt> {
+        let file = file(STORE);
+        let operation: Operation = operation.parse().expect(operation);
+        let request = file.request(&operation).expect("the file defines the request");
+        let (response, endpoint) = (Response::new(status, body), endpoints()[0]);
+        let name = |name: &str| operation_placeholder_value(&endpoint, &operation, ("", 0), name);
+        classify_response((&file, WorkloadName::default()), request, &operation, (&response, &name))
+    }
+
+    #[test]
+    fn unclassified_responses_are_indeterminate() {
+        for (operation, status, body) in [
+            ("write x 5", 500, "oops"),
+            ("write x 5", 404, ""),
+            ("write x 5", 503, r#"{"error":"no quorum"}"#),
+            ("cas x 5 6", 200, "{}"),
+            ("cas x 5 6", 200, "not JSON"),
+            ("read x", 500, r#"{"value":5}"#),
+        ] {
+            assert_eq!(
+                classify_test_response(operation, status, body),
+                None,
+                "{operation} {status} {body}"
+            );
+        }
+        for (operation, body) in [("read x", r#"{"val":5}"#), ("txn r x", r#"{"steps":[5]}"#)] {
+            let indeterminate = classify_test_response(operation, 200, body);
+            assert!(matches!(indeterminate, Some(Attempt::Unsure(_))), "{indeterminate:?}");
+        }
+    }
+
+    #[test]
+    fn responses_are_classified_by_the_store_file() {
+        let done = |value| Some(Attempt::Done(value));
+        assert_eq!(classify_test_response("read x", 200, r#"{"value":5}"#), done(Value::Int(5)));
+        assert_eq!(classify_test_response("read x", 200, r#"{"value":null}"#), done(Value::Nil));
+        assert_eq!(classify_test_response("read x", 404, "no such key"), done(Value::Nil));
+        assert_eq!(classify_test_response("write x 5", 204, ""), done(Value::Int(5)));
+        let pair = Value::list([Value::Int(5), Value::Int(6)]);
+        assert_eq!(classify_test_response("cas x 5 6", 200, r#"{"done":true}"#), done(pair));
+        let steps: Value = serde_json::from_str(r#"[["r","x",5]]"#).expect("a value");
+        assert_eq!(
+            classify_test_response("txn r x", 200, r#"{"steps":[["r","x",5]]}"#),
+            done(steps)
+        );
+        let refused = classify_test_response("cas x 5 6", 200, r#"{"done":false}"#);
+        assert!(matches!(refused, Some(Attempt::Refused(why)) if why.starts_with(MISMATCH)));
+        let full = classify_test_response("write x 5", 200, r#"{"error":"full"}"#);
+        assert!(matches!(full, Some(Attempt::Refused(why)) if why.contains("full")));
+        let elsewhere = classify_test_response("write x 5", 503, r#"{"error":"not leader"}"#);
+        assert!(matches!(elsewhere, Some(Attempt::Elsewhere { .. })));
+    }
+}

@@ -1,0 +1,370 @@
+//! Stores that are described by a TOML file instead of Rust code. The file specifies how nodes
+//! start, and how clients talk to them: by HTTP requests, SQL, or a client program in any language.
+//! `docs/your-store.md` is the guide.
+//!
+//! A file can instead list *external* nodes, which are already running and which the run does not
+//! start.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `file`, `validation`, `settings`, `template`, `response` | parsing and validating the file |
+//! | `custom_workloads`, `generator` | custom operations and workloads |
+//! | `roles`, `launch`, `image` | starting nodes |
+//! | `cluster`, `command`, `leader`, `custom_faults` | querying nodes and running the file's commands |
+//! | `http_client`, `client_program`, `sql`, `outcome` | the clients |
+//! | `steps`, `smoke_test`, `smoke_test_filter` | setup and smoke test, before the workload |
+//! | `external`, `faults` | external nodes, and fault injection into them |
+//! | `request_stats`, `crash_detection` | observing fault effects and crashes on external nodes |
+
+mod client_program;
+mod cluster;
+mod command;
+mod crash_detection;
+mod custom_faults;
+mod custom_workloads;
+mod external;
+mod faults;
+mod file;
+mod generator;
+mod http_client;
+#[cfg(target_os = "linux")]
+mod image;
+#[cfg(target_os = "linux")]
+mod launch;
+mod leader;
+mod outcome;
+mod request_stats;
+mod response;
+mod roles;
+#[cfg(feature = "schema")]
+pub(crate) mod schema;
+pub(crate) mod settings;
+mod smoke_test;
+mod smoke_test_filter;
+#[cfg(target_os = "linux")]
+mod sql;
+mod steps;
+mod template;
+mod validation;
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::{self, Inputs};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_harness::workload::WorkloadName;
+use rashomon_nemesis::{FaultKind, FaultKinds, Node};
+
+use crate::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints};
+use crate::command_line;
+use cluster::StoreFileCluster;
+use external::ExternalCluster;
+use faults::CommandFaultInjector;
+use file::File;
+use steps::PROBE_TIMEOUT;
+
+/// The file name extension of a store file.
+const STORE_FILE_EXTENSION: &str = ".toml";
+
+/// A store that is described by a store file.
+pub(crate) struct StoreFileDefinition {
+    /// The file's path and settings, as in `store.toml:stale=true`.
+    name: String,
+    file: Arc<File>,
+    /// The file's directory, which is the working directory of its commands.
+    directory: Arc<Path>,
+    functions: &'static [&'static str],
+    workloads: Vec<WorkloadName>,
+}
+
+/// Whether `text` names a store file rather than a registered system.
+pub(crate) fn is_file(text: &str) -> bool {
+    rashomon_harness::text_file::is_toml(split_path_and_settings(text).0)
+}
+
+/// Splits a name such as `store.toml:stale=true` into the file path and the settings. The
+/// directories of an absolute path may contain colons.
+fn split_path_and_settings(text: &str) -> (&str, &str) {
+    let colon = match text.starts_with('/') {
+        true => text.to_ascii_lowercase().find(".toml:").map(|at| at + STORE_FILE_EXTENSION.len()),
+        false => text.find(':'),
+    };
+    colon.map_or((text, ""), |at| (&text[..at], &text[at + 1..]))
+}
+
+impl StoreFileDefinition {
+    /// Opens the store file that `text` names, and applies the settings that follow the path.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is invalid.
+    pub(crate) fn open(text: &str) -> Result<Self, String> {
+        let (path, settings) = split_path_and_settings(text);
+        // Discard a `name=` setting, because the store file defines the name. Remove it before
+        // parsing the other settings: an unquoted `client=` command extends to the end of the text,
+        // and would swallow it.
+        let named =
+            settings.rsplit_once(Plan::NAME_SETTING).filter(|(_, name)| !name.contains(','));
+        let mut settings =
+            settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
+        let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
+        settings.retain(|(name, _)| name != name_setting);
+        let file = File::read(Path::new(path), &settings)?;
+        let absolute_path =
+            std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
+        // If this is the copy of the store file that an earlier test run saved, run its commands in
+        // the directory of the original file.
+        let original = inputs::original_directory(&absolute_path);
+        let directory = original.as_deref().or(absolute_path.parent()).unwrap_or(&absolute_path);
+        // Leaking is fine: there are few systems, and each lives until the process exits.
+        let functions = file.functions().into_iter().map(|f| &*f.to_owned().leak());
+        let functions = functions.collect::<Vec<_>>().leak();
+        let workloads = custom_workloads::in_file_order(&file.workloads).into_iter();
+        let workloads = workloads
+            .map(|(name, it)| it.get_ref().definition(name, &file, directory).into())
+            .collect();
+        settings.extend(file.name.clone().map(|name| (name_setting.to_owned(), name)));
+        let name = path.to_owned() + &settings::format(&settings);
+        Ok(StoreFileDefinition {
+            name,
+            file: file.into(),
+            directory: directory.into(),
+            functions,
+            workloads,
+        })
+    }
+}
+
+impl System for StoreFileDefinition {
+    fn name(&self) -> String {
+        self.name.clone()
+    }
+
+    fn nodes(&self) -> (RangeInclusive<u16>, u16) {
+        let role_total = self.file.numbered_roles().last().map(|(_, nodes)| *nodes.end());
+        match role_total.or(u16::try_from(self.file.nodes.len()).ok()) {
+            Some(0) | None => (1..=7, 3),
+            Some(fixed) => (fixed..=fixed, fixed),
+        }
+    }
+
+    fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
+        // This is checked here instead of when the file is read, because `--client` can add a
+        // client program after the file is read.
+        let mut without_request =
+            self.file.operations.iter().filter(|(_, it)| it.get_ref().request.is_none());
+        if let Some((f, _)) = without_request.next().filter(|_| self.file.client.is_none()) {
+            return Err(Unsuitable(format!(
+                "{}: give `[operations.{f}]` a `request`, or name a client program, as in `client = \"./client.py {{address}}\"`",
+                self.name
+            )));
+        }
+        let has_clients = self.file.client.is_some()
+            || self.file.sql.is_some()
+            || !self.file.operations.is_empty();
+        if !has_clients && self.file.reads().is_none() {
+            return Err(Unsuitable(format!(
+                "{}: define the read request in `[read]`, or name a client program, as in \
+                 `client = \"./client.py {{address}}\"` or with --client",
+                self.name
+            )));
+        }
+        Ok(Profile {
+            name: self.name(),
+            functions: self.functions,
+            faults: self.supported_faults(nodes),
+            guarantees: self.file.guarantees.clone(),
+            has_leader: self.file.leader.is_some(),
+            changes_members: !self.file.members.add.is_empty(),
+            hands_over: !self.file.members.lead.is_empty(),
+            retries_safe: self.file.retries_safe,
+            survives_disk_loss: true,
+            trusts_clocks: false,
+        })
+    }
+
+    #[cfg(target_os = "linux")]
+    fn prepare(&self) -> Result<(), SystemError> {
+        let unpack = |name| image::unpack_cached(name, &self.directory).map(drop);
+        self.file.images().try_for_each(unpack).map_err(SystemError::Missing)
+    }
+
+    fn own_workloads(&self) -> Vec<WorkloadName> {
+        self.workloads.clone()
+    }
+
+    fn pads_values(&self) -> bool {
+        self.file.sql.is_none() || self.file.client.is_some()
+    }
+
+    fn operation_timeout(&self) -> Duration {
+        Duration::from_millis(self.file.operation_timeout_ms.unwrap_or(Plan::OPERATION_TIMEOUT_MS))
+    }
+
+    fn roles(&self) -> Vec<(String, Vec<Node>)> {
+        self.file
+            .numbered_roles()
+            .map(|(role, nodes)| (role.name.clone(), nodes.map(Node).collect()))
+            .collect()
+    }
+
+    fn custom_faults(&self) -> Vec<String> {
+        self.file.custom_faults.keys().cloned().collect()
+    }
+
+    fn admin_actions(&self) -> Vec<String> {
+        self.file.admin.keys().cloned().collect()
+    }
+
+    /// Excludes the `delete` workload if the file has no `[delete]` request. A deletion is then
+    /// sent as a write of `null`, which many stores reject.
+    fn is_unsuited_to(&self, workload: &str) -> bool {
+        workload == "delete" && self.file.deletes_by_writing_null()
+    }
+
+    fn election_time(&self) -> Duration {
+        Duration::from_millis(self.file.election_time_ms.into())
+    }
+
+    fn needs_hosts(&self) -> bool {
+        self.file.starts_nodes()
+    }
+
+    fn has_client_processes(&self) -> bool {
+        self.file.client.is_some()
+    }
+
+    fn inputs(&self) -> Inputs {
+        let programs = |command: String| command_line::referenced_files(&command, &self.directory);
+        let mut inputs = Inputs::default();
+        inputs.files.push(split_path_and_settings(&self.name).0.into());
+        inputs.programs.extend(self.file.command_texts().into_iter().flat_map(programs));
+        inputs.commands.extend(self.file.command_texts());
+        inputs.commands.extend(self.file.faults.texts());
+        inputs.project = Some(self.directory.to_path_buf());
+        inputs
+    }
+
+    fn start<'a>(
+        &'a self,
+        plan: &'a Plan,
+        directory: &'a RunDir,
+    ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
+        Box::pin(async {
+            self.prepare()?;
+            let store = StoreFileCluster::new(&self.file, &self.directory, plan, directory)?;
+            // Try a custom workload's model and generator programs first, so that their errors are
+            // reported before any node starts.
+            if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
+                model.validate().map_err(|error| SystemError::Missing(error.to_string()))?;
+            }
+            let sample =
+                store.generator(plan).map(|it| smoke_test::custom::sample(plan, it)).transpose()?;
+            let cluster = if self.needs_hosts() {
+                start_nodes(store, plan, directory).await?
+            } else {
+                self.connect_external(store, plan, directory).await?
+            };
+            // Skip the smoke test if the schedule crashes a node during its first start. An
+            // unresponsive store then indicates a bug in the store, not in the store file.
+            #[cfg(target_os = "linux")]
+            if crate::first_start_crash::FirstStartCrash::of(plan).is_some() {
+                return Ok(cluster);
+            }
+            let mut client = cluster.client(0, 0)?;
+            // A newly started cluster may need time to elect a leader.
+            let startup_allowance = Duration::from_secs(if self.needs_hosts() { 15 } else { 3 });
+            let deadline = Instant::now()
+                + startup_allowance
+                + 2 * Duration::from_millis(plan.operation_timeout_ms);
+            match sample {
+                Some(sample) => {
+                    smoke_test::custom::run(&mut *client, &sample, deadline).await?;
+                }
+                None => smoke_test::run(&mut *client, plan, deadline).await?,
+            }
+            Ok(cluster)
+        })
+    }
+}
+
+#[cfg(target_os = "linux")]
+async fn start_nodes(
+    store: StoreFileCluster,
+    plan: &Plan,
+    directory: &RunDir,
+) -> Result<Box<dyn Cluster>, SystemError> {
+    Ok(Box::new(crate::managed_cluster::ManagedCluster::start(store, plan, directory).await?))
+}
+
+#[cfg(not(target_os = "linux"))]
+async fn start_nodes(
+    _: StoreFileCluster,
+    _: &Plan,
+    _: &RunDir,
+) -> Result<Box<dyn Cluster>, SystemError> {
+    let message =
+        "Rashomon can start nodes only on Linux: start them yourself, and list them in `nodes`";
+    Err(SystemError::Missing(message.into()))
+}
+
+impl StoreFileDefinition {
+    fn supported_faults(&self, nodes: u16) -> FaultKinds {
+        let mut faults = match self.file.starts_nodes() {
+            #[cfg(target_os = "linux")]
+            true => crate::managed_cluster::supported_faults(),
+            _ => self.file.faults.kinds(),
+        };
+        if !self.file.members.add.is_empty() {
+            faults.0.insert(FaultKind::Membership);
+        }
+        if nodes == 1 {
+            faults.0.retain(|kind| !matches!(kind, FaultKind::Partition | FaultKind::Link));
+        }
+        faults
+    }
+
+    /// Connects to external nodes, which are already running.
+    async fn connect_external(
+        &self,
+        store: StoreFileCluster,
+        plan: &Plan,
+        directory: &RunDir,
+    ) -> Result<Box<dyn Cluster>, SystemError> {
+        let nodes = self.file.nodes.iter().zip(Node::first(plan.nodes));
+        let endpoints: Endpoints =
+            nodes.map(|(at, node)| Endpoint { node, address: at.0 }).collect();
+        for endpoint in endpoints.iter() {
+            let mut attempts_left = 5;
+            while !store.is_ready(*endpoint).await {
+                attempts_left -= 1;
+                if attempts_left == 0 {
+                    let message =
+                        format!("{} does not answer at {}", endpoint.node, endpoint.address);
+                    return Err(SystemError::Missing(message));
+                }
+                tokio::time::sleep(PROBE_TIMEOUT).await;
+            }
+        }
+        store.run_setup_and_start_clients(&endpoints).await?;
+        let faults = CommandFaultInjector {
+            commands: self.file.faults.clone(),
+            endpoints: endpoints.clone(),
+            list_format: self.file.list_format(),
+            directory: self.directory.clone(),
+            run: directory.clone(),
+            state: Default::default(),
+        };
+        faults.check_ssh_access().await?;
+        let traffic = store.traffic.clone();
+        Ok(Box::new(ExternalCluster::new(
+            ClusterHandle::new(store, endpoints, plan),
+            faults,
+            traffic,
+            self.file.monitoring_rules(),
+        )))
+    }
+}

@@ -1,0 +1,90 @@
+//! Validates the result of a successful operation. Shared by HTTP clients and client programs.
+
+use rashomon_checker::history::Value;
+use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
+use rashomon_harness::retry::Attempt;
+use rashomon_harness::workload::WorkloadName;
+
+/// Returns the outcome of a successful operation whose response contained `value`.
+///
+/// `value` is the result of reads, transactions, `dequeue`, `drain`, and writes that return a
+/// revision or offset. The result of every other operation is its own argument. In a custom
+/// workload, the result is always `value`, or the argument if a write has no `value`.
+///
+/// # Errors
+/// When `value` is missing or has the wrong shape for the operation.
+pub(super) fn outcome_of_success(
+    workload: WorkloadName,
+    operation: &Operation,
+    value: Option<Value>,
+) -> Result<Attempt, &'static str> {
+    if workload.custom().is_some() {
+        let argument = || Some(operation.value.clone()).filter(|_| !workload.is_read(operation));
+        return value.or_else(argument).map(Attempt::Done).ok_or("a read without a value");
+    }
+    if &*operation.f == TRANSACTION {
+        let value = value.ok_or("a transaction without a value")?;
+        return match matches_steps(&operation.steps(), &value) {
+            true => Ok(Attempt::Done(value)),
+            false => Err("a transaction whose steps differ from the request's"),
+        };
+    }
+    if operation.is_read() {
+        return value.map(Attempt::Done).ok_or("a read without a value");
+    }
+    let is_positioned = |value: &Value| matches!(value.as_list(), Some([Value::Int(_), _]));
+    Ok(Attempt::Done(match &*operation.f {
+        "dequeue" => value.ok_or("a dequeue without a value")?,
+        "drain" => value.filter(|it| it.as_list().is_some()).ok_or("a drain without a list")?,
+        "put" => value.filter(is_positioned).ok_or("a put without [revision, value]")?,
+        "send" => value.filter(is_positioned).unwrap_or_else(|| operation.value.clone()),
+        _ => operation.value.clone(),
+    }))
+}
+
+/// Whether `result` repeats the `requested` steps, with only the read values filled in.
+fn matches_steps(requested: &[Step], result: &Value) -> bool {
+    let returned: Vec<Step> = steps(result).collect();
+    let is_same_step = |(requested, returned): (&Step, &Step)| {
+        (&requested.f, &requested.key) == (&returned.f, &returned.key)
+            && (requested.is_read() || requested.value == returned.value)
+    };
+    let is_complete = result.as_list().is_some_and(|items| items.len() == requested.len());
+    is_complete
+        && returned.len() == requested.len()
+        && requested.iter().zip(&returned).all(is_same_step)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_result_must_repeat_its_steps() {
+        let value = |text: &str| serde_json::from_str::<Value>(text).expect(text);
+        let txn: Operation = "txn r x, w y 1".parse().expect("an operation");
+        let read = value(r#"[["r","x",7],["w","y",1]]"#);
+        assert_eq!(
+            outcome_of_success(WorkloadName::default(), &txn, Some(read.clone())),
+            Ok(Attempt::Done(read))
+        );
+        for steps in [
+            "null",
+            "[]",
+            r#"[["r","x",7]]"#,
+            r#"[["r","z",7],["w","y",1]]"#,
+            r#"[["r","x",7],["w","y",2]]"#,
+            r#"[["r","x",7],["w","y",1],5]"#,
+        ] {
+            assert!(
+                outcome_of_success(WorkloadName::default(), &txn, Some(value(steps))).is_err(),
+                "{steps}"
+            );
+        }
+        let reads: Operation = "txn r x".parse().expect("an operation");
+        assert!(
+            outcome_of_success(WorkloadName::default(), &reads, Some(Value::Int(7))).is_err(),
+            "a read-only transaction must also return its steps"
+        );
+    }
+}

@@ -1,0 +1,230 @@
+//! Observes requests to external nodes, to determine whether a fault took effect.
+//!
+//! A fault command can succeed without having any effect. A fault therefore counts as effective
+//! only if the requests to some node failed or stalled significantly more often during the fault
+//! than without faults.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rashomon_harness::operation::Operation;
+use rashomon_harness::retry::Attempt;
+use rashomon_harness::system::BoxFuture;
+use rashomon_harness::workload;
+use rashomon_nemesis::Node;
+
+use crate::api::{Connection, Endpoint};
+
+/// A request counts as stalled once it has been pending this long, which is half of the default
+/// operation timeout.
+const STALL_THRESHOLD: Duration = Duration::from_millis(500);
+
+/// Statistics on the requests of all clients. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RequestStats(Arc<Mutex<StatsState>>);
+
+#[derive(Debug, Default)]
+struct StatsState {
+    pending: BTreeMap<u64, (Node, Instant)>,
+    next_request: u64,
+    /// Counts of the requests that ran while no fault was active.
+    baseline: BTreeMap<Node, RequestCounts>,
+    /// The time at which the last fault was healed. Requests sent before then do not count as
+    /// fault-free.
+    healed_at: Option<Instant>,
+    /// The request counts of each active fault, by fault id.
+    windows: BTreeMap<u64, FaultWindow>,
+    /// The nodes at which a request has failed since the last call of [`RequestStats::take_nodes_with_failures`].
+    failing: BTreeSet<Node>,
+}
+
+#[derive(Debug)]
+struct FaultWindow {
+    began: Instant,
+    counts: BTreeMap<Node, RequestCounts>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct RequestCounts {
+    requests: u64,
+    /// Number of requests that failed or stalled.
+    failed_or_stalled: u64,
+}
+
+impl RequestCounts {
+    fn count_request(&mut self, is_disturbed: bool) {
+        self.requests += 1;
+        self.failed_or_stalled += u64::from(is_disturbed);
+    }
+
+    /// Whether significantly more requests failed or stalled than the fault-free `baseline`
+    /// predicts.
+    fn exceeds_baseline(self, baseline: RequestCounts) -> bool {
+        if baseline.failed_or_stalled == 0 {
+            return self.failed_or_stalled > 0;
+        }
+        let expected =
+            (self.requests * baseline.failed_or_stalled) as f64 / baseline.requests as f64;
+        self.failed_or_stalled as f64 > expected + 3.0 * expected.sqrt() + 1.0
+    }
+}
+
+impl RequestStats {
+    fn state(&self) -> MutexGuard<'_, StatsState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a connection whose requests are counted.
+    pub(super) fn count_requests_of(&self, connection: Box<dyn Connection>) -> Box<dyn Connection> {
+        Box::new(CountingConnection { connection, traffic: self.clone() })
+    }
+
+    /// Starts counting the requests that are made while `fault` is active.
+    pub(super) fn on_fault_injected(&self, fault: u64) {
+        let window = FaultWindow { began: Instant::now(), counts: BTreeMap::new() };
+        self.state().windows.insert(fault, window);
+    }
+
+    /// Stops counting requests for `fault`, which was healed.
+    pub(super) fn on_fault_healed(&self, fault: u64) {
+        let mut state = self.state();
+        state.windows.remove(&fault);
+        state.healed_at = Some(Instant::now());
+    }
+
+    /// Describes the requests that failed or stalled during the active `fault`. Returns `None` if
+    /// they are no more frequent than without faults.
+    pub(super) fn describe_fault_effect(&self, fault: u64) -> Option<String> {
+        let state = self.state();
+        let window = state.windows.get(&fault)?;
+        let mut counts = window.counts.clone();
+        for (node, sent) in state.pending.values() {
+            if window.began.max(*sent).elapsed() >= STALL_THRESHOLD {
+                counts.entry(*node).or_default().count_request(true);
+            }
+        }
+        let baseline = |node: &Node| state.baseline.get(node).copied().unwrap_or_default();
+        let (node, counts) =
+            counts.iter().find(|(node, counts)| counts.exceeds_baseline(baseline(node)))?;
+        let RequestCounts { requests, failed_or_stalled } = counts;
+        Some(format!("{failed_or_stalled} of {requests} requests to {node} failed or stalled"))
+    }
+
+    /// Returns the nodes at which a request has failed since the last call.
+    pub(super) fn take_nodes_with_failures(&self) -> BTreeSet<Node> {
+        std::mem::take(&mut self.state().failing)
+    }
+
+    fn on_request_sent(&self, node: Node) -> u64 {
+        let mut state = self.state();
+        state.next_request += 1;
+        let request = state.next_request;
+        state.pending.insert(request, (node, Instant::now()));
+        request
+    }
+
+    fn on_request_completed(&self, request: u64, has_failed: bool) {
+        let state = &mut *self.state();
+        let Some((node, sent)) = state.pending.remove(&request) else { return };
+        for FaultWindow { began, counts } in state.windows.values_mut() {
+            let has_stalled = sent.max(*began).elapsed() >= STALL_THRESHOLD;
+            // Ignore the failure of a request that was sent before this fault began, because an
+            // earlier fault may have caused it.
+            counts
+                .entry(node)
+                .or_default()
+                .count_request(has_stalled || has_failed && sent >= *began);
+        }
+        if state.windows.is_empty() && state.healed_at.is_none_or(|healed| sent >= healed) {
+            state
+                .baseline
+                .entry(node)
+                .or_default()
+                .count_request(has_failed || sent.elapsed() >= STALL_THRESHOLD);
+        }
+        if has_failed {
+            state.failing.insert(node);
+        }
+    }
+}
+
+struct CountingConnection {
+    connection: Box<dyn Connection>,
+    traffic: RequestStats,
+}
+
+impl Connection for CountingConnection {
+    fn responding_node(&self) -> Option<Node> {
+        self.connection.responding_node()
+    }
+
+    fn begin(&mut self) {
+        self.connection.begin();
+    }
+
+    fn send<'a>(
+        &'a mut self,
+        endpoint: Endpoint,
+        operation: &'a Operation,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Attempt> {
+        Box::pin(async move {
+            let request = self.traffic.on_request_sent(endpoint.node);
+            let attempt = self.connection.send(endpoint, operation, timeout).await;
+            let has_failed = match &attempt {
+                Attempt::Done(_) | Attempt::Elsewhere { leader: Some(_), .. } => false,
+                // A rejection counts as a failure, except where a healthy store may reject too: for
+                // custom operations, and for the operations below, which fail under contention.
+                Attempt::Refused(_) => {
+                    workload::ALL.iter().any(|it| it.functions.contains(&&*operation.f))
+                        && !matches!(&*operation.f, "cas" | "txn" | "transfer" | "renew" | "revoke")
+                }
+                Attempt::Elsewhere { .. } | Attempt::Unsure(_) => true,
+            };
+            self.traffic.on_request_completed(request, has_failed);
+            attempt
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the effect of a fault, given how many of 100 requests failed `before` it and how
+    /// many `during` it.
+    fn effect(before: u32, during: u32) -> Option<String> {
+        let traffic = RequestStats::default();
+        let send = |failed: u32| {
+            (0..100).for_each(|it| {
+                traffic.on_request_completed(traffic.on_request_sent(Node(1)), it < failed)
+            });
+        };
+        send(before);
+        traffic.on_fault_injected(1);
+        send(during);
+        traffic.describe_fault_effect(1)
+    }
+
+    #[test]
+    fn a_fault_takes_effect_only_if_failures_exceed_the_baseline() {
+        assert_eq!(effect(0, 0), None);
+        assert_eq!(effect(0, 2).as_deref(), Some("2 of 100 requests to n1 failed or stalled"));
+        assert_eq!(effect(20, 26), None);
+        assert!(effect(20, 60).is_some());
+        assert_eq!(effect(100, 100), None);
+    }
+
+    #[test]
+    fn a_stalled_request_shows_that_the_fault_took_effect() {
+        let traffic = RequestStats::default();
+        traffic.on_request_sent(Node(2));
+        traffic.on_fault_injected(1);
+        std::thread::sleep(STALL_THRESHOLD);
+        assert_eq!(
+            traffic.describe_fault_effect(1).as_deref(),
+            Some("1 of 1 requests to n2 failed or stalled")
+        );
+    }
+}

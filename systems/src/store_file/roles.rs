@@ -1,0 +1,134 @@
+//! The roles of a store file: groups of nodes with their own command and port, which start in
+//! order.
+
+use std::ops::RangeInclusive;
+
+use rashomon_nemesis::Node;
+use serde::{Deserialize, Deserializer, de::Error as _};
+
+use super::file::{File, RequestLine, Step};
+use super::template::{MemberScope, NodeScope, Template};
+
+/// Maximum total number of nodes in all roles.
+pub(super) const NODES_MAX: u32 = 32;
+
+/// An entry of `[[roles]]`. Omitted keys default to the file's top-level values.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(super) struct Role {
+    /// The role's name: lower-case letters, digits and hyphens. `{role:NAME}` lists its nodes;
+    /// append `|address`, `|host`, `|hostname`, `|node`, `|number` or `|port` to choose the format.
+    pub(super) name: String,
+    /// The number of nodes. A string such as `"{shards}"` takes it from a setting. Default: 1.
+    #[serde(default = "default_count", deserialize_with = "count")]
+    #[cfg_attr(feature = "schema", schemars(extend("type" = ["integer", "string"])))]
+    pub(super) count: u16,
+    /// The shell command that starts a node. `{nodes}`, `{peers}` and `{count}` cover only this
+    /// role.
+    pub(super) start: Template<NodeScope>,
+    /// A command that prepares a node's data. Default: the top-level `init`.
+    pub(super) init: Option<Template<NodeScope>>,
+    /// The port on which the nodes serve. Default: the top-level `port`.
+    pub(super) port: Option<u16>,
+    /// A request that returns a 2xx status once a node is ready. Default: the top-level `ready`.
+    pub(super) ready: Option<RequestLine<MemberScope>>,
+    /// The format of one of this role's nodes in a list. Default: the top-level `member`.
+    pub(super) member: Option<Template<MemberScope>>,
+    /// The container image that the nodes run. Default: the top-level `image`.
+    pub(super) image: Option<String>,
+    /// Whether the nodes are root inside the sandbox. Default: the top-level `run_as_root`.
+    pub(super) run_as_root: Option<bool>,
+    /// Whether clients talk to this role's nodes. If no role sets this, they talk to the last role.
+    #[serde(default)]
+    pub(super) clients: bool,
+    /// Whether each node starts only when the one before it is ready. Default: false.
+    #[serde(default)]
+    pub(super) one_at_a_time: bool,
+    /// Steps to run after this role has started and before the next one starts.
+    #[serde(default)]
+    pub(super) setup: Vec<Step>,
+    /// Steps to run after each restart of a node. Default: the top-level `after_restart`.
+    pub(super) after_restart: Option<Vec<Step>>,
+}
+
+fn default_count() -> u16 {
+    1
+}
+
+/// Deserializes a node count from a number or a string. A string is allowed so that the count can
+/// be a placeholder such as `"{shards}"`.
+fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+    let value = toml::Value::deserialize(deserializer)?;
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    text.parse().map_err(|_| D::Error::custom(format!("invalid number of nodes: {value}")))
+}
+
+/// The effective settings of one node, from its role or else from the top level of the file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NodeSettings<'a> {
+    pub(super) start: Option<&'a Template<NodeScope>>,
+    pub(super) init: Option<&'a Template<NodeScope>>,
+    pub(super) port: u16,
+    pub(super) ready: Option<&'a RequestLine<MemberScope>>,
+    pub(super) image: Option<&'a str>,
+    pub(super) run_as_root: bool,
+    pub(super) after_restart: &'a [Step],
+}
+
+impl File {
+    /// Returns each role with the numbers of its nodes.
+    pub(super) fn numbered_roles(&self) -> impl Iterator<Item = (&Role, RangeInclusive<u16>)> {
+        self.roles.iter().scan(0_u16, |last, role| {
+            let first = last.saturating_add(1);
+            *last = last.saturating_add(role.get_ref().count);
+            Some((role.get_ref(), first..=*last))
+        })
+    }
+
+    pub(super) fn role_of(&self, node: Node) -> Option<&Role> {
+        self.numbered_roles().find(|(_, nodes)| nodes.contains(&node.0)).map(|(role, _)| role)
+    }
+
+    pub(super) fn node_settings(&self, node: Node) -> NodeSettings<'_> {
+        let role = self.role_of(node);
+        NodeSettings {
+            start: role.map(|it| &it.start).or(self.start.as_ref()),
+            init: role.and_then(|it| it.init.as_ref()).or(self.init.as_ref()),
+            port: role.and_then(|it| it.port).unwrap_or(self.port),
+            ready: role.and_then(|it| it.ready.as_ref()).or(self.ready.as_ref()),
+            image: role.and_then(|it| it.image.as_deref()).or(self.image.as_deref()),
+            run_as_root: role.and_then(|it| it.run_as_root).or(self.run_as_root).unwrap_or(true),
+            after_restart: role
+                .and_then(|it| it.after_restart.as_deref())
+                .unwrap_or(&self.after_restart),
+        }
+    }
+
+    /// Whether clients talk to `node`.
+    pub(super) fn serves_clients(&self, node: Node) -> bool {
+        let roles = || self.roles.iter().map(toml::Spanned::get_ref);
+        self.role_of(node).is_none_or(|role| match roles().any(|it| it.clients) {
+            true => role.clients,
+            false => roles().next_back().is_some_and(|last| last.name == role.name),
+        })
+    }
+
+    /// Returns the groups of nodes that start together, in start order.
+    pub(super) fn start_groups(&self, nodes: u16) -> Vec<Vec<Node>> {
+        if self.roles.is_empty() {
+            return vec![Node::first(nodes).collect()];
+        }
+        let stages = |(role, numbers): (&Role, RangeInclusive<u16>)| match role.one_at_a_time {
+            true => numbers.map(|number| vec![Node(number)]).collect(),
+            false => vec![numbers.map(Node).collect()],
+        };
+        self.numbered_roles().flat_map(stages).collect()
+    }
+
+    /// Returns the container images that the nodes run.
+    pub(super) fn images(&self) -> impl Iterator<Item = &str> {
+        let from_roles = self.roles.iter().filter_map(|role| role.get_ref().image.as_deref());
+        self.image.as_deref().into_iter().chain(from_roles)
+    }
+}

@@ -1,0 +1,104 @@
+//! SQL clients for any database that speaks the PostgreSQL or MySQL protocol, configured by the URL
+//! in a store file.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_harness::operation::Operation;
+use rashomon_harness::retry::Attempt;
+use rashomon_harness::system::BoxFuture;
+use rashomon_nemesis::Node;
+
+use super::file::File;
+use super::template::{MemberScope, Template, node_placeholder_value};
+use crate::api::{Connection, Endpoint};
+use crate::program::CommonSettings;
+use crate::sql::{Session, SqlClient, pack_level_and_url};
+
+/// The client functions for one SQL wire protocol: PostgreSQL's or MySQL's.
+struct SqlProtocol {
+    query: for<'a> fn(&'a str, &'a str) -> BoxFuture<'a, Result<String, String>>,
+    schema: fn() -> String,
+    connect: fn(Template<MemberScope>, &'static str) -> Box<dyn Connection>,
+}
+
+/// Returns the protocol of `url`, or an error if this build has no client for it.
+fn protocol(url: &Template<MemberScope>) -> Result<SqlProtocol, String> {
+    match url.text().starts_with("mysql:") {
+        #[cfg(feature = "galera")]
+        true => Ok(SqlProtocol {
+            query: |url, statement| Box::pin(crate::galera::session::query(url, statement)),
+            schema: crate::galera::session::schema_for_user_database,
+            connect: SqlConnection::<crate::galera::session::Session>::boxed,
+        }),
+        #[cfg(not(feature = "galera"))]
+        true => Err(crate::needs_feature("the client for mysql:// URLs", "galera")),
+        #[cfg(feature = "postgres")]
+        false => Ok(SqlProtocol {
+            query: |url, statement| Box::pin(crate::postgres::session::query(url, statement)),
+            schema: crate::postgres::session::schema_for_user_database,
+            connect: SqlConnection::<crate::postgres::session::Session>::boxed,
+        }),
+        #[cfg(not(feature = "postgres"))]
+        false => Err(crate::needs_feature("the client for postgres:// URLs", "postgres")),
+    }
+}
+
+/// Checks that this build has a client for `url`.
+pub(super) fn check(url: &Template<MemberScope>) -> Result<(), String> {
+    protocol(url).map(drop)
+}
+
+fn url_of(url: &Template<MemberScope>, endpoint: Endpoint) -> String {
+    url.fill(|name| node_placeholder_value(&endpoint, name))
+}
+
+/// Runs `statement` at a node, and returns the first value of the result.
+pub(super) async fn query(
+    url: &Template<MemberScope>,
+    endpoint: Endpoint,
+    statement: &str,
+) -> Result<String, String> {
+    (protocol(url)?.query)(&url_of(url, endpoint), statement).await
+}
+
+/// Returns the idempotent statements that create the key-value table which the workloads use.
+pub(super) fn schema(url: &Template<MemberScope>) -> Result<String, String> {
+    Ok((protocol(url)?.schema)())
+}
+
+/// Returns the connection of one client.
+pub(super) fn connect(
+    file: &File,
+    url: &Template<MemberScope>,
+) -> Result<Box<dyn Connection>, String> {
+    Ok((protocol(url)?.connect)(url.clone(), file.isolation.unwrap_or_default().sql()))
+}
+
+struct SqlConnection<S> {
+    url: Template<MemberScope>,
+    level: &'static str,
+    clients: BTreeMap<Node, SqlClient<S>>,
+}
+
+impl<S: Session> SqlConnection<S> {
+    fn boxed(url: Template<MemberScope>, level: &'static str) -> Box<dyn Connection> {
+        Box::new(Self { url, level, clients: BTreeMap::new() })
+    }
+}
+
+impl<S: Session> Connection for SqlConnection<S> {
+    fn send<'a>(
+        &'a mut self,
+        endpoint: Endpoint,
+        operation: &'a Operation,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Attempt> {
+        let settings = || pack_level_and_url(&url_of(&self.url, endpoint), self.level);
+        let client = self
+            .clients
+            .entry(endpoint.node)
+            .or_insert_with(|| SqlClient::new(settings(), &CommonSettings::default()));
+        Box::pin(client.perform(endpoint.address, operation, timeout))
+    }
+}

@@ -1,0 +1,250 @@
+//! Waits for nodes to become ready, and runs the steps (HTTP requests, shell commands or SQL
+//! statements) that the store file defines for setup, restarts, membership changes and admin
+//! actions.
+
+use std::time::{Duration, Instant};
+
+#[cfg(target_os = "linux")]
+use rashomon_harness::run::orders::{Reply, Task};
+use rashomon_harness::system::{BoxFuture, SystemError};
+#[cfg(target_os = "linux")]
+use rashomon_nemesis::Node;
+use tokio::net::TcpStream;
+
+use super::cluster::StoreFileCluster;
+use super::file::{NodeSelector, Step};
+use super::template::node_placeholder_value;
+use crate::api::{Endpoint, Endpoints, unknown_action};
+
+/// Timeout for a node to become ready, or for a step to succeed. It is long, so that a busy machine
+/// does not cause a spurious failure.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout of one readiness or status probe.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Waits until all nodes are ready, runs the `setup` steps for the nodes that serve clients, and
+/// creates the SQL table if clients use SQL.
+pub(super) async fn set_up(
+    store: &StoreFileCluster,
+    endpoints: &Endpoints,
+) -> Result<(), SystemError> {
+    wait_until_ready(store, endpoints).await?;
+    let serving: Vec<Endpoint> =
+        endpoints.iter().filter(|it| store.file.serves_clients(it.node)).copied().collect();
+    run_steps(store, &store.file.setup, &serving, endpoints).await?;
+    #[cfg(target_os = "linux")]
+    if let Some(url) = &store.file.sql {
+        let create = || async {
+            let mut errors = Vec::new();
+            for endpoint in &serving {
+                match store.query(*endpoint, &super::sql::schema(url)?).await {
+                    Ok(_) => return Ok(()),
+                    Err(error) => errors.push(format!("{}: {error}", endpoint.node)),
+                }
+            }
+            Err(errors.join("; "))
+        };
+        retry_until_ok("the table rashomon.store could not be created at the `sql` URL", || {
+            Box::pin(create())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Waits until the newly started `nodes` are ready. If all nodes of their role have now started,
+/// runs the role's `setup` steps.
+#[cfg(target_os = "linux")]
+pub(super) async fn wait_for_start_group(
+    store: &StoreFileCluster,
+    nodes: &[Node],
+    endpoints: &Endpoints,
+) -> Result<(), SystemError> {
+    let select_endpoints = |is_in: &dyn Fn(Node) -> bool| -> Vec<Endpoint> {
+        endpoints.iter().filter(|it| is_in(it.node)).copied().collect()
+    };
+    let started = select_endpoints(&|node| nodes.contains(&node));
+    let mut roles = store.file.numbered_roles();
+    let completed = roles.find(|(_, numbers)| nodes.contains(&Node(*numbers.end())));
+    let completed = completed
+        .map(|(role, numbers)| (role, select_endpoints(&|node| numbers.contains(&node.0))));
+    wait_until_ready(store, &started).await?;
+    match completed {
+        Some((role, members)) => run_steps(store, &role.setup, &members, endpoints).await,
+        None => Ok(()),
+    }
+}
+
+/// Waits until a restarted node is ready, then retries each `after_restart` step until it succeeds.
+/// There is no timeout, because an active fault may block a step.
+#[cfg(target_os = "linux")]
+pub(super) async fn after_restart(
+    store: &StoreFileCluster,
+    endpoint: Endpoint,
+    endpoints: &Endpoints,
+    progress: &crate::after_restart::AfterRestartStatus,
+) {
+    while let Err(reason) = check_ready(store, endpoint).await {
+        progress.set(reason);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let first = endpoints.iter().find(|it| {
+        store.file.role_of(it.node).map(|it| &it.name)
+            == store.file.role_of(endpoint.node).map(|it| &it.name)
+    });
+    for step in store.file.node_settings(endpoint.node).after_restart {
+        let at = first.copied().filter(|_| step.at_first).unwrap_or(endpoint);
+        progress.set("an `after_restart` step is still running".into());
+        while let Err(reason) = run_step(store, step, (at, endpoint), endpoints).await {
+            progress.set(reason);
+            tokio::time::sleep(PROBE_TIMEOUT).await;
+        }
+    }
+}
+
+async fn wait_until_ready(store: &StoreFileCluster, group: &[Endpoint]) -> Result<(), SystemError> {
+    for endpoint in group {
+        let context = format!("{} is not ready", endpoint.node);
+        retry_until_ok(&context, || Box::pin(check_ready(store, *endpoint))).await?;
+    }
+    Ok(())
+}
+
+/// Runs each of `steps` on the nodes of `group` that the step's `for` key selects, and retries
+/// until the step succeeds.
+async fn run_steps(
+    store: &StoreFileCluster,
+    steps: &[Step],
+    group: &[Endpoint],
+    endpoints: &Endpoints,
+) -> Result<(), SystemError> {
+    for step in steps {
+        let chosen = match step.nodes {
+            NodeSelector::First => &group[..1],
+            NodeSelector::Others => &group[1..],
+            NodeSelector::All => group,
+        };
+        for endpoint in chosen {
+            let context = format!("a step of `setup` fails for {}", endpoint.node);
+            let at = if step.at_first { group[0] } else { *endpoint };
+            retry_until_ok(&context, || {
+                Box::pin(run_step(store, step, (at, *endpoint), endpoints))
+            })
+            .await?;
+        }
+    }
+    Ok(())
+}
+
+async fn check_ready(store: &StoreFileCluster, endpoint: Endpoint) -> Result<(), String> {
+    match store.file.node_settings(endpoint.node).ready {
+        _ if store.is_ready(endpoint).await => Ok(()),
+        Some(_) => Err("the node's `ready` request does not return a 2xx status".into()),
+        None => Err(format!(
+            "the node accepts no connections at {}: check `port` in the store file",
+            endpoint.address
+        )),
+    }
+}
+
+/// Retries `attempt` until it succeeds. After [`STEP_TIMEOUT`], fails with `context` and the last error.
+async fn retry_until_ok<'a>(
+    context: &str,
+    attempt: impl Fn() -> BoxFuture<'a, Result<(), String>> + Send + Sync,
+) -> Result<(), SystemError> {
+    let started = Instant::now();
+    loop {
+        match attempt().await {
+            Ok(()) => return Ok(()),
+            Err(reason) if started.elapsed() > STEP_TIMEOUT => {
+                return Err(SystemError::Missing(format!(
+                    "{context} after {STEP_TIMEOUT:?}: {reason}"
+                )));
+            }
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// Runs the `[members]` steps that change the membership or the leader.
+#[cfg(target_os = "linux")]
+pub(super) async fn change_members(
+    store: &StoreFileCluster,
+    request: crate::managed_cluster::MembershipRequest,
+) -> Reply {
+    let crate::managed_cluster::MembershipRequest { at, task, target, mut members } = request;
+    let steps = match task {
+        Task::Add(_) => &store.file.members.add,
+        Task::Remove(_) | Task::Retire(_) => {
+            members =
+                members.iter().filter(|endpoint| endpoint.node != target.node).copied().collect();
+            &store.file.members.remove
+        }
+        Task::Transfer(_) => &store.file.members.lead,
+    };
+    for step in steps {
+        if run_step(store, step, (at, target), &members).await.is_err() {
+            return Reply::Unknown;
+        }
+    }
+    Reply::Done
+}
+
+/// Runs the steps of an `[admin]` action once, and stops at the first failure.
+pub(super) async fn run_admin_action(
+    store: &StoreFileCluster,
+    action: &str,
+    endpoint: Endpoint,
+    endpoints: &Endpoints,
+) -> Result<String, String> {
+    for step in store.file.admin.get(action).ok_or_else(|| unknown_action(action))? {
+        let at = if step.at_first { endpoints[0] } else { endpoint };
+        run_step(store, step, (at, endpoint), endpoints).await?;
+    }
+    Ok("done".into())
+}
+
+/// Runs one step for the node `endpoint`. Its request or SQL statement is sent to the node `at`.
+async fn run_step(
+    store: &StoreFileCluster,
+    step: &Step,
+    (at, endpoint): (Endpoint, Endpoint),
+    endpoints: &Endpoints,
+) -> Result<(), String> {
+    let fill = |template| store.fill(template, endpoint, endpoints);
+    if let Some(command) = &step.run {
+        return store.run(&fill(command), None, STEP_TIMEOUT).await.map(drop);
+    }
+    if let Some(statement) = &step.sql {
+        let statement = fill(statement);
+        let result = tokio::time::timeout(STEP_TIMEOUT, store.query(at, &statement)).await;
+        return result.map_err(|_| format!("it did not end within {STEP_TIMEOUT:?}"))?.map(drop);
+    }
+    let name = |name: &str| node_placeholder_value(&endpoint, name);
+    let Some(request) = &step.request else { return Ok(()) };
+    let (line, body) = ((&request.method, fill(&request.target)), step.body.as_ref().map(fill));
+    let received = store.http.exchange(at, line, body, STEP_TIMEOUT).await;
+    let (response, _) = received.map_err(|error| error.to_string())?;
+    let is_ok = match step.ok.as_slice() {
+        [] => (200..300).contains(&response.status),
+        conditions => conditions.iter().any(|it| it.holds(&response, &name)),
+    };
+    if is_ok { Ok(()) } else { Err(format!("{} returned {}", at.node, response.summary())) }
+}
+
+impl StoreFileCluster {
+    /// Whether a node responds to the `ready` request with a 2xx status or, if there is no such
+    /// request, accepts connections.
+    pub(super) async fn is_ready(&self, endpoint: Endpoint) -> bool {
+        let Some(ready) = self.file.node_settings(endpoint.node).ready else {
+            let connected =
+                tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(endpoint.address));
+            return matches!(connected.await, Ok(Ok(_)));
+        };
+        let target = ready.target.fill(|name| node_placeholder_value(&endpoint, name));
+        let received =
+            self.http.exchange(endpoint, (&ready.method, target), None, PROBE_TIMEOUT).await;
+        received.is_ok_and(|(response, _)| (200..300).contains(&response.status))
+    }
+}
