@@ -224,7 +224,11 @@ mod tests {
                 .map_err(|error| error.0)
         };
         assert_eq!(check("raft", "at 2s add"), Ok(()));
-        assert!(check("eventual", "at 2s add").unwrap_err().contains("never change"));
+        assert!(
+            check("eventual", "at 2s add")
+                .unwrap_err()
+                .contains("does not support membership changes")
+        );
         assert!(check("raft", "at 9s heal").unwrap_err().contains("time limit"));
         assert!(check("raft", "at 2s kill n9").is_err());
     }

@@ -399,7 +399,7 @@ fn a_schedule_file_injects_pause_clock_disk_and_link_faults() {
     for (kind, observed) in [
         ("pause", "was paused for "),
         ("leap", "clocks of n1, n2, n3 jump ahead by 3s; "),
-        ("drift", "runs true again"),
+        ("drift", "runs at normal speed"),
         ("stall", "disk works normally"),
         ("fill", " full; "),
         ("slow", "had lost or delayed messages"),

@@ -279,7 +279,7 @@ fn a_truncated_last_line_is_a_warning() {
     let warning = Warning::CutOff { line: 2 };
     assert_eq!(
         warning.to_string(),
-        "line 2 is cut off and was left out; its recorder was probably killed"
+        "line 2 is cut off and was left out; the recorder was probably killed"
     );
     let edn = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :o";
     assert_eq!(read(edn).warnings, [Warning::CutOff { line: 2 }]);
@@ -295,10 +295,10 @@ fn errors_name_the_position_and_the_problem() {
     let edn = "{:process 0, :type :invoke, :f :read}\n";
     let log = "0\t:invoke\t:read\tnil\n";
     let cases: &[(String, &str)] = &[
-        (String::new(), "history: there is no complete event in it; was anything recorded?"),
-        (" \n\n".into(), "history: there is no complete event in it; was anything recorded?"),
-        ("[]".into(), "history: there is no complete event in it; was anything recorded?"),
-        ("{\"pro".into(), "history: there is no complete event in it; was anything recorded?"),
+        (String::new(), "history: the file has no complete event; was anything recorded?"),
+        (" \n\n".into(), "history: the file has no complete event; was anything recorded?"),
+        ("[]".into(), "history: the file has no complete event; was anything recorded?"),
+        ("{\"pro".into(), "history: the file has no complete event; was anything recorded?"),
         (
             "hello\n".into(),
             "history: not a history in any known format (jsonl, json, edn, porcupine-kv, \
@@ -307,9 +307,12 @@ fn errors_name_the_position_and_the_problem() {
         ),
         (
             format!("{good}{{\"f\":1}}\n"),
-            "history:2:6: not an event: its f is 1, which is not a name",
+            "history:2:6: not an event: the field f is 1, which is not a name",
         ),
-        (format!("{good}{{\"f\":\"a\"}}\n"), "history:2:1: not an event: it has no field process"),
+        (
+            format!("{good}{{\"f\":\"a\"}}\n"),
+            "history:2:1: not an event: the record has no field process",
+        ),
         (
             format!("{good}\n  {{\"f\":\n{good}"),
             "history:3:8: not jsonl: expected a value, found the end",
@@ -317,21 +320,21 @@ fn errors_name_the_position_and_the_problem() {
         (format!("{good}{{\"é\":01}}"), "history:2:7: not jsonl: expected `,` or `}`, found '1'"),
         (
             "{\"process\":-1,\"type\":\"ok\",\"f\":\"f\"}\n".into(),
-            "history:1:12: not an event: its process is -1, which is neither a non-negative \
+            "history:1:12: not an event: the process is -1, which is neither a non-negative \
              integer nor a name",
         ),
         (
             "{\"process\":1,\"type\":\"maybe\",\"f\":\"f\"}\n".into(),
-            "history:1:21: not an event: its type is \"maybe\", which is not one of invoke, ok, \
+            "history:1:21: not an event: the event type is \"maybe\", which is not one of invoke, ok, \
              fail, info",
         ),
         (
             "{\"process\":1,\"process\":1}\n".into(),
-            "history:1:24: not an event: it has two fields named process",
+            "history:1:24: not an event: the record has two fields named process",
         ),
         (
             format!("{}{{\"time\":1.5,\"f\":\"a\"}}\n", good.repeat(20)),
-            "history:21:9: not an event: its time is 1.5, which is not a non-negative integer; if \
+            "history:21:9: not an event: the field time is 1.5, which is not a non-negative integer; if \
              the times are seconds or dates, add --map time=time",
         ),
         (

@@ -190,7 +190,7 @@ fn errors_describe_the_corruption() {
     assert!(changed(ends[1] + 1).contains("block 2, at byte"), "{}", changed(ends[1] + 1));
     assert_eq!(
         changed(3),
-        "history.rash: not rash: it does not start with the format's magic number"
+        "history.rash: not rash: the file does not start with the format's magic number"
     );
     assert!(error(&bytes[..16]).contains("no complete event"), "{}", error(&bytes[..16]));
 

@@ -259,7 +259,7 @@ fn the_first_skipped_line_is_quoted() {
 #[test]
 fn damage_by_a_spreadsheet_is_reported() {
     for (from, to, cause) in [
-        ("1000", "1.76E+18", "h:2:1: not an event: its time is 1.76E+18, which has lost its last"),
+        ("1000", "1.76E+18", "h:2:1: not an event: the time is 1.76E+18, which has lost its last"),
         ("1000", "\"1,000\"", "comma may separate thousands or decimals"),
         ("1000", "1760000000123.5", "--map time-unit=ms"),
         (

@@ -470,7 +470,7 @@ mod tests {
     #[test]
     fn rejects_invalid_options() {
         for (words, why) in [
-            ("--nemesis kill", "cannot have that; it can have partition,link"),
+            ("--nemesis kill", "which supports partition,link"),
             ("--concurrency many", "write a number"),
             ("--time-limit 0", "from a second"),
         ] {

@@ -322,7 +322,7 @@ fn parse_error_body(status: StatusCode, body: &Json) -> Attempt {
             Attempt::Refused(format!("{}: {}", error.error, error.message))
         }
         Ok(error) => Attempt::Unsure(error.error),
-        Err(_) => Attempt::Unsure(format!("{status}, not in the store's words")),
+        Err(_) => Attempt::Unsure(format!("{status} with an unrecognised body")),
     }
 }
 
@@ -338,7 +338,7 @@ fn parse_success_body(body: &Json, operation: &Operation) -> Attempt {
         return match body.get("value").or_else(|| body.get("values")) {
             Some(value) => match Value::deserialize(value) {
                 Ok(value) => Attempt::Done(value),
-                Err(error) => Attempt::Unsure(format!("an answer that is no value: {error}")),
+                Err(error) => Attempt::Unsure(format!("invalid value in the response: {error}")),
             },
             None => Attempt::Unsure("an answer without a value".into()),
         };

@@ -529,8 +529,7 @@ mod tests {
         let nats: Nats = text.parse().unwrap();
         assert_eq!((nats.leader_reads, nats.replicas), (true, Some(1)));
         assert_eq!(nats.name(), text);
-        for invalid in
-            ["replicas=0", "replicas=6", "sync_interval=0.5s", "sync_interval=x", "reads"]
+        for invalid in ["replicas=0", "replicas=6", "sync_interval=-1s", "sync_interval=x", "reads"]
         {
             let error = format!("nats:{invalid}").parse::<Nats>().unwrap_err();
             assert!(error.contains(invalid) && error.contains("sync_interval=always"), "{error}");

@@ -14,7 +14,7 @@ export function onSchemeChange(then) {
   for (const query of ["(prefers-color-scheme: dark)", "print"]) matchMedia(query).addEventListener("change", then);
 }
 
-// The patterns of kinds of fault, in the order of bands.rs.
+// The patterns of kinds of fault, in the order of fault_bands.rs.
 const PATTERNS = [
   (c) => lines(c, [[-2, 10, 10, -2], [6, 14, 14, 6]]),
   (c) => lines(c, [[0, 4, 12, 4], [4, 0, 4, 12]]),
