@@ -1,7 +1,8 @@
 //! Compatibility with format 1, the plans and JSON output of the first release (commit 92e839f).
 //!
-//! Its plans and results are converted to the current format when they are read, and JSON output carries its field
-//! names beside the current ones. Nothing here should change with the product: it describes a past release.
+//! Format 1 plans and results are converted to the current format when they are read. JSON output
+//! includes the format 1 field names alongside the current ones. This module describes a past
+//! release, so it should not change with the product.
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_nemesis::{FaultPlan, Schedule, parse_duration};
@@ -10,10 +11,11 @@ use serde_json::{Map, Value, json};
 
 use crate::guarantees::Guarantees;
 
-type Object = Map<String, Value>;
+type JsonObject = Map<String, Value>;
 
-/// Renamed fields, as `(sibling, old name, current name)`. The sibling is a field that identifies the kind of object.
-const RENAMED: [(&str, &str, &str); 8] = [
+/// Renamed fields, as `(sibling, old name, current name)`. A rename applies only to JSON objects
+/// that also have the field `sibling`.
+const RENAMED_FIELDS: [(&str, &str, &str); 8] = [
     ("verdict", "promise", "guarantee"),
     ("held", "promised", "given"),
     ("verdict", "promised", "given"),
@@ -24,10 +26,12 @@ const RENAMED: [(&str, &str, &str); 8] = [
     ("seeds", "unpromised", "not_guaranteed"),
 ];
 
-/// Random faults are listed in `plan.schedule` only up to this number of steps. A run may last for months.
+/// Maximum number of generated fault steps that are listed in `plan.schedule`. The limit exists
+/// because a run may last for months.
 const SCHEDULE_STEPS_MAX: usize = 10_000;
 
-/// Serialises results, a report or a comparison, with the field names of format 1 beside the current ones.
+/// Serialises results, a report or a comparison, with both the current field names and those of the
+/// first release (format 1).
 ///
 /// # Panics
 /// If `data` has a map whose keys are not strings.
@@ -39,7 +43,7 @@ pub fn with_old_names(data: &impl Serialize) -> Value {
 
 fn add_old_names(value: &mut Value) {
     for_each_object(value, &|object| {
-        for (sibling, old, current) in RENAMED {
+        for (sibling, old, current) in RENAMED_FIELDS {
             if let Some(field) = object.get(current).filter(|_| object.contains_key(sibling)) {
                 let field = match field {
                     // The `contract` field of format 1 did not include the store's clock type.
@@ -55,7 +59,7 @@ fn add_old_names(value: &mut Value) {
     });
 }
 
-fn add_old_plan_fields(plan: &mut Object) {
+fn add_old_plan_fields(plan: &mut JsonObject) {
     let Some(Ok(faults)) = plan.get("faults").map(FaultPlan::deserialize) else { return };
     plan.insert("nemesis".into(), faults.kinds().to_string().into());
     if let Some(mixture) = faults.mixture() {
@@ -90,7 +94,7 @@ fn add_old_plan_fields(plan: &mut Object) {
 }
 
 /// Calls `change` on every object in `value`, the innermost first.
-fn for_each_object(value: &mut Value, change: &dyn Fn(&mut Object)) {
+fn for_each_object(value: &mut Value, change: &dyn Fn(&mut JsonObject)) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| for_each_object(item, change)),
         Value::Object(object) => {
@@ -107,7 +111,7 @@ pub(crate) fn upgrade_results(results: &mut Value) -> bool {
         return false;
     }
     for_each_object(results, &|object| {
-        for (sibling, old, current) in RENAMED {
+        for (sibling, old, current) in RENAMED_FIELDS {
             if object.contains_key(sibling)
                 && let Some(field) = object.remove(old)
             {
@@ -120,17 +124,19 @@ pub(crate) fn upgrade_results(results: &mut Value) -> bool {
 
 /// Converts a plan to the current format. Returns `false` unless it has format 1.
 pub(crate) fn upgrade_plan(plan: &mut Value) -> bool {
-    let is_current = |plan: &Object| plan.contains_key("faults") || plan.contains_key("guarantees");
+    let is_current =
+        |plan: &JsonObject| plan.contains_key("faults") || plan.contains_key("guarantees");
     let Some(plan) = plan.as_object_mut().filter(|plan| !is_current(plan)) else { return false };
     let Some(schedule) = plan.remove("schedule") else { return false };
-    // The schedule has every step, so the kinds and the mixture that it came from are redundant.
+    // The schedule lists every fault step, so the fields that it was generated from are redundant.
     plan.remove("nemesis");
     plan.remove("mixture");
     plan.insert("faults".into(), json!({ "given": schedule }));
 
     let store = plan.get("store").and_then(Value::as_str).unwrap_or_default();
-    let claimed = contract(store, plan.get("nodes").and_then(Value::as_u64).unwrap_or(1));
-    let requested = plan.remove("contract").or_else(|| local_reads_contract(plan));
+    let claimed =
+        first_release_guarantees(store, plan.get("nodes").and_then(Value::as_u64).unwrap_or(1));
+    let requested = plan.remove("contract").or_else(|| local_reads_guarantees(plan));
     plan.insert("expected".into(), requested.is_some().into());
     let guarantees = match requested {
         None => json!(claimed),
@@ -145,20 +151,22 @@ pub(crate) fn upgrade_plan(plan: &mut Value) -> bool {
 
 /// Converts the keys `reads` and `contract` of a scenario to the current format.
 pub fn upgrade_scenario(scenario: &mut Map<String, Value>) {
-    if let Some(contract) = scenario.remove("contract").or_else(|| local_reads_contract(scenario)) {
+    if let Some(contract) = scenario.remove("contract").or_else(|| local_reads_guarantees(scenario))
+    {
         scenario.entry("guarantees").or_insert(contract);
     }
     move_settings_into_store(scenario);
 }
 
-/// Format 1 required Raft with local reads to be linearizable. The current `raft:reads=local` does
-/// not claim that.
-fn local_reads_contract(plan: &Object) -> Option<Value> {
+/// Returns linearizability if the plan is for Raft with local reads. The first release checked that
+/// configuration for linearizability, although the current `raft:reads=local` does not claim it.
+fn local_reads_guarantees(plan: &JsonObject) -> Option<Value> {
     (plan.get("reads")? == "local").then(|| json!(Guarantees::linearizable()))
 }
 
-/// Turns the fields `reads` and `election` into settings of the store.
-fn move_settings_into_store(plan: &mut Object) {
+/// Moves the old plan fields `reads` and `election` into the store string, as in
+/// `raft:reads=lease`.
+fn move_settings_into_store(plan: &mut JsonObject) {
     let reads = plan.remove("reads").filter(|mode| mode != "read-index");
     let reads = reads.map(|mode| format!("reads={}", mode.as_str().unwrap_or_default()));
     let election = plan.remove("election");
@@ -172,7 +180,7 @@ fn move_settings_into_store(plan: &mut Object) {
 }
 
 /// Returns the guarantees of a store in the first release, whose plans did not record them.
-fn contract(store: &str, nodes: u64) -> Guarantees {
+fn first_release_guarantees(store: &str, nodes: u64) -> Guarantees {
     let (name, settings) = store.split_once(':').unwrap_or((store, ""));
     if name != "eventual" {
         return Guarantees::linearizable();
@@ -252,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_very_long_schedule_is_not_listed() {
+    fn very_long_schedule_is_omitted_from_json() {
         let plan = |time: &str| {
             let drawn = json!({ "kinds": "kill", "seed": 1, "time": time, "nodes": 3 });
             with_old_names(&json!({ "time_limit_s": 1, "faults": { "drawn": drawn } }))

@@ -103,7 +103,7 @@ const ACCOUNT_FIELDS: [&str; 2] = ["from", "to"];
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Step {
-    /// `r`, `w` or `append`.
+    /// The step's function: `r` (read), `w` (write) or `append`.
     pub f: Arc<str>,
     /// The key that the step reads or writes.
     pub key: Value,
@@ -153,7 +153,8 @@ pub fn steps(value: &Value) -> impl Iterator<Item = Step> {
 /// transactions.
 pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
-        // Generating an ID, echoing and assigning logs do not change stored data.
+        // `generate` (an ID), `echo` and `assign` (logs to a consumer) do not change stored data,
+        // so they count as reads.
         "read" | "get" | "generate" | "echo" | "poll" | "assign" => true,
         "fetch" | "alive" | "watch" => true,
         TRANSACTION => steps(&value()).all(|step| step.is_read()),
@@ -244,28 +245,32 @@ impl FromStr for Operation {
         let operation = match words.as_slice() {
             [TRANSACTION, steps @ ..] => {
                 let steps = steps.join(" ");
-                steps.split(',').map(step).collect::<Option<Vec<_>>>().map(Operation::transaction)
+                steps
+                    .split(',')
+                    .map(parse_step)
+                    .collect::<Option<Vec<_>>>()
+                    .map(Operation::transaction)
             }
-            words => parse(words),
+            words => parse_single_operation(words),
         };
         operation.ok_or_else(|| OperationError(text.trim().to_owned()))
     }
 }
 
-fn int(text: &str) -> Option<Value> {
+fn parse_int(text: &str) -> Option<Value> {
     text.parse().ok().map(Value::Int)
 }
 
-fn step(text: &str) -> Option<Step> {
+fn parse_step(text: &str) -> Option<Step> {
     match *text.split_whitespace().collect::<Vec<&str>>() {
         ["r", key] => Some(Step::read(key.into())),
-        ["w", key, value] => Some(Step::write(key.into(), int(value)?)),
-        ["append", key, value] => Some(Step::append(key.into(), int(value)?)),
+        ["w", key, value] => Some(Step::write(key.into(), parse_int(value)?)),
+        ["append", key, value] => Some(Step::append(key.into(), parse_int(value)?)),
         _ => None,
     }
 }
 
-fn parse(words: &[&str]) -> Option<Operation> {
+fn parse_single_operation(words: &[&str]) -> Option<Operation> {
     let (f, key, value) = match *words {
         // Older scenarios use `elements` to read a set and `count` to read a counter.
         ["read" | "elements" | "count", key] => ("read", key, Value::Nil),
@@ -275,19 +280,21 @@ fn parse(words: &[&str]) -> Option<Operation> {
             f @ ("write" | "append" | "add" | "increment" | "send" | "put" | "grant" | "renew"),
             key,
             value,
-        ] => (f, key, int(value)?),
-        ["cas", key, expected, new] => ("cas", key, Value::list([int(expected)?, int(new)?])),
+        ] => (f, key, parse_int(value)?),
+        ["cas", key, expected, new] => {
+            ("cas", key, Value::list([parse_int(expected)?, parse_int(new)?]))
+        }
         [f @ ("read" | "generate" | "poll" | "commit" | "dequeue" | "drain" | "watch")] => {
             return Some(Operation::keyless(f, Value::Nil));
         }
         [f @ ("echo" | "add" | "increment" | "enqueue" | "watch"), value] => {
-            return Some(Operation::keyless(f, int(value)?));
+            return Some(Operation::keyless(f, parse_int(value)?));
         }
         ["assign", first, ref others @ ..] => {
             let keys = [first].into_iter().chain(others.iter().copied()).map(Value::text);
             return Some(Operation::keyless("assign", Value::list(keys)));
         }
-        ["transfer", from, to, amount] => return Some(transfer(from, to, int(amount)?)),
+        ["transfer", from, to, amount] => return Some(transfer(from, to, parse_int(amount)?)),
         _ => return None,
     };
     Some(Operation::new(f, Value::text(key), value))

@@ -20,7 +20,8 @@ use crate::run::run_dir::RunDir;
 #[doc(hidden)]
 pub use crate::deprecated::renamed::results::*;
 
-/// Start of the entry in [`Results::figures`] that says where the nodes' data was saved.
+/// The text at the start of the line in [`Results::figures`] that reports where the nodes' data was
+/// saved.
 pub const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
 
 /// The outcome of one run.
@@ -42,11 +43,12 @@ pub struct Results {
     /// claims linearizability.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<Finding>,
-    /// The diagnosis of the violation, if the history supports one.
+    /// The diagnosis of the violation, if the history has enough information for one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// A row for each guarantee that was checked, and then one for each other finding ([`Row::is_finding`]).
-    /// In JSON these are the two lists `guarantees` and `findings`.
+    /// One entry for each guarantee that was checked, followed by one for each other finding, such
+    /// as a crash (see [`Row::is_finding`]). In JSON these are the two lists `guarantees` and
+    /// `findings`.
     #[serde(flatten, with = "rows")]
     #[cfg_attr(feature = "schema", schemars(with = "rows::Fields"))]
     pub guarantees: Vec<Row>,
@@ -62,7 +64,8 @@ pub struct Results {
     pub figures: Vec<String>,
     /// Outcome counts and latencies for each operation type.
     pub functions: Vec<FunctionSummary>,
-    /// Messages exchanged before the violation by the nodes involved, if they were recorded.
+    /// Messages that the nodes involved in the violation exchanged before it, if messages were
+    /// recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<MessageLine>,
     /// The signal that ended the run early, if one did.
@@ -133,11 +136,13 @@ impl Results {
         findings.attach_to(&mut self.guarantees);
         let findings = self.findings();
         (self.verdict, self.untested) = (findings.verdict(), findings.is_untested());
-        self.why = findings.decisive().map_or_else(|| self.why_valid(), |it| it.message.clone());
+        self.why = findings
+            .decisive()
+            .map_or_else(|| self.valid_verdict_sentence(), |it| it.message.clone());
     }
 
     /// Returns the sentence for a VALID verdict, which lists the guarantees that held.
-    fn why_valid(&self) -> String {
+    fn valid_verdict_sentence(&self) -> String {
         let operations = count(self.totals()[0]);
         let given: Vec<&str> =
             self.guarantees.iter().filter(|row| row.given).map(|row| &*row.guarantee).collect();
@@ -150,8 +155,8 @@ impl Results {
         }
     }
 
-    /// Returns the guarantee that decides the verdict or, for a valid run, an unclaimed guarantee
-    /// that has a counterexample.
+    /// Returns the guarantee to explain in reports. This is the guarantee that decides the verdict.
+    /// For a valid run, it is a violated guarantee that the store does not claim, if there is one.
     pub fn explained(&self) -> Option<&Row> {
         let mut rows = self.guarantees.iter().filter(|row| !row.is_finding());
         if let Some(decisive) = self.findings().decisive() {
@@ -208,7 +213,7 @@ impl Results {
     }
 }
 
-/// Serialises the combined list of rows as the two JSON fields `guarantees` and `findings`.
+/// Serialises [`Results::guarantees`] as the two JSON fields `guarantees` and `findings`.
 mod rows {
     use std::borrow::Cow;
 
@@ -293,8 +298,8 @@ pub enum DeliveryStatus {
 pub struct Coverage {
     /// Every fault, and whether it took effect.
     pub faults: Vec<FaultSpan>,
-    /// All observed leader changes. Those after the time limit are transfers made for the final
-    /// reads.
+    /// All observed leader changes. Changes after the time limit are leadership transfers that the
+    /// harness made for the final reads.
     pub leaders: Vec<LeaderChange>,
     /// Periodic samples of the processes' memory use. Empty for simulated runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -354,7 +359,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_members_of_the_sample() {
+    fn latency_quantiles_are_values_from_the_sample() {
         assert_eq!(Latency::of(vec![]), None);
         let one = Latency { p50_ns: 7, p99_ns: 7, max_ns: 7 };
         assert_eq!(Latency::of(vec![7]), Some(one));

@@ -56,14 +56,14 @@ pub struct RetryState {
     is_read: bool,
     /// Whether the store deduplicates retries, so an indeterminate write can be resent.
     repeats: bool,
-    /// Whether a rejection also proves that the earlier attempts failed.
+    /// Whether a rejected retry also proves that the earlier attempts at the operation failed.
     rejections_are_final: bool,
     /// The error of the latest indeterminate attempt, if there was one.
     indeterminate_error: Option<String>,
 }
 
 impl RetryState {
-    /// Starts an operation at the client's `home` node, in a cluster of `nodes` nodes.
+    /// Starts an operation at `home`, the client's default node, in a cluster of `nodes` nodes.
     pub fn new(home: Node, nodes: u16, is_read: bool) -> Self {
         RetryState {
             node: home,
@@ -76,7 +76,8 @@ impl RetryState {
         }
     }
 
-    /// Allows leader hints to name nodes up to number `reachable`, beyond the initial cluster.
+    /// Lets the client follow leader redirects to nodes numbered up to `reachable`, which may have
+    /// joined after the start.
     pub fn with_max_node(self, reachable: u16) -> Self {
         RetryState { reachable, ..self }
     }
@@ -87,9 +88,9 @@ impl RetryState {
         RetryState { repeats, ..self }
     }
 
-    /// Treats a rejection as the outcome of its own attempt only, so that a write with an earlier indeterminate
-    /// attempt stays indeterminate. Use it unless the store is known to answer every retry with the stored
-    /// outcome of the first attempt.
+    /// Makes a rejected retry say nothing about earlier attempts, so a write with an earlier
+    /// indeterminate attempt stays indeterminate. Use this unless the store is known to respond to
+    /// every retry with the stored outcome of the first attempt.
     pub fn rejections_per_attempt(self) -> Self {
         RetryState { rejections_are_final: false, ..self }
     }
@@ -98,7 +99,7 @@ impl RetryState {
     /// times out.
     pub fn after(&mut self, attempt: Attempt, left: Duration) -> Next {
         let reason = match attempt {
-            Attempt::Done(value) => return self.end(Outcome::Ok(value)),
+            Attempt::Done(value) => return self.complete_with(Outcome::Ok(value)),
             Attempt::Refused(why) => {
                 let outcome = match &self.indeterminate_error {
                     Some(earlier) if !self.is_read && !self.rejections_are_final => {
@@ -106,7 +107,7 @@ impl RetryState {
                     }
                     _ => Outcome::Fail(why),
                 };
-                return self.end(outcome);
+                return self.complete_with(outcome);
             }
             Attempt::Elsewhere { leader: Some(leader), .. }
                 if leader != self.node && leader.0 <= self.reachable =>
@@ -119,7 +120,7 @@ impl RetryState {
             }
             Attempt::Elsewhere { why, .. } => why,
             Attempt::Unsure(why) if !self.repeats && !self.is_read => {
-                return self.end(Outcome::Info(why));
+                return self.complete_with(Outcome::Info(why));
             }
             Attempt::Unsure(why) => self.indeterminate_error.insert(why).clone(),
         };
@@ -128,13 +129,13 @@ impl RetryState {
                 Some(why) if !self.is_read => Outcome::Info(why),
                 _ => Outcome::Fail(reason),
             };
-            return self.end(outcome);
+            return self.complete_with(outcome);
         }
         self.node = Node(self.node.0 % self.nodes + 1);
         Next::AskLater
     }
 
-    fn end(&self, outcome: Outcome) -> Next {
+    fn complete_with(&self, outcome: Outcome) -> Next {
         Next::End(Answer { outcome, node: self.node })
     }
 }
@@ -145,7 +146,7 @@ mod tests {
 
     const AMPLE_TIME: Duration = Duration::from_secs(1);
 
-    fn elsewhere(leader: Option<u16>) -> Attempt {
+    fn not_leader_reply(leader: Option<u16>) -> Attempt {
         Attempt::Elsewhere { leader: leader.map(Node), why: "not-leader".into() }
     }
 
@@ -157,25 +158,29 @@ mod tests {
     #[test]
     fn leader_hint_is_followed_at_once_and_other_nodes_after_a_pause() {
         let mut retry = RetryState::new(Node(2), 3, false);
-        assert_eq!(retry.after(elsewhere(Some(1)), AMPLE_TIME), Next::Ask);
+        assert_eq!(retry.after(not_leader_reply(Some(1)), AMPLE_TIME), Next::Ask);
         assert_eq!(retry.node, Node(1));
         assert_eq!(
-            retry.after(elsewhere(Some(1)), AMPLE_TIME),
+            retry.after(not_leader_reply(Some(1)), AMPLE_TIME),
             Next::AskLater,
             "the hint names the same node"
         );
         assert_eq!(retry.node, Node(2));
-        assert_eq!(retry.after(elsewhere(Some(8)), AMPLE_TIME), Next::AskLater, "there is no n8");
-        assert_eq!(retry.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
+        assert_eq!(
+            retry.after(not_leader_reply(Some(8)), AMPLE_TIME),
+            Next::AskLater,
+            "there is no n8"
+        );
+        assert_eq!(retry.after(not_leader_reply(None), AMPLE_TIME), Next::AskLater);
         assert_eq!(retry.node, Node(1));
     }
 
     #[test]
     fn added_node_is_reached_through_a_leader_hint() {
         let mut retry = RetryState::new(Node(2), 3, false).with_max_node(9);
-        assert_eq!(retry.after(elsewhere(Some(8)), AMPLE_TIME), Next::Ask);
+        assert_eq!(retry.after(not_leader_reply(Some(8)), AMPLE_TIME), Next::Ask);
         assert_eq!(retry.node, Node(8));
-        assert_eq!(retry.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
+        assert_eq!(retry.after(not_leader_reply(None), AMPLE_TIME), Next::AskLater);
         assert!(retry.node <= Node(3), "falls back to the initial nodes");
     }
 
@@ -183,16 +188,16 @@ mod tests {
     fn indeterminate_write_stays_indeterminate_when_no_node_accepts_it() {
         let mut write = RetryState::new(Node(1), 3, false);
         assert_eq!(write.after(Attempt::Unsure("timeout".into()), AMPLE_TIME), Next::AskLater);
-        let end = final_outcome(write.after(elsewhere(Some(3)), Duration::ZERO));
+        let end = final_outcome(write.after(not_leader_reply(Some(3)), Duration::ZERO));
         assert_eq!(end, Outcome::Info("timeout".into()));
 
         let mut sure = RetryState::new(Node(1), 3, false);
-        let end = final_outcome(sure.after(elsewhere(None), RETRY_DELAY));
+        let end = final_outcome(sure.after(not_leader_reply(None), RETRY_DELAY));
         assert_eq!(end, Outcome::Fail("not-leader".into()));
     }
 
     #[test]
-    fn a_rejected_retry_does_not_settle_an_indeterminate_write() {
+    fn write_stays_indeterminate_after_a_rejected_retry() {
         let reject = |mut retry: RetryState, first: Attempt| {
             assert_eq!(retry.after(first, AMPLE_TIME), Next::AskLater);
             final_outcome(retry.after(Attempt::Refused("full".into()), AMPLE_TIME))
@@ -202,7 +207,7 @@ mod tests {
         let info = Outcome::Info("timeout; the retry was rejected: full".into());
         assert_eq!(reject(new(false).rejections_per_attempt(), timeout()), info);
         let fail = Outcome::Fail("full".into());
-        assert_eq!(reject(new(false).rejections_per_attempt(), elsewhere(None)), fail);
+        assert_eq!(reject(new(false).rejections_per_attempt(), not_leader_reply(None)), fail);
         assert_eq!(reject(new(true).rejections_per_attempt(), timeout()), fail);
         assert_eq!(reject(new(false), timeout()), fail);
     }
@@ -211,7 +216,7 @@ mod tests {
     fn write_is_not_retried_without_deduplication() {
         let mut write = RetryState::new(Node(1), 3, false).retry_indeterminate_writes(false);
         assert_eq!(
-            write.after(elsewhere(None), AMPLE_TIME),
+            write.after(not_leader_reply(None), AMPLE_TIME),
             Next::AskLater,
             "the write was not executed"
         );

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! An operation is skipped if its client is still busy when it is due, unless the script has a line
-//! such as `pool 250`. The run then has that many clients, and hands the operation to an idle one
-//! with the same home node. It is skipped only if all of those are busy.
+//! such as `pool 250`. The run then has that many clients, and hands the operation to an idle
+//! client of the same node. The operation is skipped only if all clients of that node are busy.
 
 use std::fmt;
 use std::str::FromStr;
@@ -63,8 +63,8 @@ enum LineError {
     Operation(OperationError),
 }
 
-/// The burst length and speed-up of a steady load.
-const STEADY: (usize, u64) = (1, 1);
+/// The (burst length, speed-up) pair for a load without bursts.
+const NO_BURSTS: (usize, u64) = (1, 1);
 
 impl Script {
     /// Creates a script by sorting `operations` by time. The sort is stable.
@@ -73,8 +73,8 @@ impl Script {
         Script { operations: operations.into(), pool: None }
     }
 
-    /// Returns the same operations with a pool of `clients` clients, at most [`CLIENTS_MAX`]. An operation
-    /// whose client is busy goes to an idle client with the same home node.
+    /// Returns the same operations with a pool of `clients` clients, at most [`CLIENTS_MAX`]. An
+    /// operation whose client is busy goes to an idle client of the same node.
     pub fn with_pool(self, clients: u16) -> Self {
         Script { pool: Some(clients.clamp(1, CLIENTS_MAX)), ..self }
     }
@@ -120,21 +120,21 @@ impl Script {
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        let bursts = [STEADY, STEADY, (10, 10), (40, 10)][rng.random_range(0..4)];
+        let bursts = [NO_BURSTS, NO_BURSTS, (10, 10), (40, 10)][rng.random_range(0..4)];
         let more_reads = (rng.random_bool(0.5), rng.random_range(0..3) == 0);
         Self::generate_bursts(workload, (clients, rate), bursts, more_reads, time_limit, rng)
     }
 
-    /// Like [`generate`](Self::generate), but without bursts and with the workload's own mix of operations.
-    /// The variations help to find bugs over many runs, but distort the measurements of a single
-    /// run.
+    /// Like [`generate`](Self::generate), but with a steady rate and the workload's own mix of
+    /// operations. Bursts and extra reads help to find bugs over many runs, but distort the
+    /// measurements of a single run.
     pub(crate) fn generate_steady(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        Self::generate_bursts(workload, (clients, rate), STEADY, (false, false), time_limit, rng)
+        Self::generate_bursts(workload, (clients, rate), NO_BURSTS, (false, false), time_limit, rng)
     }
 
     /// Generates bursts of `burst` operations, each at `speedup` times the mean rate. With

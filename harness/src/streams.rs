@@ -16,29 +16,30 @@ pub enum Stream {
     Workload = 0,
     /// The clocks and seeds of simulated nodes.
     World = 1,
-    /// The simulated network's handling of messages.
+    /// Message delays and losses in the simulated network.
     Network = 2,
     /// Data loss on simulated disks.
     Disks = 3,
     /// The targets and times of random faults on simulated nodes.
     RandomFaults = 4,
-    /// The delivery of snapshot markers.
+    /// The delivery of the marker messages of distributed snapshots.
     Markers = 5,
-    /// All faults of a scenario, not only link faults, and its environment settings.
+    /// All faults of a simulation scenario, and its environment settings. Despite the name, this is
+    /// not limited to link faults.
     LinkFault = 100,
     /// The script of operations.
     Operations = 101,
-    /// The settings of the simulated nodes.
+    /// The random configuration of the simulated nodes.
     Tuning = 102,
-    /// The operation timeout of a scenario.
+    /// The client operation timeout of a simulation scenario.
     Patience = 103,
     /// Whether a scenario's clients switch nodes between operations.
     Roaming = 104,
-    /// The initiators and times of snapshots.
+    /// Which nodes start distributed snapshots, and when.
     Snapshots = 105,
     /// A scenario's workload, clients, nodes and values, if the user did not specify them.
     Choices = 106,
-    /// Random choices in lab tests.
+    /// Random choices in the simulator's Raft lab tests.
     Lab = 200,
 }
 

@@ -44,16 +44,16 @@ pub trait System: Send + Sync {
     /// Fails if the system's settings do not allow that size.
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable>;
 
-    /// Checks that `bug` can be planted in this system.
+    /// Checks that the known bug named `bug` can be planted (deliberately enabled) in this system.
     ///
     /// # Errors
     /// Fails if the bug is unknown. By default, a system has no planted bugs.
     fn check_bug(&self, bug: &str) -> Result<(), Unsuitable> {
-        Err(Unsuitable(format!("no bugs can be planted in {}, such as {bug:?}", self.name())))
+        Err(Unsuitable(format!("cannot enable {bug:?}: no bugs can be planted in {}", self.name())))
     }
 
-    /// Returns whether each node runs on a separate virtual host, in a network created for the run.
-    /// The whole run then takes place in a sandbox, which does not need root.
+    /// Returns whether each node needs its own network namespace, in a network created for the run.
+    /// If so, the whole run takes place in a sandbox, which does not need root.
     fn needs_hosts(&self) -> bool {
         false
     }
@@ -101,8 +101,8 @@ pub trait System: Send + Sync {
         Duration::from_millis(Plan::OPERATION_TIMEOUT_MS)
     }
 
-    /// Returns the system's roles, each with its nodes. A schedule can refer to them as
-    /// `role:NAME`.
+    /// Returns the system's node roles, each with the nodes that have it. A fault schedule can
+    /// refer to them as `role:NAME`.
     fn roles(&self) -> Vec<(String, Vec<Node>)> {
         Vec::new()
     }
@@ -117,21 +117,21 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns whether hunts should skip the workload or admin action with this name, even though
-    /// it is supported.
+    /// Returns whether the automatic bug search (`rashomon hunt`) should skip the workload or admin
+    /// action with this name, even though it is supported.
     fn is_unsuited_to(&self, _name: &str) -> bool {
         false
     }
 
-    /// Returns whether an admin action takes seconds or reduces redundancy, so that hunts should
-    /// use it sparingly.
+    /// Returns whether an admin action takes seconds or reduces redundancy. `rashomon hunt` uses
+    /// such actions sparingly.
     fn is_disruptive(&self, _action: &str) -> bool {
         false
     }
 
-    /// Returns store names whose settings stress this system in other ways, such as frequent
-    /// snapshots or different statements or read modes. Each variant keeps the user's binary and
-    /// configuration, and can be checked against its own guarantees.
+    /// Returns variants of this system's name whose settings exercise other code paths, such as
+    /// frequent snapshots or different statements or read modes. Each variant keeps the user's
+    /// binary and configuration, and can be checked against its own guarantees.
     fn stress_variants(&self) -> Vec<String> {
         Vec::new()
     }
@@ -147,8 +147,8 @@ pub trait System: Send + Sync {
         false
     }
 
-    /// Returns whether a node that crashes during its first start must be able to start again. This
-    /// is not required if a separate tool, such as `initdb`, creates its files.
+    /// Returns whether a node that crashes while starting for the first time must be able to start
+    /// again. This is not required if a separate tool, such as `initdb`, creates its files.
     fn resumes_first_start(&self) -> bool {
         false
     }
@@ -221,8 +221,8 @@ impl Profile {
         self.check_workload(workload).map(|()| workload)
     }
 
-    /// Returns the fault kinds to use in random mixtures. Clock faults are excluded if the
-    /// guarantees depend on clocks.
+    /// Returns the fault kinds that may be mixed at random in one run. Clock faults are excluded if
+    /// the guarantees depend on clocks.
     pub fn mixed_faults(&self) -> FaultKinds {
         let fits = |kind: &FaultKind| *kind != FaultKind::Clock || !self.trusts_clocks;
         FaultKinds(self.faults.0.iter().copied().filter(fits).collect())
@@ -264,13 +264,13 @@ pub enum SystemError {
     NotUp {
         /// The node.
         node: Node,
-        /// The observed symptom.
+        /// A description of how the start failed.
         reason: String,
         /// Path of the node's log.
         log: PathBuf,
     },
     /// The nodes started, but the cluster never served requests.
-    #[error("the cluster came up but does not serve after {seconds} s; the nodes' logs are in {}", logs.display())]
+    #[error("the nodes started, but served no requests within {seconds} s; the nodes' logs are in {}", logs.display())]
     NotServing {
         /// Time waited, in seconds.
         seconds: u64,
@@ -291,7 +291,7 @@ pub enum SystemError {
     /// A fault could not be injected or healed, or a process could not be started.
     #[error(transparent)]
     Fault(#[from] InjectError),
-    /// The links between the nodes could not be opened.
+    /// The network links between the nodes could not be set up.
     #[error(transparent)]
     Links(#[from] LinkError),
     /// The cleanup journal could not be written.
@@ -372,11 +372,11 @@ pub enum Membership {
     Stays(Node),
 }
 
-/// The way a run ends after the workload, once all faults are healed.
+/// How the final reads are performed after the workload, once all faults are healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ending {
-    /// Waits for this duration, then reads every key until the nodes agree.
+    /// Waits for this duration, then reads every key repeatedly until the nodes agree.
     ReadUntilAgreed(Duration),
     /// Waits for this duration, then reads every key once at each node. Only failed reads are
     /// retried, and [`Cluster::settled`] is not called.
@@ -411,8 +411,9 @@ pub trait Cluster: Send + Sync {
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>>;
 
-    /// Applies an [`Action::Cure`] that must leave the faults in `kept` active, as `resume n1` does while `n2` is
-    /// paused too. The default calls [`Cluster::apply`], and so ends those as well.
+    /// Heals node faults with an [`Action::Cure`], but leaves the faults in `kept` active. For
+    /// example, `resume n1` must not resume n2 if that is paused too. The default implementation
+    /// calls [`Cluster::apply`], and so also ends the faults in `kept`.
     fn apply_keeping<'a>(
         &'a mut self,
         action: &'a Action,
@@ -422,11 +423,11 @@ pub trait Cluster: Send + Sync {
         self.apply(action, None, ends)
     }
 
-    /// Waits until one of `nodes` reaches `point`, and holds that thread. Dropping the future
-    /// disarms the point. A node that is down is armed for its next start.
+    /// Arms a crash point: waits until one of `nodes` reaches `point`, and suspends that thread.
+    /// Dropping the future disarms the point. A node that is down is armed for its next start.
     ///
     /// # Errors
-    /// Fails if the nodes are not supervised or cannot reach such a point.
+    /// Fails if the nodes are not traced by the supervisor, or cannot reach such a point.
     fn arm(
         &self,
         _nodes: &BTreeSet<Node>,
@@ -459,7 +460,7 @@ pub trait Cluster: Send + Sync {
         BTreeSet::new()
     }
 
-    /// Returns those of the given link `faults` that have affected any traffic so far.
+    /// Returns the IDs of the link faults in `faults` that have affected any traffic so far.
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>>;
 
     /// Returns how long the healed cluster may go without progress before its recovery counts as
@@ -468,7 +469,8 @@ pub trait Cluster: Send + Sync {
         PROGRESS_TIMEOUT
     }
 
-    /// Returns how the run ends. [`Cluster::patience`] counts from the end of the wait.
+    /// Returns how to perform the final reads. If they are preceded by a wait, the recovery timeout
+    /// ([`Cluster::patience`]) starts after it.
     fn ending(&self) -> Ending {
         Ending::ReadUntilAgreed(Duration::ZERO)
     }
@@ -534,8 +536,9 @@ pub trait Client: Send {
     /// Returns the node that the next operation is sent to first.
     fn home(&self) -> Node;
 
-    /// Returns whether the client knows which node handled its last operation or, before the first
-    /// one, whether it will know. If not, the history omits the node.
+    /// Returns whether the client knows which node handled its last operation. Before the first
+    /// operation, returns whether the client expects to know that. If `false`, the history omits
+    /// the node.
     fn knows_node(&self) -> bool {
         true
     }

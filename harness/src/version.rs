@@ -4,22 +4,23 @@ use std::sync::OnceLock;
 
 use serde::Serialize;
 
-static BUILD: OnceLock<&str> = OnceLock::new();
+static BUILD_VERSION: OnceLock<&str> = OnceLock::new();
 
 /// Returns the version of Rashomon, such as `0.2.0`, or `0.2.0+41b64f6` if the commit is known.
 pub fn current() -> &'static str {
-    BUILD.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
+    BUILD_VERSION.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
 }
 
-/// Sets the version with its commit. Only the first call has an effect.
+/// Sets the version string, including the commit hash. Only the first call has an effect.
 ///
-/// The binary supplies the commit, because compiling it into this crate would rebuild every dependent crate after
-/// each commit.
+/// The binary supplies the hash, because compiling it into this crate would rebuild every dependent
+/// crate after each commit.
 pub fn set_build(version: &'static str) {
-    let _ = BUILD.set(version);
+    let _ = BUILD_VERSION.set(version);
 }
 
-/// Returns `true` if `version` is that of a later release. The commit is not compared.
+/// Returns `true` if `version` belongs to a later release than this one. The commit hash is not
+/// compared.
 pub fn is_newer(version: &str) -> bool {
     let numbers = |text: &str| -> Option<Vec<u64>> {
         text.split(['+', '-']).next()?.split('.').map(|number| number.parse().ok()).collect()

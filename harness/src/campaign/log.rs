@@ -46,13 +46,13 @@ pub enum LogError {
     Busy(PathBuf),
     /// The directory contains runs of a campaign with different settings.
     #[error(
-        "{} has runs with other settings; choose another directory with --out\n  there  {}\n  now    {}",
+        "{} has runs with other settings; choose another directory with --out\n  stored     {}\n  requested  {}",
         .directory.display(), .commands[0], .commands[1]
     )]
     Other {
         /// The campaign directory.
         directory: PathBuf,
-        /// The stored command and the requested command.
+        /// The command stored in the directory, and the command that the user is running now.
         commands: [String; 2],
     },
     /// The directory contains no campaign.
@@ -95,12 +95,14 @@ impl Log {
             Err(error) => return Err(error),
         };
         let path = directory.join(format!("runs{}.jsonl", shard.suffix()));
-        // A campaign writes its plan first, so a non-empty file without a plan is not ours.
+        // A campaign writes its plan first. If there is no plan, a non-empty file must belong to
+        // something else, so it is not overwritten.
         let has_plan = directory.join(PLAN_FILE).exists();
         for file in [&path, &summary_path(directory, shard)] {
             if file.symlink_metadata().is_ok_and(|it| it.is_symlink() || it.len() > 0 && !has_plan)
             {
-                let why = "it is a link, or does not belong to a campaign; choose another directory with --out";
+                let why = "the file is a symlink, or was not written by a campaign; \
+                           choose another directory with --out";
                 return Err(io_error(file)(io::Error::new(io::ErrorKind::AlreadyExists, why)));
             }
         }
@@ -126,10 +128,8 @@ impl Log {
         self.append_line(record)
     }
 
-    /// Appends a record with extra fields, which [`Loaded::lines_of`] reads back.
-    ///
-    /// # Errors
-    /// Fails if the log cannot be written.
+    /// Appends a run's record that has fields beyond those of [`Record`]. [`Loaded::lines_of`]
+    /// reads such records back.
     pub fn append_line(&mut self, record: &impl Serialize) -> Result<(), LogError> {
         let mut line = serde_json::to_vec(record).expect("records have string keys only");
         line.push(b'\n');
@@ -155,7 +155,7 @@ fn summary_path(directory: &Path, shard: Shard) -> PathBuf {
 ///
 /// # Errors
 /// Fails if the file cannot be written.
-pub(super) fn complete(
+pub(super) fn write_shard_summary(
     directory: &Path,
     shard: Shard,
     summary: &impl Serialize,
@@ -179,7 +179,8 @@ fn write_atomically(path: &Path, shard: Shard, contents: &impl Serialize) -> Res
 pub struct Loaded {
     /// The campaign plan.
     pub plan: Plan,
-    /// All records, in no particular order; some may belong to an earlier plan.
+    /// The records of all runs, in no particular order. Some may have been written before the plan
+    /// was changed.
     pub records: Vec<Record>,
     /// The shards that have finished.
     pub complete: Vec<Shard>,
@@ -202,10 +203,10 @@ impl Loaded {
         let plan: Plan = serde_json::from_slice(&text).map_err(parse_error)?;
         let (mut records, mut complete) = (Vec::new(), Vec::new());
         for name in file_names(directory)? {
-            if shard_of(&name, "runs", ".jsonl").is_some() {
-                records.extend(read_lines(&directory.join(name))?);
-            } else if let Some(shard) = shard_of(&name, "summary", ".json")
-                && summary_covers(&directory.join(name), &plan, shard)
+            if shard_from_file_name(&name, "runs", ".jsonl").is_some() {
+                records.extend(read_json_lines(&directory.join(name))?);
+            } else if let Some(shard) = shard_from_file_name(&name, "summary", ".json")
+                && summary_covers_plan(&directory.join(name), &plan, shard)
             {
                 complete.push(shard);
             }
@@ -223,11 +224,12 @@ impl Loaded {
         field: &str,
     ) -> Result<Vec<T>, LogError> {
         let mut lines = Vec::new();
-        for name in
-            file_names(directory)?.iter().filter(|it| shard_of(it, "runs", ".jsonl").is_some())
+        for name in file_names(directory)?
+            .iter()
+            .filter(|it| shard_from_file_name(it, "runs", ".jsonl").is_some())
         {
             let file = directory.join(name);
-            for (index, value) in read_lines::<serde_json::Value>(&file)?.iter().enumerate() {
+            for (index, value) in read_json_lines::<serde_json::Value>(&file)?.iter().enumerate() {
                 if value.get(field).is_some()
                     && Cell::deserialize(value).is_ok_and(|it| it == *cell)
                 {
@@ -240,8 +242,8 @@ impl Loaded {
         Ok(lines)
     }
 
-    /// Merges in another directory of the same campaign. The plans must be equal: runs outside this
-    /// plan would be ignored, and a violation among them would be lost.
+    /// Adds the records from another directory of the same campaign. The two plans must be equal.
+    /// Otherwise runs outside this plan would be ignored, and a violation among them would be lost.
     ///
     /// # Errors
     /// Returns a description of each plan if they differ.
@@ -269,20 +271,20 @@ fn file_names(directory: &Path) -> Result<Vec<String>, LogError> {
 
 /// Returns whether the summary file covers `plan`. A summary written before the campaign was
 /// extended does not cover the added runs.
-fn summary_covers(summary: &Path, plan: &Plan, shard: Shard) -> bool {
+fn summary_covers_plan(summary: &Path, plan: &Plan, shard: Shard) -> bool {
     #[derive(Deserialize)]
-    struct Extent {
+    struct SummarySize {
         seeds: [u64; 2],
         planned: u64,
     }
     let text = fs::read(summary).unwrap_or_default();
-    serde_json::from_slice::<Extent>(&text).is_ok_and(|extent| {
+    serde_json::from_slice::<SummarySize>(&text).is_ok_and(|extent| {
         extent.seeds == [plan.first, plan.last] && extent.planned == plan.runs_in(shard)
     })
 }
 
 /// Parses the shard from a file name such as `runs-3-of-64.jsonl`.
-fn shard_of(name: &str, stem: &str, extension: &str) -> Option<Shard> {
+fn shard_from_file_name(name: &str, stem: &str, extension: &str) -> Option<Shard> {
     let number = name.strip_prefix(stem)?.strip_suffix(extension)?;
     if number.is_empty() {
         return Some(Shard::WHOLE);
@@ -291,7 +293,7 @@ fn shard_of(name: &str, stem: &str, extension: &str) -> Option<Shard> {
 }
 
 /// Parses one value per line. Ignores an unterminated last line, left by a killed writer.
-fn read_lines<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, LogError> {
+fn read_json_lines<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, LogError> {
     let text = fs::read(file).map_err(|error| LogError::File(file.to_owned(), error))?;
     let mut lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
     lines.pop();
@@ -312,7 +314,7 @@ mod tests {
     use super::super::record::Ending;
     use super::*;
 
-    fn record(plan: &Plan, seed: u64) -> Record {
+    fn valid_record(plan: &Plan, seed: u64) -> Record {
         Record::new(&plan.parts[0].cell, seed, Ending::Valid, "fine".into(), "rashomon".into())
     }
 
@@ -323,18 +325,18 @@ mod tests {
         let (mut log, existing) =
             Log::open(directory.path(), &plan, Shard::WHOLE).expect("the log opens");
         assert!(existing.is_empty());
-        log.append(&record(&plan, 1)).expect("the record is written");
+        log.append(&valid_record(&plan, 1)).expect("the record is written");
         assert!(matches!(Log::open(directory.path(), &plan, Shard::WHOLE), Err(LogError::Busy(_))));
         drop(log);
         let whole = fs::read(&path).expect("the log");
-        // Simulate a kill at every byte of the second line.
+        // Simulate a writer that is killed after each possible byte of the second line.
         for torn in 1..whole.len() {
             fs::write(&path, [&whole[..], &whole[..torn]].concat()).expect("the file is writable");
             let (mut log, existing) =
                 Log::open(directory.path(), &plan, Shard::WHOLE).expect("the log opens");
             let both = usize::from(torn == whole.len());
             assert_eq!(existing.len(), 1 + both);
-            log.append(&record(&plan, 2)).expect("the record is written");
+            log.append(&valid_record(&plan, 2)).expect("the record is written");
             drop(log);
             let all = Loaded::read(directory.path()).expect("the log is valid").records;
             assert_eq!(all.iter().map(|record| record.seed).collect::<Vec<_>>(), [1, 2]);
@@ -365,7 +367,7 @@ mod tests {
     fn extending_a_campaign_invalidates_old_summaries() {
         let directory = tempfile::tempdir().expect("a directory");
         let (small, place) = (plan(&["raft"], 9), directory.path());
-        let one = record(&small, 1);
+        let one = valid_record(&small, 1);
         let finish = |plan: &Plan, shard| {
             let (_, mut existing) = Log::open(place, plan, shard).expect("the log opens");
             existing.push(one.clone());
@@ -390,10 +392,10 @@ mod tests {
     fn shard_is_parsed_from_file_name() {
         for shard in [Shard::WHOLE, Shard { index: 3, count: 64 }] {
             let name = format!("runs{}.jsonl", shard.suffix());
-            assert_eq!(shard_of(&name, "runs", ".jsonl"), Some(shard));
+            assert_eq!(shard_from_file_name(&name, "runs", ".jsonl"), Some(shard));
         }
         for name in ["runs", "runs-3.jsonl", "runs-0-of-4.jsonl", "runs.json", "other.jsonl"] {
-            assert_eq!(shard_of(name, "runs", ".jsonl"), None, "{name}");
+            assert_eq!(shard_from_file_name(name, "runs", ".jsonl"), None, "{name}");
         }
     }
 }

@@ -16,10 +16,10 @@
 //! Violations are grouped by kind because 400 failures are often only three bugs. Each kind's rate
 //! has a confidence interval, which helps to decide whether a rare violation is fixed.
 //!
-//! One bug can still appear as several kinds if it causes different anomalies. Merging kinds by the
-//! mechanism that [`cause`](crate::cause) suspects does not help: 7 of 36 planted bugs had several
-//! kinds both with and without merging, while the number of pairs of different bugs that shared a
-//! group rose from 64 to 113 of 502.
+//! One bug can still appear as several kinds if it causes different anomalies. Merging kinds that
+//! [`cause`](crate::cause) attributes to the same mechanism does not help. With or without merging,
+//! 7 of 36 planted bugs appeared as several kinds. Merging also grouped more unrelated bugs
+//! together: 113 of 502 pairs, up from 64.
 
 mod log;
 mod plan;

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::comparison::plan::Mode;
 
-/// A combination of store, workload and fault kinds, which is run with every seed.
+/// One cell of a campaign's test matrix: a combination of store, workload and fault kinds. Each
+/// cell is run with every seed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Cell {
@@ -34,17 +35,18 @@ impl Cell {
     }
 }
 
-/// A [`Cell`] together with the command that runs it.
+/// One combination of store, workload and faults (a [`Cell`]), with the command that runs it.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// The store, workload and faults to test.
     #[serde(flatten)]
     pub cell: Cell,
-    /// The command that runs this cell with seed 0. It records all other settings.
+    /// The command that runs this combination with seed 0. Its flags record all other settings.
     pub command: String,
 }
 
-/// Ignores the spelling of fault verbs, so that campaigns of earlier releases resume and merge.
+/// Treats the old and new names of a fault (`fill`, `full-disk`) as equal, so that campaigns from
+/// earlier releases can be resumed and merged.
 impl PartialEq for Part {
     fn eq(&self, other: &Part) -> bool {
         self.cell == other.cell
@@ -52,35 +54,36 @@ impl PartialEq for Part {
     }
 }
 
-/// All runs of a campaign: every cell with every seed.
+/// All runs of a campaign: every combination of store, workload and faults, with every seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// Version of the file format.
     pub schema: u32,
     /// Whether the runs are live or simulated.
     pub manner: Mode,
-    /// The cells to run with every seed.
+    /// The combinations of store, workload and faults. Each is run with every seed.
     pub parts: Vec<Part>,
     /// The first seed.
     pub first: u64,
     /// The last seed, inclusive.
     pub last: u64,
-    /// Number of runs per cell and seed. Repeating is useful because live runs are not
-    /// deterministic.
+    /// Number of times that each combination is run with each seed. Repeating is useful because
+    /// live runs are not deterministic.
     pub repeat: u32,
     /// Number of shards that the campaign is divided into.
     pub shards: u32,
 }
 
-/// Identifies one run of a campaign. Slots sort in execution order: all cells with one seed, then
-/// the next seed, so a campaign that stops early has tested all cells equally.
+/// Identifies one run of a campaign. The sort order is the execution order: every test combination
+/// runs with one seed before the next seed starts. A campaign that stops early has therefore tested
+/// all combinations equally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot {
     /// The seed.
     pub seed: u64,
-    /// Repetition number for this cell and seed, starting at 0.
+    /// Repetition number of this combination and seed, starting at 0.
     pub round: u32,
-    /// Index of the cell in [`Plan::parts`].
+    /// Index in [`Plan::parts`] of the store, workload and faults to test.
     pub part: usize,
 }
 
@@ -98,15 +101,18 @@ impl Plan {
         (self.last - self.first).saturating_add(1)
     }
 
-    /// Describes the plan's size: seeds, repetitions, cells and shards.
+    /// Describes the plan's size: its numbers of seeds, repetitions, test combinations and shards.
     pub fn extent(&self) -> String {
         let Plan { first, last, repeat, shards, .. } = self;
         let cells = self.parts.len();
-        format!("seeds {first}..{last}, each {repeat} times, of {cells} rows, in {shards} shards")
+        format!(
+            "seeds {first}..{last}, {repeat} runs per seed, {cells} combinations of store, \
+             workload and faults, {shards} shards"
+        )
     }
 
     /// Returns the runs of `shard` in execution order. Runs are assigned round-robin, starting at a
-    /// different shard for each seed, so that every shard gets runs of every cell.
+    /// different shard for each seed, so that every shard tests every combination.
     pub fn slots(&self, shard: Shard) -> impl Iterator<Item = Slot> + use<'_> {
         let rounds = (self.first..=self.last)
             .flat_map(|seed| (0..self.repeat).map(move |round| (seed, round)));
@@ -120,13 +126,14 @@ impl Plan {
     }
 
     /// Returns whether [`Self::slots`] assigns `slot` to `shard`.
-    pub(super) fn assigns(&self, shard: Shard, slot: Slot) -> bool {
+    pub(super) fn is_slot_in_shard(&self, shard: Shard, slot: Slot) -> bool {
         let row =
             u128::from(slot.seed - self.first) * u128::from(self.repeat) + u128::from(slot.round);
         (row + slot.part as u128) % u128::from(shard.count) == u128::from(shard.index - 1)
     }
 
-    /// Returns how many runs `shard` has of each cell, without listing them.
+    /// Returns, for each entry of [`Plan::parts`], the number of runs assigned to `shard`. Does not
+    /// enumerate the runs.
     pub(super) fn runs_by_cell(&self, shard: Shard) -> impl Iterator<Item = u64> + use<> {
         let rows = u128::from(self.seeds()) * u128::from(self.repeat);
         let count = u128::from(shard.count);
@@ -141,8 +148,8 @@ impl Plan {
         self.runs_by_cell(shard).fold(0, u64::saturating_add)
     }
 
-    /// Checks that the two plans can share records. They may have different seeds and cells, but
-    /// cells in both must have the same settings.
+    /// Checks that the two plans can share a directory of run records. Their seeds and test
+    /// combinations may differ, but a combination that is in both must have the same settings.
     ///
     /// # Errors
     /// Returns the two commands that differ.
@@ -157,7 +164,8 @@ impl Plan {
     }
 }
 
-/// One share of the work, written as `3/64`. Shards are numbered from 1, as in test runners.
+/// One share of a campaign's runs, written as `3/64`. Shards are numbered from 1, as in test
+/// runners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Shard {
@@ -172,13 +180,14 @@ pub struct Shard {
 pub enum ShardError {
     /// The syntax is invalid or a number is out of range.
     #[error(
-        "write it as 3/64, the third of 64; or as auto, or auto/64 for tasks numbered 0 to 63; there are at most {SHARDS_MAX} shards"
+        "invalid shard; write 3/64 for the third of 64 shards, or auto or auto/64 to take the \
+         number from a Slurm or Kubernetes task numbered from 0 (at most {SHARDS_MAX} shards)"
     )]
     Form,
     /// No environment variable gives the shard number.
     #[error(
-        "auto reads the number from the tasks of a Slurm array (SLURM_ARRAY_TASK_ID) or the pods of a \
-         Kubernetes Indexed Job (JOB_COMPLETION_INDEX), and this is neither"
+        "cannot determine the shard number: `auto` works only in a Slurm array \
+         (SLURM_ARRAY_TASK_ID) or a Kubernetes Indexed Job (JOB_COMPLETION_INDEX)"
     )]
     Environment,
     /// The environment gives the shard number but not the number of shards.
@@ -196,9 +205,10 @@ impl Shard {
     /// Parses `3/64`, `auto` or `auto/64`. The `auto` forms look up environment variables with
     /// `variable`: Slurm provides the task number and the task count, Kubernetes only the number.
     ///
-    /// A Slurm array with one task per shard may start at any number. In an array with fewer tasks,
-    /// which reruns some shards, task `t` is shard `t + 1`. `auto` takes the count only from an
-    /// array that looks complete: several tasks without gaps, starting at 0 or 1.
+    /// A Slurm array with one task per shard may start at any number. An array with fewer tasks is
+    /// taken to rerun some shards, and its task `t` is shard `t + 1`. Plain `auto` uses the task
+    /// count as the shard count only if the array looks complete: several tasks without gaps,
+    /// starting at 0 or 1.
     ///
     /// # Errors
     /// Fails if `text` is invalid or the environment does not identify the shard.
@@ -219,7 +229,8 @@ impl Shard {
                 |tasks: &u32| *tasks > 1 && first <= 1 && span.is_none_or(|span| span == tasks - 1);
             let count = given.or(tasks.filter(looks_complete)).ok_or(ShardError::Count)?;
             if tasks.is_some_and(|tasks| tasks < count) {
-                // A task with the number `count` shows that the whole array began at 1.
+                // If a task's number equals the shard count, the original array was numbered from
+                // 1.
                 (task.saturating_sub(u32::from(last == Some(count))), count)
             } else {
                 let step = number("SLURM_ARRAY_TASK_STEP").unwrap_or(1).max(1);
@@ -236,9 +247,9 @@ impl Shard {
         }
     }
 
-    /// Splits `first..=last` into consecutive ranges of nearly equal length and returns this
-    /// shard's. Returns `None` if that range is empty, which can happen with more shards than
-    /// numbers.
+    /// Splits `first..=last` into one consecutive range per shard, of nearly equal lengths, and
+    /// returns this shard's range. Returns `None` if the range is empty, which can happen with more
+    /// shards than numbers.
     pub fn slice(self, first: u64, last: u64) -> Option<(u64, u64)> {
         let length = u128::from(last - first) + 1;
         let until = |index: u32| (length * u128::from(index) / u128::from(self.count)) as u64;
@@ -318,7 +329,8 @@ pub(super) mod tests {
                 let rounds = seeds * u64::from(repeat);
                 assert!(parts.len() == stores || rounds < u64::from(count), "{slots:?}");
                 let shard = Shard { index, count };
-                let assigned = plan.slots(Shard::WHOLE).filter(|slot| plan.assigns(shard, *slot));
+                let assigned =
+                    plan.slots(Shard::WHOLE).filter(|slot| plan.is_slot_in_shard(shard, *slot));
                 assert_eq!(assigned.collect::<Vec<_>>(), slots);
                 assert_eq!(plan.runs_in(shard), slots.len() as u64);
                 sum += slots.len();
@@ -329,7 +341,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn plans_agree_whatever_the_spelling_of_their_verbs() {
+    fn plans_with_old_and_new_fault_names_are_equal() {
         let with = |fault: &str| {
             let mut plan = plan(&["raft"], 1);
             plan.parts[0].command += &format!(" --schedule 'seed 0; at 1s {fault}'");
@@ -341,7 +353,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn slices_cover_the_range_in_order() {
+    fn shard_slices_cover_the_range_in_order() {
         for (first, last, count) in [(1, 1000, 7), (5, 5, 1), (1, 3, 8), (0, u64::MAX / 2, 64)] {
             let mut next = first;
             for index in 1..=count {
@@ -355,7 +367,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_repeated_slurm_task_keeps_its_shard() {
+    fn rerun_slurm_task_gets_the_same_shard() {
         let shards = |text: &str, tasks: &[u32]| {
             let shard = |task: &u32| {
                 Shard::read(text, |name| match name.strip_prefix("SLURM_ARRAY_TASK_")? {

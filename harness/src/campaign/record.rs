@@ -62,7 +62,7 @@ pub struct Signature {
     /// The violated property: a guarantee, `recovery`, `invariant`, or another kind of finding such
     /// as `crash`.
     pub guarantee: String,
-    /// The anomaly that violated it, such as `stale-read` or `G-single`.
+    /// The anomaly that violated the property, such as `stale-read` or `G-single`.
     pub cause: String,
 }
 
@@ -85,8 +85,8 @@ impl Signature {
                 of("recovery", "not-recovered".into())
             }
             (Some(kind), _) => of(kind.as_str(), name.unwrap_or_else(|| kind.to_string())),
-            // Results from older releases have no findings, only a sentence that starts with the
-            // invariant's name.
+            // Results from older releases have no list of findings. Their explanation (`why`)
+            // starts with the name of the violated invariant.
             (None, _) => {
                 Signature::invariant(results.why.split_once(':').map_or("unnamed", |it| it.0))
             }
@@ -118,7 +118,7 @@ pub struct Record {
     pub cell: Cell,
     /// The run's seed.
     pub seed: u64,
-    /// Repetition number for this cell and seed, starting at 0.
+    /// Repetition number of this store, workload, faults and seed, starting at 0.
     #[serde(default)]
     pub round: u32,
     /// The run's outcome.
@@ -134,15 +134,15 @@ pub struct Record {
     /// Text diagram of the counterexample, if there is one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub proof: String,
-    /// Number of operations.
+    /// Number of client operations in the run.
     #[serde(default)]
     pub operations: usize,
     /// Number of faults that took effect.
     #[serde(default)]
     pub faults_effective: usize,
-    /// Number of attempts. Only infrastructure failures are retried.
+    /// Number of attempts at the run. A run is retried only after an infrastructure failure.
     pub tries: u32,
-    /// Duration in seconds.
+    /// Duration of the run, in seconds.
     pub seconds: f64,
     /// The command that reproduces the run.
     pub command: String,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::log::{Loaded, LogError, complete};
+use super::log::{Loaded, LogError, write_shard_summary};
 use super::plan::{Cell, Plan, Shard, Slot};
 use super::record::{Ending, Record, Signature};
 use super::trend::{Past, Trend};
@@ -46,7 +46,7 @@ impl Counts {
     }
 }
 
-/// The results of one [`Cell`] over all seeds.
+/// The results of one combination of store, workload and faults, over all seeds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Row {
@@ -109,7 +109,7 @@ pub struct Kind {
     pub runs: u64,
     /// The 95 % confidence interval of `violations / runs`.
     pub rate: Option<Interval>,
-    /// The run with the lowest seed, preferring runs that have a counterexample.
+    /// An example: the run with the lowest seed, preferring runs that have a counterexample.
     pub first: Example,
     /// The change since an earlier campaign, if one was given for comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -126,7 +126,7 @@ pub struct InconclusiveRuns {
     pub ending: Ending,
     /// Number of runs in the group.
     pub runs: u64,
-    /// The run with the lowest seed.
+    /// An example: the run with the lowest seed.
     pub first: Example,
 }
 
@@ -136,7 +136,8 @@ pub struct InconclusiveRuns {
 pub struct Summary {
     /// Version of the file format.
     pub schema: u32,
-    /// The worst outcome of any run. At least UNKNOWN if a cell was not run at all.
+    /// The worst outcome of any run. Never VALID if a planned combination of store, workload and
+    /// faults has no runs.
     pub verdict: Ending,
     /// Whether the runs were live or simulated.
     pub manner: Mode,
@@ -167,7 +168,7 @@ impl Summary {
 
     /// Summarises the runs that belong to `shard`.
     pub fn of(plan: &Plan, shard: Shard, records: &[Record]) -> Self {
-        Self::count(plan, shard, &shard_records_by_slot(plan, shard, records))
+        Self::from_records(plan, shard, &shard_records_by_slot(plan, shard, records))
     }
 
     /// Summarises a whole campaign from the records of all its shards.
@@ -180,7 +181,7 @@ impl Summary {
             !is_complete && plan.slots(*shard).any(|slot| !runs.contains_key(&slot))
         };
         let shards = (1..=plan.shards).map(|index| Shard { index, count: plan.shards });
-        let mut summary = Self::count(plan, Shard::WHOLE, &runs);
+        let mut summary = Self::from_records(plan, Shard::WHOLE, &runs);
         summary.missing = shards.filter(is_missing).collect();
         if !summary.missing.is_empty() {
             summary.verdict = summary.verdict.max(Ending::Unknown);
@@ -188,7 +189,7 @@ impl Summary {
         summary
     }
 
-    fn count(plan: &Plan, shard: Shard, runs: &BTreeMap<Slot, &Record>) -> Self {
+    fn from_records(plan: &Plan, shard: Shard, runs: &BTreeMap<Slot, &Record>) -> Self {
         let planned: Vec<u64> = plan.runs_by_cell(shard).collect();
         let row = |part: &super::Part| Row { cell: part.cell.clone(), counts: Counts::default() };
         let mut cells: Vec<Row> = plan.parts.iter().map(row).collect();
@@ -197,12 +198,13 @@ impl Summary {
             counts.count(record.ending);
             cells[slot.part].counts.count(record.ending);
         }
-        // A cell without runs is untested, regardless of the other cells' results.
+        // If a planned combination has no runs, the verdict cannot be VALID, whatever the results
+        // of the other combinations.
         let is_left_out =
             cells.iter().zip(&planned).any(|(row, planned)| *planned > 0 && row.counts.runs() == 0);
         let best_possible = if is_left_out { Ending::Unknown } else { Ending::Valid };
-        // About one run in a hundred has no effective fault by chance. Such a run does not make the
-        // verdict UNKNOWN if other runs of its cell were valid.
+        // By chance, no fault takes effect in about one run in a hundred. Such a run does not make
+        // the verdict UNKNOWN if other runs of the same combination were valid.
         let counted = |(slot, record): (&Slot, &&Record)| match record.untested {
             true if cells[slot.part].counts.valid > 0 => Ending::Valid,
             _ => record.ending,
@@ -215,8 +217,8 @@ impl Summary {
             seeds: [plan.first, plan.last],
             planned: planned.iter().sum(),
             counts,
-            kinds: kinds(runs, &cells),
-            doubts: doubts(runs),
+            kinds: group_violations(runs, &cells),
+            doubts: group_inconclusive_runs(runs),
             cells,
             missing: Vec::new(),
             past: Vec::new(),
@@ -233,7 +235,7 @@ impl Summary {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn complete(&self, directory: &Path, shard: Shard) -> Result<(), LogError> {
-        complete(directory, shard, self)
+        write_shard_summary(directory, shard, self)
     }
 }
 
@@ -253,11 +255,12 @@ fn shard_records_by_slot<'a>(
     records: &'a [Record],
 ) -> BTreeMap<Slot, &'a Record> {
     let mut runs = records_by_slot(plan, records);
-    runs.retain(|slot, _| plan.assigns(shard, *slot));
+    runs.retain(|slot, _| plan.is_slot_in_shard(shard, *slot));
     runs
 }
 
-/// Selects one record per run. Among duplicates it prefers a violation, then the latest verdict.
+/// Selects one record per planned run. If a run has several records, prefers a violation, and then
+/// the latest record with a verdict.
 fn records_by_slot<'a>(plan: &Plan, records: &'a [Record]) -> BTreeMap<Slot, &'a Record> {
     let indices: BTreeMap<&Cell, usize> =
         plan.parts.iter().enumerate().map(|(index, part)| (&part.cell, index)).collect();
@@ -279,7 +282,7 @@ fn records_by_slot<'a>(plan: &Plan, records: &'a [Record]) -> BTreeMap<Slot, &'a
     runs
 }
 
-fn kinds(runs: &BTreeMap<Slot, &Record>, cells: &[Row]) -> Vec<Kind> {
+fn group_violations(runs: &BTreeMap<Slot, &Record>, cells: &[Row]) -> Vec<Kind> {
     let mut kinds: BTreeMap<(String, &Signature), Kind> = BTreeMap::new();
     for record in runs.values() {
         let Some(signature) = &record.kind else { continue };
@@ -310,23 +313,23 @@ pub(super) fn conclusive_runs(cells: &[Row], system: &str) -> u64 {
     rows.map(|row| row.counts.valid + row.counts.violations).sum()
 }
 
-fn doubts(runs: &BTreeMap<Slot, &Record>) -> Vec<InconclusiveRuns> {
-    let mut doubts: BTreeMap<(Ending, String), InconclusiveRuns> = BTreeMap::new();
+fn group_inconclusive_runs(runs: &BTreeMap<Slot, &Record>) -> Vec<InconclusiveRuns> {
+    let mut groups: BTreeMap<(Ending, String), InconclusiveRuns> = BTreeMap::new();
     for record in runs.values() {
         let ending = record.ending;
         if matches!(ending, Ending::Valid | Ending::Violation) {
             continue;
         }
         let system = record.cell.system();
-        let doubt = doubts.entry((ending, system.clone())).or_insert_with(|| InconclusiveRuns {
+        let group = groups.entry((ending, system.clone())).or_insert_with(|| InconclusiveRuns {
             system,
             ending,
             runs: 0,
             first: Example::of(record),
         });
-        doubt.runs += 1;
+        group.runs += 1;
     }
-    doubts.into_values().collect()
+    groups.into_values().collect()
 }
 
 #[cfg(test)]
@@ -382,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn untested_run_is_ignored_if_its_cell_has_a_valid_run() {
+    fn untested_run_is_ignored_if_a_run_with_the_same_settings_is_valid() {
         let plan = plan(&["raft"], 2);
         let untested = |seed| Record { untested: true, ..record(&plan, 0, seed, Ending::Unknown) };
         let verdict = |records: &[Record]| Summary::of(&plan, Shard::WHOLE, records).verdict;
@@ -391,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn shard_verdict_ignores_cells_of_other_shards() {
+    fn shard_verdict_ignores_runs_assigned_to_other_shards() {
         let plan = Plan { shards: 2, ..plan(&["raft", "paxos"], 1) };
         let shard = Shard { index: 1, count: 2 };
         let own: Vec<Record> = plan

@@ -1,8 +1,8 @@
 //! Compares a campaign with an earlier one.
 //!
-//! A violation that has stopped appearing may be fixed or merely rare. Its earlier rate gives the
-//! probability that all new runs would miss it, and it is reported as gone only if that probability
-//! is small.
+//! A violation that has stopped appearing may be fixed, or merely rare. From its rate in the
+//! earlier campaign, this module computes the probability that all new runs would miss it. The
+//! violation is reported as gone only if that probability is small.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,15 +13,16 @@ use super::summary::{Kind, Row, Summary, conclusive_runs};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Trend {
-    /// The earlier campaign did not find it.
+    /// The earlier campaign did not find this kind of violation.
     New,
-    /// Both campaigns found it.
+    /// Both campaigns found this kind of violation.
     Ongoing,
-    /// Not found again, and there were enough runs to make a miss unlikely.
+    /// The violation was not found again, and there were enough runs to make a miss unlikely.
     Gone,
-    /// Not found again, but there were too few runs to rule it out.
+    /// The violation was not found again, but there were too few runs to rule it out.
     Rare,
-    /// The cell that showed it has no conclusive run in this campaign.
+    /// The violation was not found again, but no run with the same store, workload and faults ended
+    /// VALID or VIOLATION in this campaign.
     Untested,
 }
 
@@ -44,11 +45,12 @@ impl Trend {
 pub struct Past {
     /// The violation's entry in the earlier summary.
     pub kind: Kind,
-    /// Whether it is gone, possibly rare, or untested.
+    /// Whether the violation is gone, possibly rare, or untested.
     pub trend: Trend,
-    /// Number of comparable runs in the current campaign.
+    /// Number of runs in the current campaign that could have found the violation.
     pub runs_now: u64,
-    /// Probability that `runs_now` runs would all miss it at its earlier rate.
+    /// Probability that `runs_now` runs would all miss the violation, if it still occurred at its
+    /// earlier rate.
     pub missed: f64,
 }
 
@@ -56,7 +58,8 @@ pub struct Past {
 const MAX_MISS_PROBABILITY: f64 = 0.05;
 
 impl Summary {
-    /// Fills in the trends by comparing this summary with `before`.
+    /// Marks each kind of violation as new, ongoing or gone by comparing this summary with the
+    /// earlier summary `before`.
     #[must_use]
     pub fn against(mut self, before: &Summary) -> Self {
         let is_same = |one: &Kind, other: &Kind| {
@@ -82,8 +85,9 @@ impl Summary {
         self
     }
 
-    /// Counts the runs that could have reproduced `kind`: those of its store in cells that both
-    /// campaigns share. Returns 0 unless the cell that first showed it has a conclusive run.
+    /// Counts the runs that could have reproduced the violation `kind`. These are the runs of the
+    /// same store, with workloads and faults that both campaigns test. Returns 0 unless the
+    /// workload and faults of the violation's example have a conclusive run.
     fn comparable_runs(&self, before: &Summary, kind: &Kind) -> u64 {
         let is_in = |rows: &[Row], row: &Row| rows.iter().any(|it| it.cell == row.cell);
         let shared: Vec<Row> =
@@ -106,7 +110,7 @@ mod tests {
     use super::*;
 
     /// Returns the summary of a campaign in which every `every`th seed has a violation.
-    fn campaign(plan: &Plan, every: u64) -> Summary {
+    fn summary_with_violations(plan: &Plan, every: u64) -> Summary {
         let run = |slot: super::super::Slot| {
             let cell = &plan.parts[slot.part].cell;
             let is_bad = slot.seed.is_multiple_of(every);
@@ -124,12 +128,12 @@ mod tests {
     fn violation_is_gone_only_if_a_miss_is_unlikely() {
         let none = u64::MAX;
         let now = |stores: &[&str], seeds, every, before: &Summary| {
-            campaign(&plan(stores, seeds), every).against(before)
+            summary_with_violations(&plan(stores, seeds), every).against(before)
         };
-        let often = campaign(&plan(&["raft"], 100), 10);
-        let seldom = campaign(&plan(&["raft"], 100), 100);
+        let often = summary_with_violations(&plan(&["raft"], 100), 10);
+        let seldom = summary_with_violations(&plan(&["raft"], 100), 100);
         assert_eq!(now(&["raft"], 100, 50, &often).kinds[0].trend, Some(Trend::Ongoing));
-        let clean = campaign(&plan(&["raft"], 100), none);
+        let clean = summary_with_violations(&plan(&["raft"], 100), none);
         assert_eq!(now(&["raft"], 100, 50, &clean).kinds[0].trend, Some(Trend::New));
         let past =
             |summary: Summary| summary.past.iter().map(|past| past.trend).collect::<Vec<_>>();
@@ -139,7 +143,7 @@ mod tests {
         assert_eq!(past(now(&["paxos"], 100, none, &often)), [Trend::Untested]);
         let mut other = plan(&["raft"], 1000);
         other.parts[0].cell.workload = "set".into();
-        let other = campaign(&other, none).against(&often);
+        let other = summary_with_violations(&other, none).against(&often);
         assert_eq!(past(other), [Trend::Untested], "runs of another workload do not count");
     }
 }

@@ -26,7 +26,8 @@ impl ClockChange {
         let (jump_ns, rate) = match kind {
             NodeFault::Leap(by) => (u64::try_from(by.as_nanos()).unwrap_or(u64::MAX), None),
             NodeFault::Drift(rate) => (0, Some(rate.get())),
-            // A strobing clock runs at normal speed on average.
+            // A strobing clock alternates between fast and slow, so it runs at normal speed on
+            // average.
             NodeFault::Strobe(_) => (0, Some(100)),
             _ => return None,
         };
@@ -36,9 +37,9 @@ impl ClockChange {
         affects_node.then_some(ClockChange { from, to: to.max(from), jump_ns, rate })
     }
 
-    /// Returns the offset that this change has caused by time `at`. If the jump happens exactly at
-    /// `at`, `after_jump` selects the value after it.
-    fn offset(&self, at: u64, after_jump: bool) -> i128 {
+    /// Returns the clock offset that this fault has caused by time `at`. If the clock jumps exactly
+    /// at `at`, `after_jump` selects the offset after the jump.
+    fn offset_at(&self, at: u64, after_jump: bool) -> i128 {
         let has_jumped = self.from < at || self.from == at && after_jump;
         let elapsed = i128::from(at.min(self.to).saturating_sub(self.from));
         let rate = i128::from(self.rate.unwrap_or(100));
@@ -48,7 +49,7 @@ impl ClockChange {
 
 /// Returns the clock offset of `node` at each time a clock fault starts or stops, up to the `end`
 /// of the run. The offset is linear between readings and constant after the last. The result is
-/// empty if no clock fault affected the node, or if one has an unknown offset.
+/// empty if no clock fault affected the node, or if the offset caused by some fault is unknown.
 pub fn offsets(faults: &[FaultSpan], node: &str, end: u64) -> Vec<Reading> {
     let has_unknown_offset = |fault: &FaultSpan| match fault.injected() {
         Injected::Unscheduled { impact: Impact::Clock, nodes } => nodes.iter().any(|it| it == node),
@@ -59,7 +60,7 @@ pub fn offsets(faults: &[FaultSpan], node: &str, end: u64) -> Vec<Reading> {
     }
     let mut changes: Vec<ClockChange> =
         faults.iter().filter_map(|fault| ClockChange::of(fault, node, end)).collect();
-    // A new rate replaces the previous one.
+    // A fault that sets the clock rate ends the previous such fault.
     let mut next = u64::MAX;
     for change in changes.iter_mut().rev().filter(|change| change.rate.is_some()) {
         change.to = change.to.min(next);
@@ -67,7 +68,7 @@ pub fn offsets(faults: &[FaultSpan], node: &str, end: u64) -> Vec<Reading> {
     }
     let instants: BTreeSet<u64> = changes.iter().flat_map(|it| [it.from, it.to]).collect();
     let reading = |(at, after_jump): (u64, bool)| {
-        let offset: i128 = changes.iter().map(|change| change.offset(at, after_jump)).sum();
+        let offset: i128 = changes.iter().map(|change| change.offset_at(at, after_jump)).sum();
         (at, i64::try_from(offset).unwrap_or(i64::MAX))
     };
     let mut readings: Vec<Reading> =

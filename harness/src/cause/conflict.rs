@@ -1,8 +1,8 @@
-//! Finds the two conflicting operations of a violation and classifies it.
+//! Finds the two conflicting operations of a violation, and classifies the violation.
 //!
-//! Most violations involve two operations: an observer that returned a wrong result, and another
-//! operation whose effect it missed or should not have seen. The nodes that served them, and the
-//! faults active at the time, point to the cause.
+//! Most violations involve two operations. One of them, the observer, returned a wrong result. It
+//! either missed the effect of the other operation, or saw an effect that it should not have seen.
+//! The nodes that served the two operations, and the faults active at the time, point to the cause.
 
 use rashomon_checker::explain::{self, Role};
 use rashomon_checker::history::{History, OpId, Operation, Outcome, Value};
@@ -12,7 +12,7 @@ use crate::guarantees::Row;
 use crate::operation::{TRANSACTION, is_read, steps};
 use crate::results::Finding;
 
-/// The class of a violation, used to select suspects.
+/// The class of a violation, used to suggest likely bugs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Symptom {
     /// A read returned an outdated value.
@@ -59,18 +59,18 @@ pub(super) struct Conflict {
     pub(super) symptom: Symptom,
     /// The operation that returned a wrong result.
     pub(super) observer: OpId,
-    /// The operation that the observer contradicts.
+    /// The operation that the wrong result contradicts, such as a write that a read missed.
     pub(super) other: Option<OpId>,
 }
 
-/// Evidence from later reads about a value that the observer missed.
+/// Evidence from later reads about a value that an earlier read wrongly missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LaterReads {
-    /// This later read returned the value.
+pub(super) enum LaterReadEvidence {
+    /// A later read returned the value. Holds the ID of that read.
     SeenAgain(OpId),
-    /// This many later reads also missed the value, and none returned it.
+    /// No later read returned the value. Holds the number of later reads that missed it.
     Gone(usize),
-    /// Later reads give no evidence.
+    /// Later reads do not show whether the value was lost.
     Unknown,
 }
 
@@ -128,8 +128,8 @@ impl Conflict {
             | Anomaly::LongFork => Symptom::Torn,
             _ => Symptom::Other,
         };
-        // Indices in the violation match those in the row only if every transaction is an operation
-        // of the history.
+        // `violation.steps` refers to transactions by index. Those indices are valid for
+        // `row.operations` only if every transaction is an operation of the history.
         let indices_match = row.operations.len() == violation.transactions.len();
         let at = |position: usize| row.operations.get(position).map(|line| line.id);
         let missed = violation.steps.iter().find(|step| step.dependency == Dependency::Rw);
@@ -146,7 +146,7 @@ impl Conflict {
         if let Some(violation) = &row.transactions {
             return Conflict::of_transactions(row, violation);
         }
-        let symptom = symptom(&row.guarantee);
+        let symptom = symptom_of_guarantee(&row.guarantee);
         let reads = |id: OpId| {
             let operation = history.operation(id);
             is_read(operation.f(), || operation.input())
@@ -158,8 +158,8 @@ impl Conflict {
         Some(Conflict { symptom, observer: observer.id, other: other.map(|line| line.id) })
     }
 
-    /// Returns whether the observer saw a value that was added after the one it missed. If so, its
-    /// replica has diverged and is not just lagging.
+    /// Returns whether the read with the wrong result saw a value that was added after the value it
+    /// missed. If so, the replica that served the read has diverged, and is not just lagging.
     pub(super) fn has_diverged(&self, history: &History) -> bool {
         let other = self.other.map(|id| history.operation(id));
         let Some((other, (key, missed))) = other.and_then(|it| Some((it, written_value(&it)?)))
@@ -177,12 +177,12 @@ impl Conflict {
             })
     }
 
-    /// Checks whether later reads returned the missed value.
-    pub(super) fn later_reads(&self, history: &History) -> LaterReads {
+    /// Checks whether later reads returned the value that the wrong read missed.
+    pub(super) fn later_reads(&self, history: &History) -> LaterReadEvidence {
         let Some(other) = self.other.map(|id| history.operation(id)) else {
-            return LaterReads::Unknown;
+            return LaterReadEvidence::Unknown;
         };
-        let Some((key, written)) = written_value(&other) else { return LaterReads::Unknown };
+        let Some((key, written)) = written_value(&other) else { return LaterReadEvidence::Unknown };
         let observer = history.operation(self.observer);
         let old = read_values(&observer, &key).next();
         let mut misses = 0;
@@ -191,22 +191,23 @@ impl Conflict {
         };
         for later in history.operations().filter(is_later) {
             for value in read_values(&later, &key) {
-                match shows(&value, &written) {
-                    true => return LaterReads::SeenAgain(later.id()),
-                    // An overwritten register gives no evidence, but a list never drops elements.
+                match contains_value(&value, &written) {
+                    true => return LaterReadEvidence::SeenAgain(later.id()),
+                    // A register may have been overwritten since, so a new value proves nothing. A
+                    // list never drops elements, so a missing element counts.
                     false if value.as_list().is_some() || Some(&value) == old.as_ref() => {
                         misses += 1;
                     }
-                    false => return LaterReads::Unknown,
+                    false => return LaterReadEvidence::Unknown,
                 }
             }
         }
-        if misses == 0 { LaterReads::Unknown } else { LaterReads::Gone(misses) }
+        if misses == 0 { LaterReadEvidence::Unknown } else { LaterReadEvidence::Gone(misses) }
     }
 }
 
 /// Returns the symptom for a violation of a guarantee or collection property.
-fn symptom(guarantee: &str) -> Symptom {
+fn symptom_of_guarantee(guarantee: &str) -> Symptom {
     match guarantee {
         "convergence" => Symptom::Diverged,
         "no-resurrection" => Symptom::Resurrected,
@@ -263,6 +264,6 @@ fn read_values<'a>(
 }
 
 /// Returns whether `value` equals `written` or is a list that contains it.
-fn shows(value: &Value, written: &Value) -> bool {
+fn contains_value(value: &Value, written: &Value) -> bool {
     value == written || value.as_list().is_some_and(|list| list.contains(written))
 }

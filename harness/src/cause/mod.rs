@@ -17,9 +17,9 @@
 
 pub mod clocks;
 mod conflict;
+mod formatting;
 pub mod nodes;
 pub mod suspects;
-mod words;
 
 #[cfg(test)]
 mod tests;
@@ -36,10 +36,10 @@ use crate::operation::{TRANSACTION, is_read};
 use crate::results::{Coverage, Finding, OperationLine};
 use crate::run::FINAL_READERS;
 use crate::run::fault_log::FaultSpan;
-use conflict::{Conflict, LaterReads, Symptom};
-use nodes::{ActiveFault, Component, Interval, Nodes};
-use suspects::Circumstances;
-use words::{format_time, join_with_and};
+use conflict::{Conflict, LaterReadEvidence, Symptom};
+use formatting::{format_time, join_with_and};
+use nodes::{ActiveFault, AffectedComponent, ClusterTimeline, Interval};
+use suspects::ViolationFacts;
 
 /// The diagnosis of a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -75,7 +75,7 @@ pub struct Suspect {
     pub seen_in: Cow<'static, str>,
 }
 
-/// The input to [`Cause::of`].
+/// The history and check results from which [`Cause::of`] diagnoses a violation.
 #[derive(Clone, Copy, Debug)]
 pub struct Case<'a> {
     /// The history that contains the violation.
@@ -96,7 +96,7 @@ impl Cause {
     pub fn of(case: &Case<'_>) -> Option<Self> {
         let row = guarantees::first_violated(case.guarantees);
         let conflict = match (case.finding, row) {
-            // There are no rows if only linearizability was checked.
+            // `case.guarantees` is empty if only linearizability was checked.
             (Some(finding), None) if case.guarantees.is_empty() => Conflict::of_finding(finding),
             (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
                 Conflict::of_finding(finding)
@@ -110,16 +110,17 @@ impl Cause {
         (!cause.because.is_empty() || !cause.look_for.is_empty()).then_some(cause)
     }
 
-    /// Adds an internal invariant violation, described by `what`, and the `suspects` it points to.
+    /// Adds a violation of one of the store's internal invariants to the diagnosis. `what`
+    /// describes the violation, and `suspects` names the likely bugs.
     pub fn add_invariant_violation(&mut self, what: &str, suspects: &[&str]) {
         let what = truncate_text(what, 120);
         self.because.push(Statement::new(
             format!("The first internal invariant violation was: {what}."),
             [],
         ));
-        // The invariant's top suspect comes first, then those from the client history, then the
-        // rest.
-        let mut inside = suspects::named(suspects).into_iter();
+        // List the invariant's most likely bug first, then the bugs suggested by the client
+        // history, then the invariant's other bugs.
+        let mut inside = suspects::find_by_names(suspects).into_iter();
         let first = inside.next();
         let seen = std::mem::take(&mut self.look_for);
         for suspect in first.into_iter().chain(seen).chain(inside) {
@@ -129,19 +130,19 @@ impl Cause {
         }
     }
 
-    /// Creates a diagnosis for an invariant violation that clients did not observe. Returns `None`
-    /// if `suspects` has no known name.
+    /// Creates a diagnosis for an invariant violation that clients did not observe. `suspects`
+    /// names the likely bugs. Returns `None` if none of the names is known.
     pub fn suspecting(suspects: &[&str]) -> Option<Self> {
-        let look_for = suspects::named(suspects);
+        let look_for = suspects::find_by_names(suspects);
         (!look_for.is_empty()).then(|| Cause { because: Vec::new(), look_for })
     }
 
-    /// Returns all statements joined into one paragraph.
+    /// Returns the facts about the cluster as one paragraph.
     pub fn explanation(&self) -> String {
         self.because.iter().map(|it| &*it.text).collect::<Vec<_>>().join(" ")
     }
 
-    /// Returns the suspects joined into one sentence, without a full stop.
+    /// Returns the likely bugs as one sentence, without a full stop.
     pub fn hints(&self) -> String {
         self.look_for.iter().map(ToString::to_string).collect::<Vec<_>>().join("; or ")
     }
@@ -168,23 +169,24 @@ fn reads_by_lease(system: &str) -> bool {
     settings.split(',').any(|setting| setting == "reads=lease")
 }
 
-/// Stores whose algorithms are known, so a suspect can be named without direct evidence.
-const BUILT_IN: [&str; 4] = ["raft", "paxos", "eventual", "single"];
+/// Stores whose algorithms are known, so a likely bug can be suggested without direct evidence.
+const BUILT_IN_STORES: [&str; 4] = ["raft", "paxos", "eventual", "single"];
 
-/// Maximum number of suspects reported.
+/// Maximum number of likely bugs in a diagnosis.
 const MAX_SUSPECTS: usize = 2;
 
 /// Maximum number of faults reported per node.
 const MAX_FAULTS_PER_NODE: usize = 2;
 
-/// Builds a [`Cause`]: collects the statements, and the circumstances used to select suspects.
+/// Builds a [`Cause`]: collects sentences about the cluster's state, and the facts used to select
+/// likely bugs.
 struct CauseBuilder<'a> {
     history: &'a History,
-    nodes: Nodes<'a>,
+    nodes: ClusterTimeline<'a>,
     conflict: Conflict,
-    facts: Circumstances,
+    facts: ViolationFacts,
     because: Vec<Statement>,
-    /// IDs of the faults already mentioned.
+    /// IDs of the faults that the diagnosis already mentions.
     mentioned_faults: Vec<u64>,
 }
 
@@ -198,21 +200,22 @@ impl<'a> CauseBuilder<'a> {
             fault.took_effect
                 && matches!(fault.done.parse(), Ok(Action::Shutdown(Shutdown::Unplug, _)))
         };
-        let facts = Circumstances {
-            is_built_in: BUILT_IN.contains(&case.system.split(':').next().unwrap_or_default()),
+        let facts = ViolationFacts {
+            is_built_in: BUILT_IN_STORES
+                .contains(&case.system.split(':').next().unwrap_or_default()),
             lost_power: case
                 .coverage
                 .faults
                 .iter()
                 .any(|it| is_power_loss(it) && between.contains(&it.from_ns)),
-            is_named: !case.system.is_empty(),
+            has_system_name: !case.system.is_empty(),
             has_leader: !case.coverage.leaders.is_empty(),
             needs_agreement,
             leases: reads_by_lease(case.system),
             transactions: observer.f() == TRANSACTION,
-            ..Circumstances::default()
+            ..ViolationFacts::default()
         };
-        let nodes = Nodes::new(case.coverage);
+        let nodes = ClusterTimeline::new(case.coverage);
         let (because, mentioned_faults) = (Vec::new(), Vec::new());
         CauseBuilder { history: case.history, nodes, conflict, facts, because, mentioned_faults }
     }
@@ -220,12 +223,12 @@ impl<'a> CauseBuilder<'a> {
     fn build(mut self) -> Cause {
         let observer = self.history.operation(self.conflict.observer);
         let other = self.conflict.other.map(|id| self.history.operation(id));
-        self.classify(&observer, other.as_ref());
-        self.describe_observer(&observer, other.as_ref());
+        self.refine_classification(&observer, other.as_ref());
+        self.describe_serving_node(&observer, other.as_ref());
         if let Some(other) = &other {
-            self.describe_other(other);
+            self.describe_conflicting_operation(other);
             self.describe_events_between(other, &observer);
-        } else if !self.facts.is_built_in && self.facts.is_named {
+        } else if !self.facts.is_built_in && self.facts.has_system_name {
             self.describe_last_restart(&observer);
         }
         self.describe_clocks(&observer);
@@ -234,17 +237,20 @@ impl<'a> CauseBuilder<'a> {
             let text = "No fault was active at that time.".to_owned();
             self.because.push(Statement::new(text, []));
         }
-        // For an unknown system, only transaction anomalies point to a specific mechanism.
-        let look_for =
-            match self.nodes.has_events() || self.facts.transactions || self.facts.is_named {
-                true => suspects::of(self.conflict.symptom, &self.facts),
-                false => Vec::new(),
-            };
+        // If nothing is known about the system or its faults, only a transaction anomaly is
+        // specific enough to suggest a bug.
+        let look_for = match self.nodes.has_events()
+            || self.facts.transactions
+            || self.facts.has_system_name
+        {
+            true => suspects::most_likely(self.conflict.symptom, &self.facts),
+            false => Vec::new(),
+        };
         Cause { because: self.because, look_for }
     }
 
-    /// Refines the symptom and circumstances using only the two operations.
-    fn classify(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
+    /// Refines the classification of the violation, using only the two conflicting operations.
+    fn refine_classification(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
         let Some(other) = other else { return };
         let deletes = other.f() == "delete" || other.f() == "write" && other.input().is_nil();
         if deletes && matches!(self.conflict.symptom, Symptom::Stale | Symptom::Lost) {
@@ -255,13 +261,15 @@ impl<'a> CauseBuilder<'a> {
         self.facts.other_pending = observer.ret() < other.ret();
     }
 
-    /// Describes the node that served `observer`: its leadership status and its active faults.
-    fn describe_observer(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
-        let (Some(node), Some(during)) = (observer.answered_by(), interval(observer)) else {
+    /// Describes the node that returned the wrong result of `observer`: whether it was the leader,
+    /// and which faults affected it.
+    fn describe_serving_node(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
+        let (Some(node), Some(during)) = (observer.answered_by(), operation_interval(observer))
+        else {
             return;
         };
         let mut clauses = Vec::new();
-        let leader = self.nodes.leader(during.from);
+        let leader = self.nodes.leader_at(during.from);
         let before = other.copied().and_then(Operation::return_time).unwrap_or(0);
         match (leader, self.nodes.last_election_of(node, during.from)) {
             (Some(leader), _) if leader.node == node => {
@@ -303,18 +311,22 @@ impl<'a> CauseBuilder<'a> {
     /// mentioned.
     fn describe_faults(&mut self, node: &str, during: Interval) -> Vec<String> {
         let mut active_faults = self.nodes.active_faults(node, during);
-        self.facts.clocks |=
-            active_faults.iter().any(|active_fault| active_fault.component() == Component::Clock);
+        self.facts.clocks |= active_faults
+            .iter()
+            .any(|active_fault| active_fault.component() == AffectedComponent::Clock);
         active_faults.retain(|active_fault| !self.mentioned_faults.contains(&active_fault.fault));
         active_faults.sort_by_key(ActiveFault::component);
         active_faults.truncate(MAX_FAULTS_PER_NODE);
         self.mentioned_faults.extend(active_faults.iter().map(|active_fault| active_fault.fault));
-        active_faults.into_iter().map(|active_fault| active_fault.words).collect()
+        active_faults.into_iter().map(|active_fault| active_fault.phrase).collect()
     }
 
-    /// Describes the operation that the observer contradicts, and the node that served it.
-    fn describe_other(&mut self, other: &Operation<'_>) {
-        let (Some(node), Some(during)) = (other.answered_by(), interval(other)) else { return };
+    /// Describes `other`, the operation that the wrong result contradicts, and the node that served
+    /// it.
+    fn describe_conflicting_operation(&mut self, other: &Operation<'_>) {
+        let (Some(node), Some(during)) = (other.answered_by(), operation_interval(other)) else {
+            return;
+        };
         let label = truncate_text(&OperationLine::of(self.history, other.id()).label, 40);
         let reads = is_read(other.f(), || other.input());
         let at = format_time(during.to);
@@ -331,11 +343,11 @@ impl<'a> CauseBuilder<'a> {
         self.because.push(Statement::new(text + ".", [node]));
     }
 
-    /// Describes the last restart before `observer`. Used when there is no second operation to
-    /// bound the relevant interval.
+    /// Describes the last node restart before the operation `observer`. Used when the violation
+    /// involves only this operation, so there is no interval between two operations to describe.
     fn describe_last_restart(&mut self, observer: &Operation<'_>) {
-        let Some(during) = interval(observer) else { return };
-        let restarted = self.nodes.restarted(Interval { from: 0, to: during.to });
+        let Some(during) = operation_interval(observer) else { return };
+        let restarted = self.nodes.restarts_in(Interval { from: 0, to: during.to });
         let Some((names, how, restart_ns)) = restarted.last() else { return };
         let nodes: Vec<String> = names.iter().cloned().collect();
         let (who, at, how) = (join_with_and(&nodes), format_time(*restart_ns), how.name());
@@ -345,13 +357,17 @@ impl<'a> CauseBuilder<'a> {
         });
     }
 
-    /// Describes restarts and elections between the two operations, and notes membership changes.
+    /// Describes the restarts and elections between the two conflicting operations, and records
+    /// whether the membership changed.
     fn describe_events_between(&mut self, other: &Operation<'_>, observer: &Operation<'_>) {
-        let (Some(first), Some(last)) = (interval(other), interval(observer)) else { return };
+        let (Some(first), Some(last)) = (operation_interval(other), operation_interval(observer))
+        else {
+            return;
+        };
         let within = Interval { from: first.from.min(last.from), to: first.to.max(last.from) };
         self.facts.members = self.nodes.members_changed(Interval { from: 0, ..within });
-        let restarted = self.nodes.restarted(within);
-        let elected: Vec<_> = self.nodes.elected(within).collect();
+        let restarted = self.nodes.restarts_in(within);
+        let elected: Vec<_> = self.nodes.elections_in(within).collect();
         (self.facts.restarted, self.facts.elected) = (!restarted.is_empty(), !elected.is_empty());
         if matches!(self.conflict.symptom, Symptom::Stale | Symptom::SessionAnomaly)
             && self.facts.deposed
@@ -370,7 +386,7 @@ impl<'a> CauseBuilder<'a> {
             ));
             nodes.extend(names.into_iter().cloned());
         }
-        let leader = self.nodes.leader(within.to);
+        let leader = self.nodes.leader_at(within.to);
         if let Some(leader) = elected.last().filter(|it| Some(**it) != leader) {
             events.push(format!("{} became leader of term {}", leader.node, leader.term));
             nodes.push(leader.node.clone());
@@ -381,39 +397,41 @@ impl<'a> CauseBuilder<'a> {
         }
     }
 
-    /// Describes the latest clock fault. If writes are ordered by timestamp, a wrong clock on any
-    /// node matters.
+    /// Describes the latest clock fault on any node. Every node's clock matters if the store orders
+    /// writes by timestamp.
     fn describe_clocks(&mut self, observer: &Operation<'_>) {
-        let Some(during) =
-            interval(observer).filter(|_| !self.facts.needs_agreement && !self.facts.clocks)
+        let Some(during) = operation_interval(observer)
+            .filter(|_| !self.facts.needs_agreement && !self.facts.clocks)
         else {
             return;
         };
-        if let Some((node, active_fault)) = self.nodes.wrong_clock(during.to) {
+        if let Some((node, active_fault)) = self.nodes.latest_clock_fault(during.to) {
             self.facts.clocks = true;
-            self.because.push(Statement::new(format!("{node} {}.", active_fault.words), [&*node]));
+            self.because.push(Statement::new(format!("{node} {}.", active_fault.phrase), [&*node]));
         }
     }
 
-    /// Uses later reads to decide whether the missed value was lost or only temporarily invisible.
+    /// Uses later reads to decide whether the value that a read missed was lost or only temporarily
+    /// invisible.
     fn check_later_reads(&mut self) {
         let symptom = self.conflict.symptom;
         if !matches!(symptom, Symptom::Stale | Symptom::Lost | Symptom::Other) {
             return;
         }
-        // By the final reads, every node has had time to catch up.
+        // By the final reads, every node has had time to catch up, so a value missing then is not
+        // due to lag.
         let is_final = self.history.operation(self.conflict.observer).process() >= FINAL_READERS;
         let has_diverged = is_final || self.conflict.has_diverged(self.history);
         match self.conflict.later_reads(self.history) {
-            LaterReads::SeenAgain(later) if has_diverged => {
+            LaterReadEvidence::SeenAgain(later) if has_diverged => {
                 self.conflict.symptom = Symptom::Reordered;
                 let node = self.history.operation(later).answered_by().unwrap_or("another node");
                 let text = format!("The replicas have diverged: {node} still has the value.");
                 self.because.push(Statement::new(text, [node]));
             }
-            LaterReads::SeenAgain(later) => {
+            LaterReadEvidence::SeenAgain(later) => {
                 (self.conflict.symptom, self.facts.seen_again) = (Symptom::Stale, true);
-                // A deposed leader already explains the stale read.
+                // If a former leader served the stale read, no further explanation is needed.
                 let later = self.history.operation(later);
                 if self.facts.deposed {
                     return;
@@ -426,19 +444,19 @@ impl<'a> CauseBuilder<'a> {
                     self.because.push(Statement::new(text, [node]));
                 }
             }
-            LaterReads::Gone(reads) => {
+            LaterReadEvidence::Gone(reads) => {
                 self.conflict.symptom = Symptom::Lost;
                 let reads = crate::figures::many(reads, "later read");
                 let text = format!("The value is lost: {reads} did not return it either.");
                 self.because.push(Statement::new(text, []));
             }
-            LaterReads::Unknown => {}
+            LaterReadEvidence::Unknown => {}
         }
     }
 }
 
 /// Returns the interval from the operation's invocation to its completion.
-fn interval(operation: &Operation<'_>) -> Option<Interval> {
+fn operation_interval(operation: &Operation<'_>) -> Option<Interval> {
     let from = operation.call_time()?;
     Some(Interval { from, to: operation.return_time().unwrap_or(from) })
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use rashomon_nemesis::{Action, LinkFault, Node, NodeFault, Shutdown};
 use serde::Serialize;
 
-use super::words::{format_time, join_with_and};
+use super::formatting::{format_time, join_with_and};
 use crate::results::Coverage;
 use crate::run::fault_log::{FaultSpan, Impact, Injected, LeaderChange};
 
@@ -34,15 +34,16 @@ pub enum Condition {
     Impaired,
 }
 
-/// Returns the `nodes` that `fault` affects, each with its condition and a phrase to follow its
-/// name, such as `was paused`. A partition does not count for nodes that still reach a majority.
+/// Returns the `nodes` that `fault` affects. Each comes with its condition and a phrase to print
+/// after its name, such as `was paused`. A partition does not count for nodes that still reach a
+/// majority.
 pub fn affected_nodes<'n>(
     fault: &FaultSpan,
     nodes: &'n [String],
 ) -> Vec<(&'n String, Condition, String)> {
     let injected = fault.injected();
     let node_effect = |name: &'n String| {
-        let Effect { kind, words, .. } = effect(fault, &injected, name)?;
+        let FaultEffect { kind, phrase, .. } = effect_on_node(fault, &injected, name)?;
         let condition = match (&injected, kind) {
             (Injected::Action(Action::Link(LinkFault::Cut | LinkFault::Hold, grudge)), _) => {
                 let is_lost = |peer: &&String| {
@@ -52,25 +53,25 @@ pub fn affected_nodes<'n>(
                     })
                 };
                 let lost = nodes.iter().filter(|peer| *peer != name).filter(is_lost).count();
-                // The node reaches `nodes - lost` nodes, including itself.
+                // The node can still reach `nodes.len() - lost` nodes, including itself.
                 match 2 * (nodes.len() - lost) > nodes.len() {
                     true => return None,
                     false => Condition::Cut,
                 }
             }
-            (_, Kind::Unscheduled(Impact::Links)) => Condition::Cut,
-            (_, Kind::Paused | Kind::Unscheduled(Impact::Paused)) => Condition::Paused,
-            (_, Kind::Down | Kind::Unscheduled(Impact::Down)) => Condition::Down,
+            (_, EffectKind::Unscheduled(Impact::Links)) => Condition::Cut,
+            (_, EffectKind::Paused | EffectKind::Unscheduled(Impact::Paused)) => Condition::Paused,
+            (_, EffectKind::Down | EffectKind::Unscheduled(Impact::Down)) => Condition::Down,
             _ => Condition::Impaired,
         };
-        Some((name, condition, words))
+        Some((name, condition, phrase))
     };
     nodes.iter().filter_map(node_effect).collect()
 }
 
 /// The part of a node that a fault affects. Faults are reported in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Component {
+pub(super) enum AffectedComponent {
     Links,
     Process,
     Clock,
@@ -79,7 +80,7 @@ pub(super) enum Component {
 
 /// The kinds of fault effect that a diagnosis distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum EffectKind {
     CutOff,
     CannotSend,
     CannotReceive,
@@ -98,17 +99,17 @@ enum Kind {
 }
 
 /// The effect of one fault on one node.
-struct Effect {
-    kind: Kind,
-    /// Number of other nodes involved.
+struct FaultEffect {
+    kind: EffectKind,
+    /// Number of peers whose links with this node are faulty.
     peers: usize,
-    /// Past-tense phrase to follow the node's name: `was cut off from n1 and n3`.
-    words: String,
+    /// Past-tense description to print after the node's name: `was cut off from n1 and n3`.
+    phrase: String,
 }
 
 /// The way a fault overlaps an operation in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Overlap {
+enum FaultOverlap {
     Throughout,
     EndsDuring,
     BeginsDuring,
@@ -119,56 +120,63 @@ enum Overlap {
 pub(super) struct ActiveFault {
     /// ID of the fault.
     pub(super) fault: u64,
-    kind: Kind,
-    /// Number of other nodes involved.
+    kind: EffectKind,
+    /// Number of peers whose links with the affected node are faulty.
     peers: usize,
-    overlap: Overlap,
-    /// Past-tense phrase to follow `it`: `was cut off from n1 and n3 since 1.75 s`.
-    pub(super) words: String,
+    overlap: FaultOverlap,
+    /// Past-tense description with the node as its implied subject: `was cut off from n1 and n3
+    /// since 1.75 s`.
+    pub(super) phrase: String,
 }
 
 impl ActiveFault {
     /// Returns the part of the node that was affected.
-    pub(super) fn component(&self) -> Component {
+    pub(super) fn component(&self) -> AffectedComponent {
         match self.kind {
-            Kind::CutOff
-            | Kind::CannotSend
-            | Kind::CannotReceive
-            | Kind::PartlyCutOff
-            | Kind::SlowLinks
-            | Kind::LossyLinks
-            | Kind::BrokenConnections
-            | Kind::Unscheduled(Impact::Links) => Component::Links,
-            Kind::Down
-            | Kind::Paused
-            | Kind::Throttled
-            | Kind::OutOfMemory
-            | Kind::Unscheduled(Impact::Down | Impact::Paused | Impact::Slow) => Component::Process,
-            Kind::WrongClock | Kind::Unscheduled(Impact::Clock) => Component::Clock,
-            Kind::BadDisk | Kind::FullDisk | Kind::Unscheduled(Impact::Disk) => Component::Disk,
+            EffectKind::CutOff
+            | EffectKind::CannotSend
+            | EffectKind::CannotReceive
+            | EffectKind::PartlyCutOff
+            | EffectKind::SlowLinks
+            | EffectKind::LossyLinks
+            | EffectKind::BrokenConnections
+            | EffectKind::Unscheduled(Impact::Links) => AffectedComponent::Links,
+            EffectKind::Down
+            | EffectKind::Paused
+            | EffectKind::Throttled
+            | EffectKind::OutOfMemory
+            | EffectKind::Unscheduled(Impact::Down | Impact::Paused | Impact::Slow) => {
+                AffectedComponent::Process
+            }
+            EffectKind::WrongClock | EffectKind::Unscheduled(Impact::Clock) => {
+                AffectedComponent::Clock
+            }
+            EffectKind::BadDisk | EffectKind::FullDisk | EffectKind::Unscheduled(Impact::Disk) => {
+                AffectedComponent::Disk
+            }
         }
     }
 
-    /// Returns whether reporting one of the two is enough. A node that recovered and then stopped
-    /// again during one operation is reported twice.
+    /// Returns whether the two faults are so similar that only one should be reported. Two separate
+    /// crashes or pauses during one operation are both reported.
     fn is_duplicate_of(&self, other: &ActiveFault) -> bool {
-        let stops = matches!(self.kind, Kind::Down | Kind::Paused);
+        let stops = matches!(self.kind, EffectKind::Down | EffectKind::Paused);
         self.kind == other.kind && (!stops || self.overlap == other.overlap)
     }
 }
 
 /// The faults that took effect and the leader changes of a run.
 #[derive(Debug)]
-pub(super) struct Nodes<'a> {
+pub(super) struct ClusterTimeline<'a> {
     faults: Vec<(&'a FaultSpan, Injected)>,
     leaders: &'a [LeaderChange],
 }
 
-impl<'a> Nodes<'a> {
+impl<'a> ClusterTimeline<'a> {
     pub(super) fn new(coverage: &'a Coverage) -> Self {
         let injected = |fault: &'a FaultSpan| (fault, fault.injected());
         let effective = coverage.faults.iter().filter(|fault| fault.took_effect);
-        Nodes { faults: effective.map(injected).collect(), leaders: &coverage.leaders }
+        ClusterTimeline { faults: effective.map(injected).collect(), leaders: &coverage.leaders }
     }
 
     /// Returns whether any fault or leader was recorded.
@@ -177,7 +185,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns the most recent leader change up to time `at`.
-    pub(super) fn leader(&self, at: u64) -> Option<&'a LeaderChange> {
+    pub(super) fn leader_at(&self, at: u64) -> Option<&'a LeaderChange> {
         self.leaders.iter().rfind(|change| change.time_ns <= at)
     }
 
@@ -187,7 +195,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns the leader changes in the interval `within`.
-    pub(super) fn elected(&self, within: Interval) -> impl Iterator<Item = &'a LeaderChange> {
+    pub(super) fn elections_in(&self, within: Interval) -> impl Iterator<Item = &'a LeaderChange> {
         let is_in = move |time: u64| within.from < time && time <= within.to;
         self.leaders.iter().filter(move |change| is_in(change.time_ns))
     }
@@ -203,21 +211,25 @@ impl<'a> Nodes<'a> {
             if fault.from_ns > during.to || (end < during.from && !is_permanent) {
                 continue;
             }
-            let Some(Effect { kind, peers, words }) = effect(fault, injected, node) else {
+            let Some(FaultEffect { kind, peers, phrase }) = effect_on_node(fault, injected, node)
+            else {
                 continue;
             };
             let (overlap, when) =
                 match (fault.from_ns <= during.from, end >= during.to || is_permanent) {
                     (true, true) => {
-                        (Overlap::Throughout, format!("since {}", format_time(fault.from_ns)))
+                        (FaultOverlap::Throughout, format!("since {}", format_time(fault.from_ns)))
                     }
-                    (true, false) => (Overlap::EndsDuring, format!("until {}", format_time(end))),
-                    (false, _) => {
-                        (Overlap::BeginsDuring, format!("from {} on", format_time(fault.from_ns)))
+                    (true, false) => {
+                        (FaultOverlap::EndsDuring, format!("until {}", format_time(end)))
                     }
+                    (false, _) => (
+                        FaultOverlap::BeginsDuring,
+                        format!("from {} on", format_time(fault.from_ns)),
+                    ),
                 };
-            let words = format!("{words} {when}");
-            let active_fault = ActiveFault { fault: fault.id, kind, peers, overlap, words };
+            let phrase = format!("{phrase} {when}");
+            let active_fault = ActiveFault { fault: fault.id, kind, peers, overlap, phrase };
             // Among similar faults, keep the one that involves the most nodes.
             match active_faults.iter_mut().find(|known| known.is_duplicate_of(&active_fault)) {
                 Some(known) if known.peers < active_fault.peers => *known = active_fault,
@@ -228,8 +240,8 @@ impl<'a> Nodes<'a> {
         active_faults
     }
 
-    /// Returns the node with the latest clock fault up to time `by`, and that fault.
-    pub(super) fn wrong_clock(&self, by: u64) -> Option<(String, ActiveFault)> {
+    /// Returns the latest clock fault that started by time `by`, and the node that it affected.
+    pub(super) fn latest_clock_fault(&self, by: u64) -> Option<(String, ActiveFault)> {
         let effective = self.faults.iter().rev().filter(|(fault, _)| fault.from_ns <= by);
         let of_fault = |(fault, injected): &(&FaultSpan, Injected)| {
             let named = match injected {
@@ -240,7 +252,7 @@ impl<'a> Nodes<'a> {
             let at = Interval { from: fault.from_ns, to: fault.from_ns };
             let mut active_faults = self.active_faults(&named, at).into_iter();
             active_faults
-                .find(|it| it.component() == Component::Clock)
+                .find(|it| it.component() == AffectedComponent::Clock)
                 .map(|active_fault| (named, active_fault))
         };
         effective.into_iter().find_map(of_fault)
@@ -248,14 +260,14 @@ impl<'a> Nodes<'a> {
 
     /// Returns the restarts in the interval `within`: the nodes, how they had been stopped, and the
     /// restart time.
-    pub(super) fn restarted(&self, within: Interval) -> Vec<(BTreeSet<String>, Shutdown, u64)> {
+    pub(super) fn restarts_in(&self, within: Interval) -> Vec<(BTreeSet<String>, Shutdown, u64)> {
         let restart = |(fault, injected): &(&FaultSpan, Injected)| {
             let restart_ns = fault
                 .to_ns
                 .filter(|restart_ns| within.from <= *restart_ns && *restart_ns <= within.to)?;
             match injected {
                 Injected::Action(Action::Shutdown(how, nodes)) => {
-                    Some((names(nodes), *how, restart_ns))
+                    Some((node_names(nodes), *how, restart_ns))
                 }
                 _ => None,
             }
@@ -282,13 +294,13 @@ impl<'a> Nodes<'a> {
     }
 }
 
-fn names(nodes: &BTreeSet<Node>) -> BTreeSet<String> {
+fn node_names(nodes: &BTreeSet<Node>) -> BTreeSet<String> {
     nodes.iter().map(ToString::to_string).collect()
 }
 
 /// Returns the effect of `fault` on the node called `name`, if it has one.
-fn effect(fault: &FaultSpan, injected: &Injected, name: &str) -> Option<Effect> {
-    let (kind, words) = match injected {
+fn effect_on_node(fault: &FaultSpan, injected: &Injected, name: &str) -> Option<FaultEffect> {
+    let (kind, phrase) = match injected {
         Injected::Action(Action::Link(fault, grudge)) => {
             let peers = |side: fn(&(Node, Node)) -> (Node, Node)| -> BTreeSet<Node> {
                 let own = |link| Some(side(&link)).filter(|(own, _)| own.to_string() == name);
@@ -298,64 +310,76 @@ fn effect(fault: &FaultSpan, injected: &Injected, name: &str) -> Option<Effect> 
             let from = peers(|&(from, to)| (to, from));
             return link_effect(*fault, &to, &from);
         }
-        Injected::Action(Action::Shutdown(_, nodes)) if names(nodes).contains(name) => {
-            (Kind::Down, "was down".to_owned())
+        Injected::Action(Action::Shutdown(_, nodes)) if node_names(nodes).contains(name) => {
+            (EffectKind::Down, "was down".to_owned())
         }
-        Injected::Action(Action::Node(fault, nodes)) if names(nodes).contains(name) => {
+        Injected::Action(Action::Node(fault, nodes)) if node_names(nodes).contains(name) => {
             node_effect(*fault)
         }
-        Injected::Unscheduled { impact, nodes } if nodes.iter().any(|node| node == name) => {
-            (Kind::Unscheduled(*impact), format!("had a fault ({})", fault.kind.replace('-', " ")))
-        }
+        Injected::Unscheduled { impact, nodes } if nodes.iter().any(|node| node == name) => (
+            EffectKind::Unscheduled(*impact),
+            format!("had a fault ({})", fault.kind.replace('-', " ")),
+        ),
         _ => return None,
     };
-    Some(Effect { kind, peers: 0, words })
+    Some(FaultEffect { kind, peers: 0, phrase })
 }
 
-fn link_effect(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option<Effect> {
+fn link_effect(
+    fault: LinkFault,
+    to: &BTreeSet<Node>,
+    from: &BTreeSet<Node>,
+) -> Option<FaultEffect> {
     let peers: Vec<String> = to.union(from).map(ToString::to_string).collect();
     if peers.is_empty() {
         return None;
     }
-    let (kind, words) = match fault {
-        LinkFault::Cut | LinkFault::Hold if to == from => (Kind::CutOff, "was cut off from"),
+    let (kind, phrase) = match fault {
+        LinkFault::Cut | LinkFault::Hold if to == from => (EffectKind::CutOff, "was cut off from"),
         LinkFault::Cut | LinkFault::Hold if from.is_empty() => {
-            (Kind::CannotSend, "could not reach")
+            (EffectKind::CannotSend, "could not reach")
         }
         LinkFault::Cut | LinkFault::Hold if to.is_empty() => {
-            (Kind::CannotReceive, "received nothing from")
+            (EffectKind::CannotReceive, "received nothing from")
         }
-        LinkFault::Cut | LinkFault::Hold => (Kind::PartlyCutOff, "lost messages to or from"),
-        LinkFault::Slow(_) | LinkFault::Limit(_) => (Kind::SlowLinks, "had slow links with"),
-        LinkFault::Lose(_) => (Kind::LossyLinks, "lost messages on its links with"),
+        LinkFault::Cut | LinkFault::Hold => (EffectKind::PartlyCutOff, "lost messages to or from"),
+        LinkFault::Slow(_) | LinkFault::Limit(_) => (EffectKind::SlowLinks, "had slow links with"),
+        LinkFault::Lose(_) => (EffectKind::LossyLinks, "lost messages on its links with"),
         LinkFault::Reset | LinkFault::Strand => {
-            (Kind::BrokenConnections, "had broken connections with")
+            (EffectKind::BrokenConnections, "had broken connections with")
         }
     };
-    Some(Effect { kind, peers: peers.len(), words: format!("{words} {}", join_with_and(&peers)) })
+    Some(FaultEffect {
+        kind,
+        peers: peers.len(),
+        phrase: format!("{phrase} {}", join_with_and(&peers)),
+    })
 }
 
-fn node_effect(fault: NodeFault) -> (Kind, String) {
+fn node_effect(fault: NodeFault) -> (EffectKind, String) {
     match fault {
-        NodeFault::Pause => (Kind::Paused, "was paused".to_owned()),
-        NodeFault::Throttle(share) => (Kind::Throttled, format!("was limited to {share} of a CPU")),
-        NodeFault::Squeeze => (Kind::OutOfMemory, "could not allocate memory".to_owned()),
-        NodeFault::Leap(by) => {
-            (Kind::WrongClock, format!("had a clock that was {:.1} s ahead", by.as_secs_f64()))
+        NodeFault::Pause => (EffectKind::Paused, "was paused".to_owned()),
+        NodeFault::Throttle(share) => {
+            (EffectKind::Throttled, format!("was limited to {share} of a CPU"))
         }
+        NodeFault::Squeeze => (EffectKind::OutOfMemory, "could not allocate memory".to_owned()),
+        NodeFault::Leap(by) => (
+            EffectKind::WrongClock,
+            format!("had a clock that was {:.1} s ahead", by.as_secs_f64()),
+        ),
         NodeFault::Drift(rate) => {
-            (Kind::WrongClock, format!("had a clock that ran at {rate} speed"))
+            (EffectKind::WrongClock, format!("had a clock that ran at {rate} speed"))
         }
         NodeFault::Strobe(_) => (
-            Kind::WrongClock,
+            EffectKind::WrongClock,
             "had a clock that alternated between too fast and too slow".to_owned(),
         ),
         NodeFault::Stall(by) => {
             let by = by.as_secs_f64() * 1e3;
-            (Kind::BadDisk, format!("had a disk that took {by:.0} ms longer to sync"))
+            (EffectKind::BadDisk, format!("had a disk that took {by:.0} ms longer to sync"))
         }
-        NodeFault::Fill => (Kind::FullDisk, "had a full disk".to_owned()),
-        NodeFault::Balk => (Kind::BadDisk, "had a disk that failed to sync".to_owned()),
+        NodeFault::Fill => (EffectKind::FullDisk, "had a full disk".to_owned()),
+        NodeFault::Balk => (EffectKind::BadDisk, "had a disk that failed to sync".to_owned()),
     }
 }
 
@@ -363,7 +387,7 @@ fn node_effect(fault: NodeFault) -> (Kind, String) {
 mod tests {
     use super::*;
 
-    fn affected(kind: &str, done: &str) -> Vec<(String, Condition)> {
+    fn node_conditions(kind: &str, done: &str) -> Vec<(String, Condition)> {
         let nodes: Vec<String> = (1..=5).map(|node| format!("n{node}")).collect();
         let fault = FaultSpan {
             id: 1,
@@ -384,15 +408,15 @@ mod tests {
     #[test]
     fn faults_affect_only_the_nodes_they_impair() {
         let one = |node: &str, condition| vec![(node.to_owned(), condition)];
-        assert_eq!(affected("cut", "cut n3 | n1, n2, n4, n5"), one("n3", Condition::Cut));
+        assert_eq!(node_conditions("cut", "cut n3 | n1, n2, n4, n5"), one("n3", Condition::Cut));
         let two = [one("n1", Condition::Cut), one("n2", Condition::Cut)].concat();
-        assert_eq!(affected("cut", "cut n1, n2 | n3, n4, n5"), two);
-        assert_eq!(affected("kill", "kill n2"), one("n2", Condition::Down));
-        assert_eq!(affected("pause", "pause n2"), one("n2", Condition::Paused));
-        assert_eq!(affected("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
-        assert_eq!(affected("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
+        assert_eq!(node_conditions("cut", "cut n1, n2 | n3, n4, n5"), two);
+        assert_eq!(node_conditions("kill", "kill n2"), one("n2", Condition::Down));
+        assert_eq!(node_conditions("pause", "pause n2"), one("n2", Condition::Paused));
+        assert_eq!(node_conditions("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
+        assert_eq!(node_conditions("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
         assert_eq!(
-            affected("start-partition", "told by the nemesis: n1"),
+            node_conditions("start-partition", "told by the nemesis: n1"),
             one("n1", Condition::Cut)
         );
     }

@@ -1,4 +1,4 @@
-//! Selects likely bugs from the symptom of a violation and its circumstances.
+//! Suggests likely bugs from the kind of violation and the state of the cluster at the time.
 //!
 //! A black-box test observes only a bug's effects. This module therefore suggests mechanisms, most
 //! likely first, with real systems that had such a bug. The sources are the same as for the planted
@@ -9,16 +9,16 @@ use std::borrow::Cow;
 use super::conflict::Symptom;
 use super::{MAX_SUSPECTS, Suspect};
 
-/// Facts about a violation that influence the choice of suspects.
+/// Facts about the store and the cluster at the time of a violation, used to select likely bugs.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Circumstances {
+pub(super) struct ViolationFacts {
     /// Whether the history comes from a Rashomon run, so the system's name is known.
-    pub(super) is_named: bool,
+    pub(super) has_system_name: bool,
     /// Whether the store is a built-in one, whose algorithm is known.
     pub(super) is_built_in: bool,
     /// Whether a node lost power before the violation was observed.
     pub(super) lost_power: bool,
-    /// Whether a later read returned the missed value.
+    /// Whether a later read returned the value that the wrong read missed.
     pub(super) seen_again: bool,
     /// Whether any leader was observed.
     pub(super) has_leader: bool,
@@ -28,23 +28,25 @@ pub(super) struct Circumstances {
     pub(super) leases: bool,
     /// Whether the operations are transactions.
     pub(super) transactions: bool,
-    /// Whether the observer's node was a former leader that had been replaced.
+    /// Whether the node that returned the wrong result was a former leader that had been replaced.
     pub(super) deposed: bool,
-    /// Whether the observer's node had never been leader while another node was.
+    /// Whether the node that returned the wrong result had never been leader, and another node was
+    /// the leader.
     pub(super) is_follower: bool,
-    /// Whether the observer's node became leader after the other operation completed.
+    /// Whether the node that returned the wrong result became leader after the conflicting
+    /// operation completed.
     pub(super) new_leader: bool,
-    /// Whether a node restarted between the two operations.
+    /// Whether a node restarted between the two conflicting operations.
     pub(super) restarted: bool,
-    /// Whether the leader changed between the two operations.
+    /// Whether the leader changed between the two conflicting operations.
     pub(super) elected: bool,
     /// Whether the cluster membership changed.
     pub(super) members: bool,
     /// Whether a clock fault was injected.
     pub(super) clocks: bool,
-    /// Whether the same node served both operations.
+    /// Whether the same node served both conflicting operations.
     pub(super) same_node: bool,
-    /// Whether the observer completed before the other operation did.
+    /// Whether the wrong result was returned before the conflicting operation completed.
     pub(super) other_pending: bool,
 }
 
@@ -55,7 +57,7 @@ macro_rules! suspects {
             what: Cow::Borrowed($what),
             seen_in: Cow::Borrowed($seen_in),
         };)*
-        /// All known suspects.
+        /// All kinds of bug that a diagnosis can suggest.
         pub const ALL: &[Suspect] = &[$($constant),*];
     };
 }
@@ -70,10 +72,10 @@ suspects! {
     NEW_LEADER_READ = "new-leader-read",
         "a new leader that serves reads before it has committed an entry in its own term",
         "etcd#7331 and tikv#6340";
-    LEASE = "lease",
+    STALE_READ_LEASE = "lease",
         "an old leader that still trusts its read lease after a new leader is elected",
         "etcd#6005 and tikv#964";
-    EXPIRY = "expiry",
+    EARLY_LEASE_EXPIRY = "expiry",
         "a lease that is expired early by a fast clock or by an old leader that missed a renewal",
         "etcd#15247";
     DIRTY_READ = "dirty-read",
@@ -85,13 +87,13 @@ suspects! {
     EARLY_ACK = "early-confirmation",
         "writes that are acknowledged before a majority has stored them",
         "Redis Sentinel";
-    UNSYNCED = "unsynced",
+    UNSYNCED_WRITE = "unsynced",
         "writes that are acknowledged before they are synced to disk",
         "etcd#14143 and dragonboat#201";
-    AMNESIA = "amnesia",
+    STATE_LOST_ON_RESTART = "amnesia",
         "a node that loses its term, votes, promises or latest log entries when it restarts",
         "RethinkDB 2.2.3 and nodedb#161";
-    ELECTION = "election",
+    UNSAFE_ELECTION = "election",
         "a node that votes twice in one term, or wins an election without a majority or without \
          an up-to-date log",
         "hashicorp/raft#695";
@@ -105,11 +107,11 @@ suspects! {
         "a membership change that starts before the previous one is committed, or whose old and \
          new majorities do not overlap",
         "the Raft dissertation, as corrected in 2015";
-    PROPOSAL = "proposal",
+    UNSAFE_PAXOS_PROPOSAL = "proposal",
         "a proposer that ignores accepted values or reuses a ballot, an acceptor that accepts an \
          outdated ballot, or quorums that do not overlap",
         "gryadka and CASSANDRA-12126";
-    RETRY = "sent-again",
+    DUPLICATED_RETRY = "sent-again",
         "retried requests that are not deduplicated correctly on every node",
         "redisraft#52 and MongoDB 4.2.6";
     FALSE_FAILURE = "false-refusal",
@@ -118,7 +120,7 @@ suspects! {
     CHECK_THEN_ACT = "check-then-act",
         "a read-modify-write or compare-and-set that is not atomic",
         "TiDB 2.1.7";
-    CONFLICTS = "conflicts",
+    MISSED_CONFLICT = "conflicts",
         "transaction conflict detection that misses some keys or some concurrent commits",
         "MariaDB Galera Cluster (2015)";
     READ_CONFLICTS = "read-conflicts",
@@ -130,13 +132,13 @@ suspects! {
     ATOMICITY = "atomicity",
         "transactions whose writes are not applied atomically on every node",
         "";
-    OWN_CHANGES = "own-changes",
+    MISSED_OWN_WRITE = "own-changes",
         "reads that miss earlier writes of the same transaction",
         "";
     ROLLBACK = "rollback",
         "aborted transactions whose writes are not rolled back on every node",
         "";
-    MERGE = "merge",
+    WRONG_MERGE = "merge",
         "a merge of two replicas that keeps or drops the wrong value",
         "Riak with allow_mult off";
     TIMESTAMPS = "stamps",
@@ -148,49 +150,58 @@ suspects! {
     ANTI_ENTROPY = "anti-entropy",
         "anti-entropy repair that skips data, or restores old data as new",
         "";
-    SESSION = "session",
+    SESSION_LAG = "session",
         "a node that responds before it has caught up with the client's session",
         "";
 }
 
-/// Looks up suspects by name, ignoring unknown names.
-pub(super) fn named(names: &[&str]) -> Vec<Suspect> {
+/// Looks up kinds of bug by name, ignoring unknown names.
+pub(super) fn find_by_names(names: &[&str]) -> Vec<Suspect> {
     let of = |name: &&str| ALL.iter().find(|suspect| suspect.name == **name).cloned();
     names.iter().filter_map(of).collect()
 }
 
-/// Returns up to [`MAX_SUSPECTS`] suspects, most likely first.
-pub(super) fn of(symptom: Symptom, facts: &Circumstances) -> Vec<Suspect> {
+/// Returns up to [`MAX_SUSPECTS`] kinds of bug that could explain the violation, most likely first.
+pub(super) fn most_likely(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
     let candidates = match symptom {
-        Symptom::Stale if facts.transactions && !facts.deposed => vec![CONFLICTS, UNCONFIRMED_READ],
+        Symptom::Stale if facts.transactions && !facts.deposed => {
+            vec![MISSED_CONFLICT, UNCONFIRMED_READ]
+        }
         Symptom::Stale | Symptom::SessionAnomaly if facts.needs_agreement => {
             stale_read_suspects(facts)
         }
         Symptom::Lost | Symptom::Other if facts.needs_agreement => lost_write_suspects(facts),
-        Symptom::Reordered if facts.transactions && facts.restarted => vec![UNSYNCED, AMNESIA],
+        Symptom::Reordered if facts.transactions && facts.restarted => {
+            vec![UNSYNCED_WRITE, STATE_LOST_ON_RESTART]
+        }
         Symptom::Reordered if facts.transactions => vec![CHECK_THEN_ACT, LOG_REPAIR],
-        Symptom::Reordered if facts.has_leader && facts.members => vec![MEMBERSHIP, ELECTION],
-        Symptom::Reordered if facts.has_leader => vec![ELECTION, LOG_REPAIR],
-        Symptom::Reordered if facts.needs_agreement => vec![PROPOSAL, AMNESIA],
-        Symptom::Duplicated => vec![RETRY, LOG_REPAIR],
+        Symptom::Reordered if facts.has_leader && facts.members => {
+            vec![MEMBERSHIP, UNSAFE_ELECTION]
+        }
+        Symptom::Reordered if facts.has_leader => vec![UNSAFE_ELECTION, LOG_REPAIR],
+        Symptom::Reordered if facts.needs_agreement => {
+            vec![UNSAFE_PAXOS_PROPOSAL, STATE_LOST_ON_RESTART]
+        }
+        Symptom::Duplicated => vec![DUPLICATED_RETRY, LOG_REPAIR],
         Symptom::FailedWriteVisible if facts.transactions => vec![ROLLBACK, ATOMICITY],
         Symptom::FailedWriteVisible if facts.other_pending => vec![DIRTY_READ, FALSE_FAILURE],
         Symptom::FailedWriteVisible => vec![FALSE_FAILURE, DIRTY_READ],
-        // The node lost the update in its restart, so conflict detection is less likely at fault.
+        // The node probably lost the update when it restarted, so a bug in conflict detection is
+        // less likely.
         Symptom::LostUpdate if facts.transactions && facts.restarted && facts.same_node => {
-            vec![UNSYNCED, CONFLICTS]
+            vec![UNSYNCED_WRITE, MISSED_CONFLICT]
         }
-        Symptom::LostUpdate if facts.transactions => vec![CONFLICTS, SNAPSHOT_READ],
-        Symptom::LostUpdate if facts.has_leader => vec![CHECK_THEN_ACT, ELECTION],
-        Symptom::LostUpdate => vec![PROPOSAL, CHECK_THEN_ACT],
-        Symptom::WriteSkew => vec![READ_CONFLICTS, CONFLICTS],
+        Symptom::LostUpdate if facts.transactions => vec![MISSED_CONFLICT, SNAPSHOT_READ],
+        Symptom::LostUpdate if facts.has_leader => vec![CHECK_THEN_ACT, UNSAFE_ELECTION],
+        Symptom::LostUpdate => vec![UNSAFE_PAXOS_PROPOSAL, CHECK_THEN_ACT],
+        Symptom::WriteSkew => vec![READ_CONFLICTS, MISSED_CONFLICT],
         Symptom::Torn if facts.deposed || facts.is_follower => {
             vec![UNCONFIRMED_READ, SNAPSHOT_READ]
         }
         Symptom::Torn | Symptom::WrongBalance => vec![SNAPSHOT_READ, ATOMICITY],
-        Symptom::Expired => vec![EXPIRY],
-        Symptom::OwnWriteMissed => vec![OWN_CHANGES],
-        Symptom::Resurrected if facts.needs_agreement => vec![TOMBSTONES, PROPOSAL],
+        Symptom::Expired => vec![EARLY_LEASE_EXPIRY],
+        Symptom::OwnWriteMissed => vec![MISSED_OWN_WRITE],
+        Symptom::Resurrected if facts.needs_agreement => vec![TOMBSTONES, UNSAFE_PAXOS_PROPOSAL],
         Symptom::Resurrected => vec![TOMBSTONES, ANTI_ENTROPY],
         Symptom::UnwrittenValue | Symptom::TwoOwners if facts.needs_agreement => {
             lost_write_suspects(facts)
@@ -211,89 +222,98 @@ pub(super) fn of(symptom: Symptom, facts: &Circumstances) -> Vec<Suspect> {
         _ => false,
     };
     if facts.lost_power && may_be_loss {
-        return vec![UNSYNCED];
+        return vec![UNSYNCED_WRITE];
     }
-    // Without a power loss, a restart loses only what was in memory.
-    let candidates = candidates.into_iter().map(|it| if it == UNSYNCED { AMNESIA } else { it });
-    let others = [EARLY_ACK, AMNESIA].into_iter().filter(|_| symptom == Symptom::Lost);
+    // Unsynced writes are lost only in a power loss. A plain restart loses only what was in memory,
+    // so suggest that instead.
+    let candidates = candidates
+        .into_iter()
+        .map(|it| if it == UNSYNCED_WRITE { STATE_LOST_ON_RESTART } else { it });
+    let others =
+        [EARLY_ACK, STATE_LOST_ON_RESTART].into_iter().filter(|_| symptom == Symptom::Lost);
     let mut all = Vec::new();
     for suspect in candidates.chain(others) {
         if !all.contains(&suspect) {
             all.push(suspect);
         }
     }
-    let supported = all.into_iter().filter(|it| is_supported(it, symptom, facts));
-    // An external store may have neither votes nor terms, so use a generic description.
+    let supported = all.into_iter().filter(|it| has_evidence_for(it, symptom, facts));
+    // An external store may have neither votes nor terms, so describe the lost state in general
+    // words.
     let what = "state that a node keeps only in memory and loses when it restarts";
-    let general = |it| if it == AMNESIA { Suspect { what: what.into(), ..it } } else { it };
+    let general =
+        |it| if it == STATE_LOST_ON_RESTART { Suspect { what: what.into(), ..it } } else { it };
     supported.map(general).take(MAX_SUSPECTS).collect()
 }
 
-/// Returns whether the history has evidence for `suspect`. Used for stores whose algorithm is
-/// unknown.
-fn is_supported(suspect: &Suspect, symptom: Symptom, facts: &Circumstances) -> bool {
+/// Returns whether the history has evidence for the bug `suspect`. Used for stores whose algorithm
+/// is unknown.
+fn has_evidence_for(suspect: &Suspect, symptom: Symptom, facts: &ViolationFacts) -> bool {
     let is_stale = matches!(symptom, Symptom::Stale | Symptom::SessionAnomaly);
     let conditions = [
-        (PROPOSAL, false),
-        (AMNESIA, facts.restarted),
+        (UNSAFE_PAXOS_PROPOSAL, false),
+        (STATE_LOST_ON_RESTART, facts.restarted),
         (EARLY_ACK, symptom == Symptom::Lost && facts.elected),
-        (ELECTION, facts.elected && symptom == Symptom::Reordered),
+        (UNSAFE_ELECTION, facts.elected && symptom == Symptom::Reordered),
         (LOG_REPAIR, facts.elected && symptom == Symptom::Reordered),
         (MEMBERSHIP, facts.members),
         (UNCONFIRMED_READ, is_stale && facts.deposed),
         (FOLLOWER_READ, is_stale && facts.is_follower),
         (REPLICA_READ, is_stale && !facts.same_node && (facts.seen_again || !facts.restarted)),
-        (RETRY, symptom == Symptom::Duplicated),
+        (DUPLICATED_RETRY, symptom == Symptom::Duplicated),
         (CHECK_THEN_ACT, symptom == Symptom::LostUpdate),
-        (CONFLICTS, matches!(symptom, Symptom::LostUpdate | Symptom::WriteSkew)),
-        (SESSION, symptom == Symptom::SessionAnomaly),
-        (MERGE, matches!(symptom, Symptom::Diverged | Symptom::Siblings)),
+        (MISSED_CONFLICT, matches!(symptom, Symptom::LostUpdate | Symptom::WriteSkew)),
+        (SESSION_LAG, symptom == Symptom::SessionAnomaly),
+        (WRONG_MERGE, matches!(symptom, Symptom::Diverged | Symptom::Siblings)),
         (
             ANTI_ENTROPY,
             matches!(symptom, Symptom::Diverged | Symptom::Resurrected) && !facts.has_leader,
         ),
     ];
-    // Suspects not listed above need no evidence beyond the symptom.
+    // A bug that is not in `conditions` needs no evidence beyond the kind of violation.
     conditions.into_iter().find(|(it, _)| it == suspect).is_none_or(|(_, holds)| holds)
 }
 
-/// Returns the suspects for a violation of a weak guarantee, where replicas may diverge.
-fn weak_consistency_suspects(symptom: Symptom, facts: &Circumstances) -> Vec<Suspect> {
+/// Returns the likely bugs behind a violation of a weak guarantee, under which replicas may
+/// diverge.
+fn weak_consistency_suspects(symptom: Symptom, facts: &ViolationFacts) -> Vec<Suspect> {
     match symptom {
-        _ if facts.clocks => vec![TIMESTAMPS, MERGE],
+        _ if facts.clocks => vec![TIMESTAMPS, WRONG_MERGE],
         Symptom::Lost | Symptom::Other | Symptom::Reordered if facts.restarted => {
-            vec![UNSYNCED, AMNESIA]
+            vec![UNSYNCED_WRITE, STATE_LOST_ON_RESTART]
         }
-        Symptom::SessionAnomaly | Symptom::Stale => vec![SESSION, REPLICA_READ],
-        Symptom::Diverged => vec![ANTI_ENTROPY, MERGE],
-        _ => vec![MERGE, ANTI_ENTROPY],
+        Symptom::SessionAnomaly | Symptom::Stale => vec![SESSION_LAG, REPLICA_READ],
+        Symptom::Diverged => vec![ANTI_ENTROPY, WRONG_MERGE],
+        _ => vec![WRONG_MERGE, ANTI_ENTROPY],
     }
 }
 
-/// Returns the suspects for a stale read.
-fn stale_read_suspects(facts: &Circumstances) -> Vec<Suspect> {
+/// Returns the likely bugs behind a stale read.
+fn stale_read_suspects(facts: &ViolationFacts) -> Vec<Suspect> {
     match facts {
-        Circumstances { has_leader: false, restarted: true, .. } => vec![REPLICA_READ, UNSYNCED],
-        Circumstances { has_leader: false, .. } => vec![REPLICA_READ, PROPOSAL],
-        Circumstances { leases: true, .. } => vec![LEASE, UNCONFIRMED_READ],
-        Circumstances { same_node: true, is_follower: true, .. } => {
+        ViolationFacts { has_leader: false, restarted: true, .. } => {
+            vec![REPLICA_READ, UNSYNCED_WRITE]
+        }
+        ViolationFacts { has_leader: false, .. } => vec![REPLICA_READ, UNSAFE_PAXOS_PROPOSAL],
+        ViolationFacts { leases: true, .. } => vec![STALE_READ_LEASE, UNCONFIRMED_READ],
+        ViolationFacts { same_node: true, is_follower: true, .. } => {
             vec![FOLLOWER_READ, EARLY_ACK]
         }
-        Circumstances { same_node: true, .. } => vec![EARLY_ACK, CHECK_THEN_ACT],
-        Circumstances { new_leader: true, .. } => vec![NEW_LEADER_READ, ELECTION],
-        Circumstances { deposed: true, .. } => vec![UNCONFIRMED_READ, ELECTION],
-        Circumstances { is_follower: true, .. } => vec![FOLLOWER_READ, UNCONFIRMED_READ],
+        ViolationFacts { same_node: true, .. } => vec![EARLY_ACK, CHECK_THEN_ACT],
+        ViolationFacts { new_leader: true, .. } => vec![NEW_LEADER_READ, UNSAFE_ELECTION],
+        ViolationFacts { deposed: true, .. } => vec![UNCONFIRMED_READ, UNSAFE_ELECTION],
+        ViolationFacts { is_follower: true, .. } => vec![FOLLOWER_READ, UNCONFIRMED_READ],
         _ => vec![UNCONFIRMED_READ, FOLLOWER_READ],
     }
 }
 
-/// Returns the suspects for a lost acknowledged write.
-fn lost_write_suspects(facts: &Circumstances) -> Vec<Suspect> {
+/// Returns the likely bugs behind the loss of an acknowledged write.
+fn lost_write_suspects(facts: &ViolationFacts) -> Vec<Suspect> {
     match facts {
-        Circumstances { members: true, .. } => vec![MEMBERSHIP, ELECTION],
-        Circumstances { restarted: true, .. } => vec![UNSYNCED, AMNESIA],
-        Circumstances { has_leader: false, .. } => vec![PROPOSAL, EARLY_ACK],
-        Circumstances { elected: true, .. } => vec![EARLY_ACK, ELECTION],
-        _ => vec![EARLY_ACK, RETRY],
+        ViolationFacts { members: true, .. } => vec![MEMBERSHIP, UNSAFE_ELECTION],
+        ViolationFacts { restarted: true, .. } => vec![UNSYNCED_WRITE, STATE_LOST_ON_RESTART],
+        ViolationFacts { has_leader: false, .. } => vec![UNSAFE_PAXOS_PROPOSAL, EARLY_ACK],
+        ViolationFacts { elected: true, .. } => vec![EARLY_ACK, UNSAFE_ELECTION],
+        _ => vec![EARLY_ACK, DUPLICATED_RETRY],
     }
 }

@@ -49,7 +49,7 @@ fn fault(id: u32, done: &str, from: u32, to: u32) -> Vec<(u32, String)> {
     vec![event(kind, injected, from), event("heal", healed, to)]
 }
 
-fn leads(node: &str, term: u32, at: u32) -> Vec<(u32, String)> {
+fn leader_event(node: &str, term: u32, at: u32) -> Vec<(u32, String)> {
     let time = u64::from(at) * 1_000_000;
     let line = format!(
         "{{\"process\":\"monitor\",\"type\":\"info\",\"f\":\"leader\",\"time\":{time},\
@@ -66,15 +66,15 @@ fn events(parts: Vec<Vec<(u32, String)>>) -> Vec<rashomon_checker::history::Even
 }
 
 /// Checks the history against `guarantees` and diagnoses the violation.
-fn cause(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> Cause {
+fn diagnose(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> Cause {
     let events = events(parts);
     let history = History::from_events(&events).expect("a history");
     let given: Guarantees = guarantees.parse().expect("guarantees");
     let verdict = check(&history, &"register".parse().expect("a model"), &Options::default());
     let verdict = verdict.expect("operations of a register");
     let options = consistency::Options::default();
-    let judgement = GuaranteeCheck { guarantees: &given, all: false, options: &options };
-    let rows = judgement.rows(&history, given.linearizable.then_some(&verdict));
+    let guarantee_check = GuaranteeCheck { guarantees: &given, all: false, options: &options };
+    let rows = guarantee_check.rows(&history, given.linearizable.then_some(&verdict));
     let finding = match &verdict {
         Verdict::Invalid(explanation) => Some(Finding::of(&history, explanation)),
         _ => None,
@@ -85,16 +85,16 @@ fn cause(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> Caus
     Cause::of(&case).expect("a guarantee is violated")
 }
 
-fn names(cause: &Cause) -> Vec<&str> {
+fn suspect_names(cause: &Cause) -> Vec<&str> {
     cause.look_for.iter().map(|suspect| &*suspect.name).collect()
 }
 
 /// Returns a history in which `node` serves a value that was overwritten at another node.
 fn stale_read(node: &str) -> Vec<Vec<(u32, String)>> {
     vec![
-        leads("n2", 1, 100),
+        leader_event("n2", 1, 100),
         operation(1, "write", "1", 1000, 1010, "n2"),
-        leads("n3", 2, 1900),
+        leader_event("n3", 2, 1900),
         operation(2, "write", "2", 2000, 2010, "n3"),
         operation(3, "read", "1", 2500, 2510, node),
         operation(4, "read", "2", 2600, 2610, "n3"),
@@ -105,21 +105,21 @@ fn stale_read(node: &str) -> Vec<Vec<(u32, String)>> {
 fn reports_a_partitioned_former_leader() {
     let mut parts = stale_read("n2");
     parts.push(fault(1, "cut n2 | n1, n3", 1500, 4000));
-    let cause = cause(parts, "linearizable", "raft");
+    let cause = diagnose(parts, "linearizable", "raft");
     assert_eq!(
         cause.explanation(),
         "n2 served the request: it was the former leader (term 1) and was cut off from n1 and n3 \
          since 1.50 s. n3 had been leader of term 2 since 1.90 s. n3 had acknowledged `write 2` at \
          2.01 s."
     );
-    assert_eq!(names(&cause), ["unconfirmed-read", "election"]);
+    assert_eq!(suspect_names(&cause), ["unconfirmed-read", "election"]);
     assert_eq!(cause.because[0].nodes, ["n2"]);
     assert!(cause.hints().contains("(as in etcd 0.4 and Consul 0.4)"), "{}", cause.hints());
 }
 
 #[test]
-fn suspects_depend_on_the_serving_node() {
-    let of = |node, system| cause(stale_read(node), "linearizable", system);
+fn likely_bugs_depend_on_the_serving_node() {
+    let of = |node, system| diagnose(stale_read(node), "linearizable", system);
     let follower = of("n1", "raft");
     assert!(
         follower
@@ -128,8 +128,8 @@ fn suspects_depend_on_the_serving_node() {
         "{}",
         follower.explanation()
     );
-    assert_eq!(names(&follower), ["follower-read", "unconfirmed-read"]);
-    assert_eq!(names(&of("n2", "raft:reads=lease"))[0], "lease");
+    assert_eq!(suspect_names(&follower), ["follower-read", "unconfirmed-read"]);
+    assert_eq!(suspect_names(&of("n2", "raft:reads=lease"))[0], "lease");
 }
 
 #[test]
@@ -163,12 +163,12 @@ fn reports_every_kind_of_fault_while_it_is_active() {
         let first_statement = |node, from, to| {
             let mut parts = stale_read(node);
             parts.push(fault(1, done, from, to));
-            cause(parts, "linearizable", "raft").because[0].text.clone()
+            diagnose(parts, "linearizable", "raft").because[0].text.clone()
         };
         let quiet = "n2 served the request: it was the former leader (term 1).";
         assert_ne!(first_statement("n2", 1500, 4000), quiet, "{done}");
         assert_eq!(first_statement("n2", 3000, 4000), quiet, "{done} came later");
-        // Only a link fault can also affect n1.
+        // Every fault here targets n2, so only a link fault can also affect n1.
         let is_link = done.contains('|') || done.contains("->");
         if !is_link {
             assert!(
@@ -177,7 +177,8 @@ fn reports_every_kind_of_fault_while_it_is_active() {
             );
         }
     }
-    // Every kind of shutdown is covered above. File faults are one-off events, not node states.
+    // The list above must cover every kind of shutdown. It omits file faults, which are one-off
+    // events rather than node states.
     for shutdown in Shutdown::ALL {
         assert!(
             faults
@@ -191,27 +192,27 @@ fn reports_every_kind_of_fault_while_it_is_active() {
 #[test]
 fn distinguishes_lost_writes_from_stale_reads() {
     let mut parts = vec![
-        leads("n2", 1, 100),
+        leader_event("n2", 1, 100),
         operation(1, "write", "1", 1000, 1010, "n2"),
         operation(2, "write", "2", 2000, 2010, "n2"),
         fault(1, "kill n1, n2", 2100, 2300),
-        leads("n3", 2, 2400),
+        leader_event("n3", 2, 2400),
         operation(3, "read", "1", 2500, 2510, "n3"),
         operation(4, "read", "1", 2600, 2610, "n1"),
     ];
-    let lost = cause(parts.clone(), "linearizable", "raft");
+    let lost = diagnose(parts.clone(), "linearizable", "raft");
     let text = lost.explanation();
     assert!(text.contains("n1 and n2 restarted at 2.30 s (kill)"), "{text}");
     assert!(text.ends_with("The value is lost: 1 later read did not return it either."), "{text}");
-    assert_eq!(names(&lost), ["unsynced", "amnesia"]);
+    assert_eq!(suspect_names(&lost), ["unsynced", "amnesia"]);
     parts.pop();
     parts.push(operation(4, "read", "2", 2600, 2610, "n1"));
-    let stale = cause(parts, "linearizable", "raft");
-    assert_eq!(names(&stale)[0], "new-leader-read", "{}", stale.explanation());
+    let stale = diagnose(parts, "linearizable", "raft");
+    assert_eq!(suspect_names(&stale)[0], "new-leader-read", "{}", stale.explanation());
 }
 
 #[test]
-fn transaction_lost_after_a_kill_points_to_the_restart() {
+fn diagnosis_of_a_transaction_lost_after_a_kill_mentions_the_restart() {
     let txn = |process, steps: &str, at| operation(process, "txn", steps, at, at + 10, "n1");
     let kill = || fault(1, "kill n1", 1500, 1600);
     // The second transaction's write is missing from a list, or overwritten without being read.
@@ -245,7 +246,7 @@ fn transaction_lost_after_a_kill_points_to_the_restart() {
             "{cause:?}"
         );
         // A kill loses nothing that was written to a file, synced or not.
-        assert_eq!(names(&cause)[0], "amnesia");
+        assert_eq!(suspect_names(&cause)[0], "amnesia");
     }
 }
 
@@ -255,7 +256,7 @@ fn external_store_gets_only_hints_supported_by_its_history() {
         let write = operation(1, "write", "1", 1000, 1010, "n1");
         let read = operation(2, "read", "null", 2000, 2010, "n1");
         let faults = step.map(|step| fault(1, step, 1500, 1600));
-        cause([write, read].into_iter().chain(faults).collect(), "linearizable", system).hints()
+        diagnose([write, read].into_iter().chain(faults).collect(), "linearizable", system).hints()
     };
     let after_power_loss = hints(Some("unplug n1"), "store.toml");
     assert!(after_power_loss.contains("synced"), "{after_power_loss}");
@@ -266,7 +267,7 @@ fn external_store_gets_only_hints_supported_by_its_history() {
 }
 
 #[test]
-fn weaker_guarantees_have_causes_too() {
+fn violations_of_weaker_guarantees_are_diagnosed() {
     let parts = || {
         vec![
             operation(1, "write", "1", 1000, 1010, "n1"),
@@ -276,17 +277,17 @@ fn weaker_guarantees_have_causes_too() {
     };
     let mut no_skew = parts();
     no_skew.push(fault(1, "kill n3", 100, 200));
-    let no_skew = cause(no_skew, "read-your-writes", "eventual");
-    assert_eq!(names(&no_skew), ["session", "copy-read"]);
+    let no_skew = diagnose(no_skew, "read-your-writes", "eventual");
+    assert_eq!(suspect_names(&no_skew), ["session", "copy-read"]);
     let mut skewed = parts();
     skewed.push(fault(1, "leap n2 by 3s", 100, 200));
-    let cause = cause(skewed, "read-your-writes", "eventual");
+    let cause = diagnose(skewed, "read-your-writes", "eventual");
     assert!(
         cause.explanation().contains("a clock that was 3.0 s ahead since 0.10 s"),
         "{}",
         cause.explanation()
     );
-    assert_eq!(names(&cause)[0], "stamps");
+    assert_eq!(suspect_names(&cause)[0], "stamps");
 }
 
 #[test]

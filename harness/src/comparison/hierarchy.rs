@@ -1,4 +1,4 @@
-//! The hierarchy of guarantees, and how often each held over all runs of a store.
+//! Counts how often each guarantee, from strongest to weakest, held over all runs of a store.
 
 use std::borrow::Cow;
 
@@ -50,9 +50,9 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// Returns the interval for an event that `happened` in some of `trials`, or `None` without
-    /// trials. Uses the rule of three (Hanley and Lippman-Hand 1983) if the event happened never or
-    /// always, and Wilson's score interval otherwise.
+    /// Returns the interval for an event that occurred `happened` times in `trials` trials, or
+    /// `None` if `trials` is 0. Uses the rule of three (Hanley and Lippman-Hand 1983) if the event
+    /// occurred never or always, and Wilson's score interval otherwise.
     pub fn of(happened: u64, trials: u64) -> Option<Self> {
         if trials == 0 {
             return None;
@@ -89,7 +89,7 @@ pub struct GuaranteeSummary {
     pub unknown: u64,
     /// Confidence interval for the share of runs that violate the guarantee.
     pub broken_rate: Option<Interval>,
-    /// The reason given by the first undecided run.
+    /// The reason why the check was undecided, from the first run in which it was.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
     /// The smallest counterexample of all runs.
@@ -111,8 +111,8 @@ impl GuaranteeSummary {
         }
     }
 
-    /// Returns the overall status: violated if any run violated the guarantee, else held if it held
-    /// in any.
+    /// Returns the status over all runs. The guarantee is violated if any run violated it.
+    /// Otherwise it held if it held in at least one run.
     pub fn status(&self) -> Status {
         match self {
             GuaranteeSummary { violated: 1.., .. } => Status::Violated,
@@ -139,7 +139,8 @@ impl Hierarchy {
                 };
                 isolation::well_known().map(entry).into()
             }
-            // A collection's properties are taken from the first run.
+            // For a collection such as a set or queue, the list of guarantees is filled in from the
+            // first run's results.
             Ok(Subject::Collection(_)) => Vec::new(),
             Ok(Subject::Object(_)) | Err(_) => {
                 // Linearizability implies every other guarantee.
@@ -154,7 +155,7 @@ impl Hierarchy {
         Hierarchy(entries)
     }
 
-    /// Adds a run.
+    /// Adds the results of one run to the counts of every guarantee.
     pub fn add(&mut self, results: &Results) {
         if self.0.is_empty() {
             let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
@@ -169,7 +170,7 @@ impl Hierarchy {
                 _ if results.untested && row.is_none_or(|row| row.verdict == Status::Held) => {
                     entry.unknown += 1;
                 }
-                Some(row) => entry.add(row, results),
+                Some(row) => entry.record_run(row, results),
                 None if is_linearizable => entry.held += 1,
                 None => entry.unknown += 1,
             }
@@ -184,7 +185,7 @@ impl Hierarchy {
 }
 
 impl GuaranteeSummary {
-    fn add(&mut self, row: &Row, results: &Results) {
+    fn record_run(&mut self, row: &Row, results: &Results) {
         match row.verdict {
             Status::Held => self.held += 1,
             Status::Unknown => {
@@ -217,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn intervals_are_wilson_s_and_at_the_ends_the_rule_of_three() {
+    fn intervals_match_wilson_score_and_rule_of_three() {
         assert_eq!(Interval::of(0, 0), None);
         assert_eq!(Interval::of(0, 1), Some(Interval { low: 0.0, high: 1.0 }));
         assert_eq!(Interval::of(0, 300), Some(Interval { low: 0.0, high: 0.01 }));
@@ -228,7 +229,7 @@ mod tests {
 
     /// The interval contains the true proportion in about 95 % of cases.
     #[test]
-    fn intervals_cover_what_they_claim() {
+    fn intervals_contain_the_true_proportion_at_the_stated_confidence() {
         use rand::{RngExt, SeedableRng};
         let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(1);
         let (mut covered, rounds) = (0, 4_000);

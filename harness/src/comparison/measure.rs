@@ -1,5 +1,5 @@
-//! Measures availability, latency, staleness and recovery time in one run, by phase and by side of
-//! a partition.
+//! Measures availability, latency, staleness and recovery time in one run. Requests are counted
+//! separately before, during and after faults, and on each side of a partition.
 //!
 //! Everything is derived from the history's operations and fault events.
 
@@ -21,14 +21,15 @@ pub struct Load {
     /// Number of scheduled requests that were never sent, because no client was idle. Ignoring them
     /// would hide outages (coordinated omission).
     pub left_out: u64,
-    /// Number of requests that got a response. A compare-and-set that found another value counts.
+    /// Number of requests that got a response. This includes a compare-and-set that failed because
+    /// the value did not match.
     pub answered: u64,
     /// The latency of each response, in nanoseconds.
     pub latencies: Vec<u64>,
 }
 
 impl Load {
-    fn count(&mut self, answered: bool, latency: Option<u64>) {
+    fn count_request(&mut self, answered: bool, latency: Option<u64>) {
         self.due += 1;
         self.answered += u64::from(answered);
         self.latencies.extend(latency.filter(|_| answered));
@@ -56,23 +57,26 @@ pub struct Stale {
     pub at_ns: u64,
     /// Time between the overwrite of the returned value and the read, in nanoseconds.
     pub behind_ns: u64,
-    /// Lower bound on the number of newer writes.
+    /// Lower bound on the number of writes that were newer than the returned value.
     pub versions: u32,
-    /// Whether a fault was active.
+    /// Whether a fault was active when the read was invoked.
     pub in_fault: bool,
 }
 
 /// The measurements of one run.
 #[derive(Clone, Debug, Default)]
 pub struct Measures {
-    /// Requests before the first fault, during faults, and after or between them.
+    /// Request statistics for three phases: before the first fault, during faults, and after or
+    /// between faults.
     pub phases: [Load; 3],
-    /// Requests during partitions: on the majority side, then on the minority side.
+    /// Request statistics during partitions: for the majority side, then for the minority side.
     pub sides: [Load; 2],
-    /// For each effective fault that was healed, the time until a client of an affected node next
-    /// got a response, in nanoseconds. `None` if no such client did.
+    /// Recovery time after each fault that took effect and was healed, in nanoseconds. It runs from
+    /// the heal until a client of an affected node next got a response, and is `None` if no such
+    /// client did.
     pub recoveries: Vec<Option<u64>>,
-    /// Time from the final heal until all nodes served and agreed, in milliseconds.
+    /// Time from healing the last faults until all nodes served requests and returned the same
+    /// data, in milliseconds.
     pub converged_ms: Option<u64>,
     /// Number of reads whose staleness could be measured.
     pub reads: u64,
@@ -97,7 +101,8 @@ impl Measures {
         recovery: &Recovery,
         options: &Options,
     ) -> Self {
-        let faults: Vec<Fault> = faults.iter().map(|span| Fault::new(span, nodes)).collect();
+        let faults: Vec<FaultWithNodes> =
+            faults.iter().map(|span| FaultWithNodes::new(span, nodes)).collect();
         let mut measures = Measures {
             recoveries: vec![
                 None;
@@ -110,14 +115,16 @@ impl Measures {
         let clients = u64::from(script.clients());
         for operation in history.operations() {
             if operation.process() < FINAL_READERS {
-                let home = home(operation.process() % clients.max(1), nodes);
+                let home = home_node(operation.process() % clients.max(1), nodes);
                 measures.count_operation(operation, (home, client_links), &faults);
             }
         }
-        for planned in left_out(history, script, nodes) {
+        for planned in unsent_operations(history, script, nodes) {
             let at = planned.at.as_nanos() as u64;
-            let home = home(planned.client.into(), nodes);
-            for load in measures.loads((at, at), false, client_links.then_some(home), &faults) {
+            let home = home_node(planned.client.into(), nodes);
+            for load in
+                measures.counters_for((at, at), false, client_links.then_some(home), &faults)
+            {
                 load.due += 1;
                 load.left_out += 1;
             }
@@ -143,14 +150,14 @@ impl Measures {
         &mut self,
         operation: Operation<'_>,
         (home, has_side): (Node, bool),
-        faults: &[Fault<'_>],
+        faults: &[FaultWithNodes<'_>],
     ) {
         let at = operation.call_time().unwrap_or(0);
-        let answered = is_answered(operation);
+        let answered = was_served(operation);
         let end = operation.return_time();
         let latency = end.map(|end| end.saturating_sub(at));
-        self.loads((at, end.unwrap_or(at)), answered, has_side.then_some(home), faults)
-            .for_each(|load| load.count(answered, latency));
+        self.counters_for((at, end.unwrap_or(at)), answered, has_side.then_some(home), faults)
+            .for_each(|load| load.count_request(answered, latency));
         self.beats.push((at, answered));
         let over = faults.iter().filter(|fault| fault.was_effective_and_healed());
         for (fault, recovery) in over.zip(&mut self.recoveries) {
@@ -163,13 +170,15 @@ impl Measures {
         }
     }
 
-    /// Returns the phase in which a request from `at` to `end` counts, and its side if its client has one.
-    fn loads(
+    /// Returns the counters to update for a request that lasted from `at` to `end`. One is for the
+    /// phase (before, during or after faults). During a partition, a second is for the side of the
+    /// client's `home` node, if given.
+    fn counters_for(
         &mut self,
         (at, end): (u64, u64),
         answered: bool,
         home: Option<Node>,
-        faults: &[Fault<'_>],
+        faults: &[FaultWithNodes<'_>],
     ) -> impl Iterator<Item = &mut Load> {
         // A request that is in flight when a fault is injected is exposed to that fault.
         let phase = match () {
@@ -178,7 +187,7 @@ impl Measures {
             () => 2,
         };
         // A response that arrives after the partition has healed counts for neither side.
-        let partitions = |it: &&Fault<'_>| {
+        let partitions = |it: &&FaultWithNodes<'_>| {
             it.is_partition() && it.is_active_at(at) && (!answered || it.is_active_at(end))
         };
         let mut closed = faults.iter().filter(partitions).peekable();
@@ -191,20 +200,22 @@ impl Measures {
     }
 }
 
-/// Returns a client's home node.
-fn home(client: u64, nodes: u16) -> Node {
+/// Returns the node that a client connects to by default.
+fn home_node(client: u64, nodes: u16) -> Node {
     Node((client % u64::from(nodes.max(1))) as u16 + 1)
 }
 
 /// Returns the planned operations that no client invoked.
 ///
-/// Each invocation is matched with the latest unmatched operation that was due by then, among those
-/// that its client could have been given. The count is therefore exact even if a live run invokes
-/// operations late.
-fn left_out<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Planned> {
-    // The process numbers of one client differ by multiples of the number of clients.
+/// Each invocation is matched with the latest unmatched operation that was due by then and could
+/// have been assigned to the invoking client. The count is therefore exact even if a live run
+/// invokes operations late.
+fn unsent_operations<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Planned> {
+    // A client's process ID grows by the number of clients each time it changes, so `process %
+    // clients` identifies the client.
     let clients = u64::from(script.clients().max(1));
-    // In a pool, all clients of a home node share their operations.
+    // With a client pool, any client of a node can take an operation planned for that node, so
+    // group by node.
     let groups = if script.pool().is_some() { u64::from(nodes.max(1)) } else { clients };
     let mut calls: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     for operation in history.operations().filter(|it| it.process() < FINAL_READERS) {
@@ -219,9 +230,9 @@ fn left_out<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Pl
     script.operations().iter().rev().filter(is_left_out).collect()
 }
 
-/// Returns whether the store served the operation. A compare-and-set that found another value was
-/// served.
-fn is_answered(operation: Operation<'_>) -> bool {
+/// Returns whether the store served the operation. This includes a compare-and-set that failed
+/// because the value did not match.
+fn was_served(operation: Operation<'_>) -> bool {
     match operation.outcome() {
         Outcome::Ok => true,
         Outcome::Info => false,
@@ -234,13 +245,13 @@ fn is_answered(operation: Operation<'_>) -> bool {
 
 /// A fault and the nodes that it affected: those that were down, impaired or cut off from a
 /// majority.
-struct Fault<'a> {
+struct FaultWithNodes<'a> {
     span: &'a FaultSpan,
     action: Option<Action>,
     affected: BTreeSet<Node>,
 }
 
-impl<'a> Fault<'a> {
+impl<'a> FaultWithNodes<'a> {
     fn new(span: &'a FaultSpan, nodes: u16) -> Self {
         let action = match span.injected() {
             Injected::Action(action) => Some(action),
@@ -248,12 +259,12 @@ impl<'a> Fault<'a> {
         };
         let affected = match &action {
             Some(Action::Link(link_fault, grudge)) if link_fault.blocks_all_messages() => {
-                minority(grudge, nodes)
+                minority_nodes(grudge, nodes)
             }
             Some(Action::Shutdown(_, nodes) | Action::Node(_, nodes)) => nodes.clone(),
             _ => BTreeSet::new(),
         };
-        Fault { span, action, affected }
+        FaultWithNodes { span, action, affected }
     }
 
     fn is_active_at(&self, at: u64) -> bool {
@@ -275,7 +286,7 @@ impl<'a> Fault<'a> {
 }
 
 /// Returns the nodes that can reach fewer than a majority, counting themselves.
-fn minority(grudge: &Grudge, nodes: u16) -> BTreeSet<Node> {
+fn minority_nodes(grudge: &Grudge, nodes: u16) -> BTreeSet<Node> {
     let closed: BTreeSet<(Node, Node)> = grudge.links().collect();
     let connected = |a: Node, b: Node| !closed.contains(&(a, b)) && !closed.contains(&(b, a));
     let reachable = |node: Node| Node::first(nodes).filter(|other| connected(node, *other)).count();
@@ -312,17 +323,17 @@ mod tests {
         for (done, nodes, words) in [
             ("cut n1, n2 | n3, n4, n5", 5, "n1 n2"),
             ("cut n1, n2 | n3, n4", 4, "n1 n2 n3 n4"),
-            // The bridge node reaches every other node.
+            // n3 is a bridge: it reaches every other node, so every node still reaches a majority.
             ("cut n1, n2 | n4, n5", 5, ""),
             ("cut n1 -> n2, n3", 3, "n1"),
         ] {
             let span = span(done, 0, 1);
-            assert_eq!(names(&Fault::new(&span, nodes).affected), words, "{done}");
+            assert_eq!(names(&FaultWithNodes::new(&span, nodes).affected), words, "{done}");
         }
     }
 
     /// Returns one line of a history file. Failed operations get a mismatch error.
-    fn line(
+    fn history_line(
         index: u64,
         process: u64,
         kind: &str,
@@ -340,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn late_requests_and_those_of_a_pool_are_not_left_out() {
+    fn requests_sent_late_or_by_another_pool_client_count_as_sent() {
         // Three requests are due at n1. Two are sent late, one of them by another client of n1.
         let script: Script = "pool 6\nat 1ms client 0 read x\nat 2ms client 0 read x\n\
              at 3ms client 1 read x\nat 9ms client 0 read x"
@@ -348,22 +359,24 @@ mod tests {
             .expect("it is a script");
         let text = [(0, 4, 1), (3, 5, 1), (1, 6, 2)].iter().zip(0..).map(
             |(&(process, ms, node), index)| {
-                line(index, process, "invoke", "read", "null", ms, node)
+                history_line(index, process, "invoke", "read", "null", ms, node)
             },
         );
         let text: String = text.collect();
         let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");
         let history = History::from_events(&recording.events).expect("well-formed events");
-        assert_eq!(left_out(&history, &script, 3), [&script.operations()[3]]);
+        assert_eq!(unsent_operations(&history, &script, 3), [&script.operations()[3]]);
     }
 
     #[test]
-    fn requests_that_cross_the_start_or_end_of_a_partition_are_attributed() {
+    fn requests_that_span_a_partition_boundary_count_in_the_right_phase() {
         let span = span("cut n1 | n2, n3", 10, 20);
-        let faults = [Fault::new(&span, 3)];
+        let faults = [FaultWithNodes::new(&span, 3)];
         let counted = |during, answered| {
             let mut measures = Measures::default();
-            measures.loads(during, answered, Some(Node(1)), &faults).for_each(|load| load.due += 1);
+            measures
+                .counters_for(during, answered, Some(Node(1)), &faults)
+                .for_each(|load| load.due += 1);
             (measures.phases.map(|load| load.due), measures.sides.map(|load| load.due))
         };
         assert_eq!(counted((5, 9), true), ([1, 0, 0], [0, 0]));
@@ -399,7 +412,7 @@ mod tests {
             .iter()
             .enumerate()
             .map(|(index, (process, kind, f, value, ms, node))| {
-                line(index as u64, *process, kind, f, value, *ms, *node)
+                history_line(index as u64, *process, kind, f, value, *ms, *node)
             })
             .collect();
         let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");

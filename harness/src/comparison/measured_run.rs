@@ -21,8 +21,8 @@ pub struct MeasuredRun {
 }
 
 impl MeasuredRun {
-    /// Checks and measures a run of the operations in `script`. If the run injected no fault, the
-    /// finding "no effective fault" is waived, so that the store can still be compared.
+    /// Checks and measures a run of the operations in `script`. A run without faults would normally
+    /// be UNKNOWN. That rule is waived here, so that the store can still be compared.
     ///
     /// # Errors
     /// Fails if the events do not form a history.
@@ -37,16 +37,16 @@ impl MeasuredRun {
         if judged.results.coverage.faults.is_empty() {
             judged.results.waive(FindingKind::NoEffectiveFault);
         }
-        Ok(MeasuredRun::measure(judged, script))
+        Ok(MeasuredRun::with_measurements(judged, script))
     }
 
     /// Measures a run that has been checked.
     pub fn new(judged: Judged) -> Self {
         let script = judged.results.plan.operations.clone().unwrap_or_default();
-        MeasuredRun::measure(judged, &script)
+        MeasuredRun::with_measurements(judged, &script)
     }
 
-    fn measure(judged: Judged, script: &Script) -> Self {
+    fn with_measurements(judged: Judged, script: &Script) -> Self {
         let Judged { results, history } = &judged;
         let plan = &results.plan;
         let options = Options { clocks: plan.guarantees.clocks, ..Options::default() };
@@ -56,8 +56,9 @@ impl MeasuredRun {
         MeasuredRun { judged, measures }
     }
 
-    /// Returns the finding that a comparison waives for this run, if any. A store that supports none of the
-    /// requested faults, such as a single node under partitions, is compared without them.
+    /// Returns the kind of finding that must not affect this run's verdict, if any. A store may
+    /// support none of the requested faults, as with a single node under partitions. It is then
+    /// compared without faults, and "no fault took effect" is ignored.
     pub fn waiver(plan: &Plan, profile: &Profile) -> Option<FindingKind> {
         let (supported, _) = profile.split_faults(&plan.faults.kinds());
         supported.0.is_empty().then_some(FindingKind::NoEffectiveFault)

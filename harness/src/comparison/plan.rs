@@ -20,11 +20,11 @@ pub use crate::deprecated::renamed::comparison_plan::*;
 /// leader.
 pub const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The largest client pool, unless `concurrency` is larger. The databases that Rashomon starts accept 500
-/// connections.
+/// Maximum size of the client pool, unless `concurrency` is larger. The databases that Rashomon
+/// starts accept 500 connections.
 const POOL_MAX: u16 = 400;
 
-/// Extra room in the pool, because the gaps between operations are random.
+/// Factor by which the client pool is oversized, because operations arrive at random intervals.
 const POOL_HEADROOM: f64 = 1.25;
 
 /// Whether runs are live or simulated.
@@ -63,8 +63,8 @@ pub struct SharedPlan {
     pub roam: bool,
     /// Number of nodes. Ignored for single-node stores.
     pub nodes: u16,
-    /// Number of clients that operations are planned for. The rest of the [pool](Self::pool) takes
-    /// over when those are busy.
+    /// Number of clients that operations are assigned to. When such a client is busy, a spare
+    /// client from the [pool](Self::pool) takes the operation.
     pub concurrency: u16,
     /// Operations per second, all clients together.
     pub rate: f64,
@@ -90,18 +90,20 @@ impl SharedPlan {
         WARM_UP + Duration::from_secs_f64(self.time_limit_s)
     }
 
-    /// Returns the size of the client pool. Up to a limit of 400, each node has enough clients to keep up the
-    /// rate even if every operation times out.
+    /// Returns the size of the client pool. Each node gets enough clients to sustain the request
+    /// rate even if every operation times out, up to 400 clients in total.
     pub fn pool(&self) -> u16 {
         let (nodes, concurrency) = (self.nodes.max(1), self.concurrency.max(1));
-        // Operations go to the planned clients in turn, so the node with most of them gets this share.
+        // Operations are assigned to clients round-robin, so this is the share of operations sent
+        // to the node with the most clients.
         let share = f64::from(concurrency.div_ceil(nodes)) / f64::from(concurrency);
         let in_flight = self.rate * share * self.operation_timeout_ms as f64 / 1e3;
         let per_node = (in_flight * POOL_HEADROOM).ceil() as u16;
         (per_node.min(POOL_MAX / nodes) * nodes).max(concurrency)
     }
 
-    /// Returns the operations and the faults of a seed. Both start after the [`WARM_UP`].
+    /// Generates the operations and the fault schedule for `seed`. Both start after the
+    /// [`WARM_UP`].
     pub fn generate(&self, seed: u64) -> (Script, Schedule) {
         let time_limit = Duration::from_secs_f64(self.time_limit_s);
         let clients = (self.concurrency, self.rate);
@@ -112,7 +114,7 @@ impl SharedPlan {
         let operations = Script::new(operations).with_pool(self.pool());
         let drawn = || Schedule::generate(&self.nemesis, seed, time_limit, self.nodes);
         let schedule = self.schedule.clone().unwrap_or_else(drawn);
-        // A schedule's own seed, if set, decides its random choices.
+        // If the schedule specifies its own seed, that seed determines its random choices.
         let schedule_seed = if schedule.seed() == 0 { seed } else { schedule.seed() };
         let delayed = |step: &Step| {
             (step.at <= time_limit).then(|| Step { at: WARM_UP + step.at, ..step.clone() })
@@ -120,12 +122,13 @@ impl SharedPlan {
         (operations, schedule.filter_map(delayed).with_seed(schedule_seed))
     }
 
-    /// Returns the plan of one run of `candidate`. Partitions also separate clients from nodes,
-    /// because otherwise no client would be on the minority side. Roaming clients reach all nodes.
+    /// Returns the plan of one run of the store `candidate`. Partitions also separate clients from
+    /// nodes, because otherwise no client would be on the minority side. With `roam`, clients reach
+    /// all nodes instead.
     pub fn plan_of(&self, candidate: &Candidate, seed: u64) -> Plan {
         let (operations, schedule) = self.generate(seed);
         let nodes = candidate.nodes;
-        // Drop steps that name nodes which a single-node store lacks.
+        // Drop the fault steps that name missing nodes, as happens with a single-node store.
         let applies = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
         let schedule = schedule
             .filter_map(|step| applies(step).then(|| step.clone()))
@@ -152,8 +155,9 @@ impl SharedPlan {
         }
     }
 
-    /// Returns the [plan](Self::plan_of) of a live run on `system`. If its clients are processes, it gets only
-    /// `concurrency` of them, because hundreds would starve the store.
+    /// Returns the [plan](Self::plan_of) of a live run on `system`. If each client is a separate
+    /// process, the client pool is limited to `concurrency`, because hundreds of processes would
+    /// starve the store.
     pub fn live_plan_of(&self, system: &dyn System, candidate: &Candidate, seed: u64) -> Plan {
         let mut plan = self.plan_of(candidate, seed);
         if system.has_client_processes() {
@@ -180,7 +184,7 @@ pub(super) mod tests {
     use crate::guarantees::Guarantees;
     use crate::system::Profile;
 
-    fn shared() -> SharedPlan {
+    fn shared_plan() -> SharedPlan {
         SharedPlan {
             workload: WorkloadName::default(),
             nemesis: "partition,kill".parse().expect("both are known"),
@@ -200,7 +204,7 @@ pub(super) mod tests {
     fn steps_that_name_missing_nodes_are_dropped() {
         let steps = "seed 1; at 1s kill n4; at 2s kill random 1; at 3s restart";
         let schedule = Some(steps.parse().expect("a schedule"));
-        let shared = SharedPlan { schedule, ..shared() };
+        let shared = SharedPlan { schedule, ..shared_plan() };
         let steps = |nodes| {
             let candidate = Candidate { nodes, ..candidate() };
             shared.plan_of(&candidate, 7).faults.steps().count()
@@ -209,18 +213,22 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_pool_covers_one_timeout_and_is_bounded() {
-        assert_eq!(shared().pool(), 125);
-        assert_eq!(SharedPlan { concurrency: 1, rate: 40.0, ..shared() }.pool(), 250, "all at n1");
-        assert_eq!(SharedPlan { rate: 1e6, ..shared() }.pool(), 400);
-        assert_eq!(SharedPlan { rate: 1e6, nodes: 3, ..shared() }.pool(), 399);
-        assert_eq!(SharedPlan { concurrency: 1_000, ..shared() }.pool(), 1_000);
+    fn client_pool_sustains_the_rate_under_timeouts_up_to_a_limit() {
+        assert_eq!(shared_plan().pool(), 125);
+        assert_eq!(
+            SharedPlan { concurrency: 1, rate: 40.0, ..shared_plan() }.pool(),
+            250,
+            "all at n1"
+        );
+        assert_eq!(SharedPlan { rate: 1e6, ..shared_plan() }.pool(), 400);
+        assert_eq!(SharedPlan { rate: 1e6, nodes: 3, ..shared_plan() }.pool(), 399);
+        assert_eq!(SharedPlan { concurrency: 1_000, ..shared_plan() }.pool(), 1_000);
     }
 
     #[test]
     fn operations_and_faults_start_after_the_warm_up() {
         let schedule = Some("at 0s kill n1; at 20s restart".parse().expect("a schedule"));
-        let plan = SharedPlan { schedule, ..shared() }.plan_of(&candidate(), 7);
+        let plan = SharedPlan { schedule, ..shared_plan() }.plan_of(&candidate(), 7);
         let faults: Vec<Duration> = plan.faults.steps().map(|(_, step)| step.at).collect();
         assert_eq!(faults, [WARM_UP, plan.time_limit()]);
         let script = plan.operations.expect("a comparison has a script");
@@ -245,9 +253,9 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_digest_hashes_the_original_verbs() {
+    fn digest_uses_the_original_fault_names() {
         let schedule = Some("at 1s clock-jump n1 by 3s".parse().expect("a schedule"));
-        let shared = SharedPlan { schedule, runs: 1, ..shared() };
+        let shared = SharedPlan { schedule, runs: 1, ..shared_plan() };
         let text = format!("seed 7\nat 2s leap n1 by 3s\n\n{}\n", shared.generate(7).0);
         let hash: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(shared.digest(), hash[..12]);
@@ -255,14 +263,14 @@ pub(super) mod tests {
 
     #[test]
     fn the_digest_depends_on_operations_and_faults() {
-        let digest = shared().digest();
+        let digest = shared_plan().digest();
         assert_eq!(digest.len(), 12);
-        assert_eq!(digest, shared().digest());
+        assert_eq!(digest, shared_plan().digest());
         for other in [
-            SharedPlan { seed: 8, ..shared() },
-            SharedPlan { runs: 3, ..shared() },
-            SharedPlan { nemesis: "kill".parse().expect("it is known"), ..shared() },
-            SharedPlan { rate: 99.0, ..shared() },
+            SharedPlan { seed: 8, ..shared_plan() },
+            SharedPlan { runs: 3, ..shared_plan() },
+            SharedPlan { nemesis: "kill".parse().expect("it is known"), ..shared_plan() },
+            SharedPlan { rate: 99.0, ..shared_plan() },
         ] {
             assert_ne!(digest, other.digest());
         }

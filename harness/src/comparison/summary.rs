@@ -24,7 +24,7 @@ pub struct Candidate {
     pub profile: Profile,
     /// Number of nodes.
     pub nodes: u16,
-    /// Guarantees to check in place of the store's own.
+    /// Guarantees to check instead of those that the store claims.
     pub expect: Option<Guarantees>,
 }
 
@@ -101,12 +101,14 @@ pub struct Cost {
     /// Time from healing a fault to the first response for a client of an affected node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Latency>,
-    /// Number of faults after which no such client got a response before the workload ended.
+    /// Number of healed faults after which no client of an affected node got a response before the
+    /// workload ended.
     pub not_recovered: u64,
-    /// Time from the final heal until all nodes served and agreed.
+    /// Time from healing the last faults until all nodes served requests and returned the same
+    /// data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub convergence: Option<Latency>,
-    /// Number of runs in which the nodes never agreed.
+    /// Number of runs in which the nodes never converged on the same data.
     pub not_converged: u64,
 }
 
@@ -124,7 +126,8 @@ pub struct Staleness {
     pub stale_in_calm: u64,
     /// Time since the returned value was overwritten, over all reads. A fresh read counts as zero.
     pub behind: Latency,
-    /// Lower bounds on the number of newer writes: the median, 99th percentile and maximum.
+    /// Number of writes by which reads were out of date (a lower bound): the median, 99th
+    /// percentile and maximum.
     pub versions: [u32; 3],
     /// k-atomicity in the worst run: every read returned one of the last k writes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -166,7 +169,7 @@ pub struct StoreSummary {
     #[serde(skip)]
     pub pace: Timeline,
     #[serde(skip)]
-    totals: Totals,
+    totals: RunningTotals,
 }
 
 /// The timeline of one run, for charts.
@@ -180,9 +183,10 @@ pub struct Timeline {
     pub faults: Vec<FaultSpan>,
 }
 
-/// Running totals, which [`StoreSummary::finished`] turns into figures.
+/// Running totals over a store's runs, from which [`StoreSummary::finished`] computes the final
+/// statistics.
 #[derive(Debug, Default)]
-struct Totals {
+struct RunningTotals {
     phases: [Load; 3],
     sides: [Load; 2],
     recoveries: Vec<u64>,
@@ -213,13 +217,13 @@ impl StoreSummary {
             runs: Vec::new(),
             behind_ns: Vec::new(),
             pace: Timeline::default(),
-            totals: Totals::default(),
+            totals: RunningTotals::default(),
         }
     }
 
-    /// Adds a run.
-    pub fn add(&mut self, round: MeasuredRun) {
-        let MeasuredRun { judged: Judged { results, .. }, measures } = round;
+    /// Adds the verdict and measurements of one run.
+    pub fn add(&mut self, run: MeasuredRun) {
+        let MeasuredRun { judged: Judged { results, .. }, measures } = run;
         self.ladder.add(&results);
         if self.runs.is_empty() {
             self.pace = Timeline {
@@ -271,7 +275,7 @@ impl StoreSummary {
         });
     }
 
-    /// Computes the final figures from the runs added so far.
+    /// Computes the final statistics from the runs added so far.
     pub fn finished(mut self, shared: &SharedPlan) -> Self {
         let totals = std::mem::take(&mut self.totals);
         let [before, during, after] = totals.phases.each_ref().map(RequestStats::of);
@@ -302,14 +306,14 @@ impl StoreSummary {
             behind: Latency::of(behind).unwrap_or_default(),
             versions: quantiles(versions),
             k: totals.atomicities.iter().map(|it| it.k).reduce(max_bounds),
-            delta_ns: longest(totals.atomicities.iter().map(|it| it.delta_ns)),
+            delta_ns: max_if_all_known(totals.atomicities.iter().map(|it| it.delta_ns)),
         };
         self.reading = Tradeoff::of(&self);
         self
     }
 }
 
-/// Returns bounds on the maximum of two bounded numbers.
+/// Given lower and upper bounds on two numbers, returns bounds on the larger number.
 fn max_bounds(one: Bounds<u32>, other: Bounds<u32>) -> Bounds<u32> {
     Bounds {
         at_least: one.at_least.max(other.at_least),
@@ -318,7 +322,7 @@ fn max_bounds(one: Bounds<u32>, other: Bounds<u32>) -> Bounds<u32> {
 }
 
 /// Returns the longest time, or `None` if any is unknown.
-fn longest(mut times: impl Iterator<Item = Option<u64>>) -> Option<u64> {
+fn max_if_all_known(mut times: impl Iterator<Item = Option<u64>>) -> Option<u64> {
     times.try_fold(0, |longest, time| Some(longest.max(time?)))
 }
 

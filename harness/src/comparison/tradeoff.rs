@@ -14,7 +14,7 @@ use super::summary::{RequestStats, StoreSummary};
 use crate::figures::{count, many, span};
 use crate::guarantees::{LINEARIZABLE, Status};
 
-/// The property that a store favoured in the measured runs.
+/// The side of the CAP or PACELC trade-off that a store favoured in the measured runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
@@ -47,12 +47,13 @@ pub struct Tradeoff {
     pub calm: Choice,
 }
 
-/// Minimum number of requests needed for a classification.
+/// Minimum number of requests needed to classify a store under PACELC.
 const MIN_REQUESTS: u64 = 20;
-/// A side counts as available if it reaches this fraction of the availability without faults.
+/// A side of a partition counts as available if its availability is at least this fraction of the
+/// availability without faults.
 const AVAILABLE_FRACTION: f64 = 0.95;
 /// Minimum availability before the first fault. Below it, the effect of faults cannot be measured.
-const MIN_BASELINE: f64 = 0.5;
+const MIN_BASELINE_AVAILABILITY: f64 = 0.5;
 
 impl Tradeoff {
     /// Classifies a store by the results of its runs.
@@ -67,7 +68,7 @@ impl Tradeoff {
         let partition = match (linearizable, available) {
             _ if minority.due < MIN_REQUESTS => Choice::Untested,
             (Status::Unknown, _) => Choice::Untested,
-            _ if baseline < MIN_BASELINE => Choice::Busy,
+            _ if baseline < MIN_BASELINE_AVAILABILITY => Choice::Busy,
             (Status::Held, true) => Choice::Both,
             (Status::Held, false) => Choice::Consistency,
             (Status::Violated, true) => Choice::Availability,
@@ -75,11 +76,13 @@ impl Tradeoff {
         };
         let age = &summary.age;
         let calm = match linearizable {
-            // The staleness of reads that return siblings is unknown.
+            // Do not classify if there are too few reads, or if the staleness of most reads is
+            // unknown, as when they return concurrent versions (siblings).
             _ if age.reads < MIN_REQUESTS || age.reads < age.unjudged => Choice::Untested,
             Status::Unknown => Choice::Untested,
             _ if age.stale_in_calm > 0 => Choice::Latency,
-            // A single node does not coordinate, so it has no trade-off.
+            // A single node needs no coordination, so it has no trade-off between latency and
+            // consistency.
             _ if summary.nodes == 1 => Choice::Both,
             _ => Choice::Consistency,
         };
@@ -183,7 +186,7 @@ fn convergence_clause(summary: &StoreSummary) -> String {
         (Some(took), 0) => {
             format!("{name} in {} (median), at most {}", span(took.p50_ns), span(took.max_ns))
         }
-        (_, never) => format!("{name} not at all in {never} of {runs} runs"),
+        (_, never) => format!("{name} did not converge in {never} of {runs} runs"),
     }
 }
 
@@ -214,7 +217,7 @@ mod tests {
     use crate::workload::WorkloadName;
 
     #[test]
-    fn a_simulated_run_does_not_blame_the_machine() {
+    fn simulated_run_is_not_reported_as_machine_overload() {
         let mut summary = StoreSummary::new(&candidate(), WorkloadName::default());
         summary.reading.partition = Choice::Busy;
         assert!(partition_sentence(&summary, Mode::Live).contains("machine was too busy"));

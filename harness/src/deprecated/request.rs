@@ -31,7 +31,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Returns the function's name in a history.
+    /// Returns the operation's function name (`f`) as recorded in a history.
     pub fn f(&self) -> &'static str {
         match self {
             Action::Read | Action::Elements | Action::Count => "read",
@@ -44,7 +44,7 @@ impl Action {
         }
     }
 
-    /// Returns the argument in a history.
+    /// Returns the operation's argument as recorded in a history.
     pub fn argument(&self) -> Value {
         match *self {
             Action::Write(n) | Action::Append(n) | Action::Add(n) | Action::Increment(n) => {
@@ -80,8 +80,8 @@ impl Action {
 }
 
 impl Request {
-    /// Converts `operation`, if it has a typed form. Registers, sets and counters share the function `read`,
-    /// which becomes the action `read`.
+    /// Converts `operation` to a typed request, if it has such a form. Registers, sets and counters
+    /// all use the function name `read`, so the parameter `read` gives the action to use for it.
     pub(super) fn of(operation: &Operation, read: &Action) -> Option<Self> {
         let action = match (&*operation.f, &operation.value) {
             ("read", _) => read.clone(),
@@ -142,7 +142,7 @@ impl Script {
         let mut readers = BTreeMap::new();
         for planned in self.operations() {
             let Some(request) = Request::of(&planned.operation, &Action::Read) else { continue };
-            // Only a write shows whether the key is a set or a counter.
+            // Reads of sets and counters look alike, so the key's type is taken from a write.
             let reader = readers.entry(request.key).or_insert(Action::Read);
             if *reader == Action::Read {
                 *reader = request.action.reader();

@@ -1,4 +1,4 @@
-//! Workloads of typed requests, on top of [`Generator`].
+//! Deprecated workloads that produce typed requests, implemented on top of [`Generator`].
 #![deprecated(note = "use `rashomon_harness::workload::WorkloadName::new_generator`")]
 
 use std::collections::BTreeSet;
@@ -34,13 +34,13 @@ impl WorkloadName {
     /// If the workload is not one of the five above.
     #[deprecated(note = "use `WorkloadName::new_generator`")]
     pub fn build(self) -> Box<dyn Workload> {
-        Box::new(Requests::new(self))
+        Box::new(RequestGenerator::new(self))
     }
 }
 
 /// Converts a generator's operations to requests.
 #[derive(Debug)]
-struct Requests {
+struct RequestGenerator {
     model: &'static str,
     generator: Box<dyn Generator>,
     read: Action,
@@ -48,7 +48,7 @@ struct Requests {
     keys: BTreeSet<(usize, String)>,
 }
 
-impl Requests {
+impl RequestGenerator {
     fn new(name: WorkloadName) -> Self {
         let read = match name.name {
             "register" | "delete" => Action::Read,
@@ -57,11 +57,16 @@ impl Requests {
             "counter" => Action::Count,
             _ => panic!("the workload {name} has no typed requests; use `new_generator`"),
         };
-        Requests { model: name.model, generator: name.new_generator(), read, keys: BTreeSet::new() }
+        RequestGenerator {
+            model: name.model,
+            generator: name.new_generator(),
+            read,
+            keys: BTreeSet::new(),
+        }
     }
 }
 
-impl Workload for Requests {
+impl Workload for RequestGenerator {
     fn model(&self) -> &'static str {
         self.model
     }
@@ -86,11 +91,11 @@ impl Workload for Requests {
 macro_rules! workload_types {
     ($($name:ident),*) => {$(
         #[derive(Debug)]
-        pub struct $name(Requests);
+        pub struct $name(RequestGenerator);
 
         impl $name {
             pub fn new() -> Self {
-                $name(Requests::new(WorkloadName::$name))
+                $name(RequestGenerator::new(WorkloadName::$name))
             }
         }
 

@@ -1,53 +1,55 @@
-//! Minimises the timeline of a violation by rerunning it, and measures how often the result
+//! Minimises the fault schedule that caused a violation, and measures how often the result
 //! reproduces the violation.
 //!
-//! Live runs are slow and nondeterministic, so only a few candidates are tried, and a candidate
-//! with few steps repeats them. The reproduction rate is measured with fresh runs, because counting
-//! the run that selected a candidate would bias it upwards.
+//! Live runs are slow and nondeterministic, so only a few candidate schedules are tried. If a
+//! candidate has few steps, they are repeated to make a reproduction more likely. The reproduction
+//! rate is measured with fresh runs, because counting the run that selected a candidate would bias
+//! the rate upwards.
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
 use super::trial::{COOL_DOWN, FAULT_FREE_LENGTH, Step, Timeline, WARM_UP};
 
-/// Maximum number of candidate timelines to try.
+/// Maximum number of candidate fault schedules to try.
 const CANDIDATES_MAX: usize = 16;
 /// Number of runs used to measure the reproduction rate.
-const MEASUREMENTS: u32 = 8;
-/// After this many failures to reproduce, a timeline is retried at twice its length, unless it is
-/// longer than [`DOUBLED_MAX`].
-const FAILURES_MAX: u32 = 2;
-const DOUBLED_MAX: u64 = 24_000;
+const MEASUREMENT_RUNS: u32 = 8;
+/// After this many failures to reproduce the violation, a schedule is retried at twice its length,
+/// unless it is longer than [`DOUBLING_LENGTH_MAX`].
+const FAILED_REPRODUCTIONS_MAX: u32 = 2;
+const DOUBLING_LENGTH_MAX: u64 = 24_000;
 /// Maximum pause between the steps of a candidate, in milliseconds.
 const MAX_GAP: u64 = 1_000;
-/// A candidate repeats its steps as long as they fit in this many milliseconds.
+/// A short candidate schedule repeats its steps as long as they fit in this many milliseconds.
 const REPEAT_SPAN: u64 = 12_000;
 const REPEATS_MAX: u64 = 4;
-/// Time that a spaced candidate allows for each crash in addition to the hold time, in
-/// milliseconds.
+/// Time allowed for each crash and restart when crash points fire one at a time, in milliseconds.
+/// The time for which the thread is suspended is added to it.
 const CRASH_TIME: u64 = 400;
 
-/// The purpose of a rerun.
+/// The purpose of a rerun during minimisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Phase {
-    /// Testing whether a shorter timeline still reproduces the violation.
+    /// Testing whether a shorter fault schedule still reproduces the violation.
     Search,
     /// Measuring the reproduction rate.
     Measure,
 }
 
-/// Runs timelines in fresh clusters.
+/// Runs fault schedules on fresh clusters, to test whether they reproduce a violation.
 pub trait Attempts {
-    /// Returns whether a run of `timeline` shows the violation, or `None` if `phase` has used up its time.
+    /// Runs `timeline`, and returns whether the violation occurred. Returns `None` if the time
+    /// budget for `phase` is used up.
     fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool>;
 }
 
-/// A minimised timeline and its measured reproduction rate.
+/// A minimised fault schedule and its measured reproduction rate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Minimised {
-    /// The shortest timeline found.
+    /// The shortest fault schedule found.
     pub timeline: Timeline,
     /// Number of measurement runs that reproduced the violation.
     pub reproduced: u32,
@@ -55,46 +57,49 @@ pub struct Minimised {
     pub runs: u32,
 }
 
-/// Minimises `original`, a timeline that caused a violation in a run with the given `outcome`.
+/// Minimises `original`, a fault schedule that caused a violation in a run with the given
+/// `outcome`.
 pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attempts) -> Minimised {
     let best = outcome.trimmed(original);
     let (background, mut faults): (Vec<Step>, Vec<Step>) =
         best.steps.iter().cloned().partition(Step::is_background);
-    let fired = outcome.steps(original).filter(|step| !step.is_background());
+    let fired = outcome.effective_steps(original).filter(|step| !step.is_background());
     let fired: Vec<Step> = fired.cloned().collect();
     if original.spacing.is_some() {
         faults.clone_from(&fired);
     }
-    let mut search = Search { attempts, best, faults, background, tried: Vec::new() };
+    let mut search = ScheduleShrinker { attempts, best, faults, background, tried: Vec::new() };
     // `None` only means that the search ran out of time or candidates.
-    let _ = search.run(&fired);
-    let Search { attempts, best, .. } = search;
+    let _ = search.shrink_schedule(&fired);
+    let ScheduleShrinker { attempts, best, .. } = search;
     let mut last = Minimised { timeline: best, reproduced: 0, runs: 0 };
     let mut unreliable = Vec::new();
-    while last.timeline.length <= DOUBLED_MAX && !last.timeline.crashes_first_start() {
-        measure(&mut last, FAILURES_MAX, attempts);
-        if last.runs - last.reproduced < FAILURES_MAX {
+    while last.timeline.length <= DOUBLING_LENGTH_MAX && !last.timeline.crashes_first_start() {
+        measure_reproduction_rate(&mut last, FAILED_REPRODUCTIONS_MAX, attempts);
+        if last.runs - last.reproduced < FAILED_REPRODUCTIONS_MAX {
             break;
         }
-        let longer = Minimised { timeline: doubled(&last.timeline), reproduced: 0, runs: 0 };
+        let longer =
+            Minimised { timeline: with_doubled_length(&last.timeline), reproduced: 0, runs: 0 };
         unreliable.push(std::mem::replace(&mut last, longer));
     }
-    measure(&mut last, FAILURES_MAX, attempts);
-    // Pick the best rate, preferring shorter timelines. Rates based on few runs are discounted.
+    measure_reproduction_rate(&mut last, FAILED_REPRODUCTIONS_MAX, attempts);
+    // Pick the schedule with the best reproduction rate, preferring shorter ones. Rates based on
+    // few runs are discounted.
     let mut best = last;
     for shorter in unreliable.into_iter().rev() {
         if shorter.reproduced * (best.runs + 1) >= best.reproduced * (shorter.runs + 1) {
             best = shorter;
         }
     }
-    measure(&mut best, MEASUREMENTS, attempts);
+    measure_reproduction_rate(&mut best, MEASUREMENT_RUNS, attempts);
     best
 }
 
-/// Reruns the timeline until there are [`MEASUREMENTS`] runs, or `failures` runs without the
-/// violation.
-fn measure(result: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
-    while result.runs < MEASUREMENTS
+/// Reruns the schedule in `result` until it has [`MEASUREMENT_RUNS`] runs, or `failures` runs
+/// without the violation.
+fn measure_reproduction_rate(result: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
+    while result.runs < MEASUREMENT_RUNS
         && result.runs - result.reproduced < failures
         && let Some(reproduced) = attempts.attempt(&result.timeline, Phase::Measure)
     {
@@ -103,9 +108,9 @@ fn measure(result: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
     }
 }
 
-/// Returns the timeline at twice its length. Periodic steps continue, and the other steps run a
-/// second time.
-fn doubled(timeline: &Timeline) -> Timeline {
+/// Returns the fault schedule at twice its length. Periodic steps continue, and the other steps run
+/// a second time.
+fn with_doubled_length(timeline: &Timeline) -> Timeline {
     let (mut steps, length) = (timeline.steps.clone(), timeline.length);
     for step in &mut steps {
         if let (Some(period), Some(until)) = (step.every, &mut step.until) {
@@ -118,61 +123,62 @@ fn doubled(timeline: &Timeline) -> Timeline {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Part {
+enum StepGroup {
     Faults,
     Background,
 }
 
-struct Search<'a> {
+struct ScheduleShrinker<'a> {
     attempts: &'a mut dyn Attempts,
-    /// The latest timeline that reproduced the violation.
+    /// The latest fault schedule that reproduced the violation.
     best: Timeline,
-    /// The steps that `best` was built from, at their original times.
+    /// The fault steps that `best` was built from, at their times in the original schedule.
     faults: Vec<Step>,
     background: Vec<Step>,
     tried: Vec<Timeline>,
 }
 
-impl Search<'_> {
-    fn run(&mut self, fired: &[Step]) -> Option<()> {
+impl ScheduleShrinker<'_> {
+    fn shrink_schedule(&mut self, fired: &[Step]) -> Option<()> {
         if self.best.crashes_first_start() {
             return Some(());
         }
         if self.best.spacing.is_some() {
-            // The run stops only once the violation is detected, so the culprit may be the
-            // second-to-last step.
+            // A run stops only once the violation is detected, so the step that caused it may be
+            // the second-to-last one.
             for step in fired.iter().rev().take(2) {
                 if self.try_steps(vec![step.clone()], self.background.clone())? {
                     break;
                 }
             }
         } else if let Some(last) = fired.last() {
-            // Try the last effective step, together with the faults that were still active then.
+            // Try the last step that took effect, together with the faults that were still active
+            // then.
             let overlaps =
                 |step: &&Step| step.at <= last.at && step.end() > last.at || *step == last;
             let faults = self.faults.iter().filter(overlaps).cloned().collect();
             self.try_steps(faults, self.background.clone())?;
         }
-        self.reduce(Part::Faults)?;
+        self.try_removing_chunks(StepGroup::Faults)?;
         if !self.try_steps(self.faults.clone(), Vec::new())? {
-            self.reduce(Part::Background)?;
+            self.try_removing_chunks(StepGroup::Background)?;
         }
         Some(())
     }
 
-    /// Tries removing chunks of the steps in `part`, earliest first, halving the chunk size each
-    /// round.
-    fn reduce(&mut self, part: Part) -> Option<()> {
+    /// Tries removing chunks of the fault steps or background steps, as selected by `part`. Starts
+    /// with the earliest chunk, and halves the chunk size each round.
+    fn try_removing_chunks(&mut self, part: StepGroup) -> Option<()> {
         let count = |search: &Self| match part {
-            Part::Faults => search.faults.len(),
-            Part::Background => search.background.len(),
+            StepGroup::Faults => search.faults.len(),
+            StepGroup::Background => search.background.len(),
         };
         let mut size = count(self).div_ceil(2);
         while size > 0 {
             let mut start = 0;
             while start < count(self) {
                 let (mut faults, mut background) = (self.faults.clone(), self.background.clone());
-                let rest = if part == Part::Faults { &mut faults } else { &mut background };
+                let rest = if part == StepGroup::Faults { &mut faults } else { &mut background };
                 rest.drain(start..rest.len().min(start + size));
                 if !self.try_steps(faults, background)? {
                     start += size;
@@ -183,10 +189,10 @@ impl Search<'_> {
         Some(())
     }
 
-    /// Runs a candidate with these steps, unless it was already tried, and adopts it if it
-    /// reproduces the violation.
+    /// Runs a schedule with these steps, unless it was already tried. If the violation recurs, the
+    /// schedule becomes the new best one.
     fn try_steps(&mut self, faults: Vec<Step>, background: Vec<Step>) -> Option<bool> {
-        let candidate = self.candidate(&faults, &background);
+        let candidate = self.build_candidate(&faults, &background);
         if candidate != self.best {
             if self.tried.contains(&candidate) {
                 return Some(false);
@@ -203,19 +209,21 @@ impl Search<'_> {
         Some(true)
     }
 
-    /// Builds a timeline from these steps with long pauses removed. If there are only one or two
-    /// steps, they are repeated.
-    fn candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
+    /// Builds a schedule from these steps with long pauses removed. If there are only one or two
+    /// fault steps, they are repeated.
+    fn build_candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
         if self.best.spacing.is_some() {
-            return self.spaced_candidate(faults, background);
+            return self.build_crash_point_candidate(faults, background);
         }
         let mut sorted = faults.to_vec();
         sorted.sort_by_key(|step| step.at);
         let mut steps = Vec::new();
-        // `end` is in original time, and `cut` is the total time removed so far.
+        // `end` is when the steps so far end in the original schedule, and `cut` is the total idle
+        // time removed so far.
         let (mut end, mut cut) = (0, 0);
         for (index, step) in sorted.iter().enumerate() {
-            // A step such as `heal` ends an earlier fault, whose duration must be preserved.
+            // A step such as `heal` ends an earlier fault. Keep the pause before it, to preserve
+            // the fault's duration.
             if !ends_fault(step) || index == 0 {
                 cut += step.at.saturating_sub(end + if index == 0 { WARM_UP } else { MAX_GAP });
             }
@@ -243,8 +251,9 @@ impl Search<'_> {
         Timeline::new(self.best.seed, steps).with_length(length)
     }
 
-    /// Builds a spaced timeline in which these steps repeat for the whole run.
-    fn spaced_candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
+    /// Builds a schedule in which these crash point steps fire one at a time, and repeat for the
+    /// whole run.
+    fn build_crash_point_candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
         let holds = faults.iter().filter_map(|step| step.aim.as_ref()).map(|aim| aim.hold);
         let period = holds.map(|hold| CRASH_TIME + hold).sum::<u64>().div_ceil(100) * 100;
         let start = self.best.steps.iter().filter(|it| it.aim.is_some()).map(|it| it.at).min();

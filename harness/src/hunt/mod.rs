@@ -1,38 +1,38 @@
 //! Hunts: campaigns that choose their own runs in order to find bugs without guidance.
 //!
-//! This module chooses runs and summarises results; it starts no processes. A hunt is a
-//! [campaign](crate::campaign) with one cell. Each line of its log is an [`Entry`]: the usual
-//! record plus a [`Note`] with hunt-specific data. The hunt's whole state is rebuilt from the log,
-//! so it can be resumed, sharded and merged.
+//! This module chooses runs and summarises results; it starts no processes. A hunt is stored as a
+//! [campaign](crate::campaign) of one store. Each line of its log is an [`Entry`]: the usual run
+//! record plus hunt-specific data (a [`Note`]). The hunt's whole state is rebuilt from the log, so
+//! it can be resumed, sharded and merged.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `space` | the settings, workloads and faults that a store supports |
-//! | `trial` | one run: its setup and its timeline of faults |
-//! | `generate`, `patterns`, `aimed` | random trials, with faults at fixed times or at crash points |
-//! | `points` | crash point coverage, and the choice of points to try next |
+//! | `search_space` | the settings, workloads and faults that a store supports |
+//! | `trial` | the settings and fault schedule of one run |
+//! | `generate`, `patterns`, `crash_point_runs` | random runs, with faults at fixed times or at crash points |
+//! | `test_counts`, `point_coverage` | how often each fault and crash point was tested, and which to try next |
 //! | `outcome` | classifies a run's result as a finding or a documented weakness |
 //! | `state` | the log entries, grouped into findings |
-//! | `minimise` | shortens the timeline of a finding, and measures how often it reproduces |
+//! | `minimise` | shortens the fault schedule of a finding, and measures how often it reproduces |
 //! | `summary` | the result |
 
-mod aimed;
+mod crash_point_runs;
 mod generate;
 mod minimise;
 mod outcome;
 mod patterns;
-mod points;
-mod space;
+mod point_coverage;
+mod search_space;
 mod state;
 mod summary;
+mod test_counts;
 #[cfg(test)]
 mod tests;
 mod trial;
-mod tried;
 
 pub use minimise::{Attempts, Minimised, Phase, minimise};
 pub use outcome::{Outcome, Weakness};
-pub use space::{Choices, Space};
+pub use search_space::{Choices, Space};
 pub use state::{Entry, Hunt, Note, Reproduction};
 pub use summary::{Covered, Finding, PointCounts, Summary, WeaknessSeen};
 pub use trial::{Setup, Timeline, Trial};
@@ -43,10 +43,12 @@ use crate::shell::quote;
 
 /// Value of [`Cell::faults`] that marks a campaign as a hunt.
 const HUNT_MARKER: &str = "hunt";
-/// Number of run seeds reserved for each hunt seed.
+/// Number of consecutive run seeds reserved for one hunt, so that hunts with different seeds share
+/// no runs.
 const SEEDS_PER_HUNT: u64 = 1_000_000;
 
-/// Returns the campaign plan for a hunt. It has more runs than any time budget allows.
+/// Returns the campaign plan for a hunt. The plan lists more runs than can finish, so the time
+/// budget ends the hunt.
 pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
     let planted = bug.map_or(String::new(), |bug| format!(" --bug {bug}"));
     let given = quote(crate::plan::as_given(store));

@@ -1,5 +1,5 @@
-//! Classifies a run's result as a finding, a documented weakness or neither, and determines which
-//! steps took effect.
+//! Classifies a run's result as a new violation, an anomaly that the store documents, or neither.
+//! Also determines which steps of the fault schedule took effect.
 
 use std::collections::BTreeSet;
 
@@ -29,17 +29,17 @@ pub struct Weakness {
     pub sources: Vec<String>,
 }
 
-/// The parts of a run's results that guide a hunt.
+/// The parts of a run's results that a hunt uses to choose later runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Outcome {
-    /// The weaknesses observed in the run.
+    /// The documented or permitted anomalies that were observed in the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weaknesses: Vec<Weakness>,
     /// Whether the run had a violation that the store's documentation describes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_excused: bool,
-    /// Indices of the steps that took effect, in chronological order.
+    /// Indices of the fault schedule's steps that took effect, in chronological order.
     pub effective: Vec<usize>,
     /// Start time of the last fault in milliseconds, if the run was stopped early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,8 +47,9 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Extracts the outcome from the `results` of a run of `timeline`. If the violation is
-    /// documented, updates `record` to report any other violation, or else to be valid.
+    /// Extracts the outcome from the `results` of a run of `timeline`. If the store's documentation
+    /// describes the violation, that violation is removed from `record`. The record then reports
+    /// another violation from the run if there is one, and is valid otherwise.
     pub fn of(
         timeline: &Timeline,
         directory: &RunDir,
@@ -58,7 +59,7 @@ impl Outcome {
         let faults = &results.coverage.faults;
         let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
         let mut outcome = Outcome {
-            effective: effective(timeline, faults),
+            effective: effective_step_indices(timeline, faults),
             stopped_after: results.stopped_by.is_some().then_some(last),
             ..Outcome::default()
         };
@@ -67,16 +68,17 @@ impl Outcome {
             outcome.weaknesses = permitted_anomalies(results, &documented);
         }
         let Some(signature) = record.kind.clone() else { return outcome };
-        // After a power loss that the store does not claim to survive, every anomaly is excused.
+        // After a power loss that the store does not claim to survive, no anomaly counts as a
+        // violation.
         let power_loss_caveats = Caveat::about_power_loss(directory, results);
         let (sources, other) = match (power_loss_caveats.is_empty(), documented.is_empty()) {
             (true, true) => return outcome,
             (true, false) if signature.guarantee == "recovery" => (documented, None),
-            (true, false) => (documented, Some(without_guarantees(results))),
+            (true, false) => (documented, Some(without_guarantee_checks(results))),
             (false, _) => (power_loss_caveats, None),
         };
         // Report data loss rather than its consequences, such as diverged replicas.
-        let loss = results.guarantees.iter().find(|row| is_loss(row) && other.is_none());
+        let loss = results.guarantees.iter().find(|row| is_data_loss(row) && other.is_none());
         let (anomaly, why) = match loss {
             Some(row) => (signature_of(row, results), row.why.clone().unwrap_or_default()),
             None => (signature, results.why.clone()),
@@ -95,11 +97,11 @@ impl Outcome {
         outcome
     }
 
-    /// Reclassifies the violation in `record` as a weakness if it followed file damage that
-    /// `system` does not claim to survive. After a bit flip, a store with checksums may stop the
-    /// damaged node, but its guarantees must hold and its replicas must stay equal.
+    /// Reclassifies the violation in `record` as a permitted anomaly if it followed file corruption
+    /// that `system` does not claim to survive. After a bit flip, a store with checksums may stop
+    /// the damaged node, but its guarantees must hold and its replicas must stay equal.
     pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
-        let has = |verb: &str| self.steps(timeline).any(|step| step.verb() == verb);
+        let has = |verb: &str| self.effective_steps(timeline).any(|step| step.verb() == verb);
         let Some(signature) = record.kind.as_ref().filter(|_| has(FLIP) || has(TRUNCATE)) else {
             return;
         };
@@ -113,12 +115,14 @@ impl Outcome {
         self.weaknesses = vec![Weakness { anomaly, why: record.why.clone(), sources: Vec::new() }];
         record.proof.clear();
         (record.kind, record.ending) = (None, Ending::Valid);
-        record.why =
-            format!("after damage that the store does not claim to survive: {}", record.why);
+        record.why = format!(
+            "after file corruption that the store does not claim to survive: {}",
+            record.why
+        );
     }
 
     /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
-    /// run, and spaced steps that did not fire.
+    /// run, and crash point steps that never fired.
     pub fn trimmed(&self, timeline: &Timeline) -> Timeline {
         let matters = |(index, step): &(usize, &Step)| match timeline.spacing.and(step.aim.as_ref())
         {
@@ -132,15 +136,19 @@ impl Outcome {
     }
 
     /// Returns the steps of `timeline` that took effect.
-    pub(super) fn steps<'a>(&'a self, timeline: &'a Timeline) -> impl Iterator<Item = &'a Step> {
+    pub(super) fn effective_steps<'a>(
+        &'a self,
+        timeline: &'a Timeline,
+    ) -> impl Iterator<Item = &'a Step> {
         self.effective.iter().filter_map(|index| timeline.steps.get(*index))
     }
 }
 
 /// Returns the indices of the steps that took effect or reached their crash point, in chronological
 /// order.
-fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
-    let actions: Vec<String> = timeline.steps.iter().map(|step| canonical(&step.action)).collect();
+fn effective_step_indices(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
+    let actions: Vec<String> =
+        timeline.steps.iter().map(|step| canonical_action(&step.action)).collect();
     let mut indices = Vec::new();
     for fault in faults {
         let matches_fault = |index: &usize| {
@@ -150,7 +158,8 @@ fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
                     fault.stack().is_some() && fault.asked.contains(&format!(" {aim}then "))
                 }
                 None => {
-                    // A custom fault is recorded with its duration.
+                    // The history records a custom fault with a ` for DURATION` suffix, which the
+                    // step's action lacks.
                     let asked = fault.asked.split(" for ").next().unwrap_or_default();
                     fault.took_effect && asked.ends_with(action)
                 }
@@ -164,14 +173,14 @@ fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
 }
 
 /// Returns an action in the canonical form used in histories.
-fn canonical(action: &str) -> String {
+fn canonical_action(action: &str) -> String {
     let fault = action.parse::<rashomon_nemesis::Fault>();
     fault
         .map_or(action.to_owned(), |fault| rashomon_nemesis::verbs::to_original(&fault.to_string()))
 }
 
 /// Returns the results with only the findings that are not about guarantees, such as crashes.
-fn without_guarantees(results: &Results) -> Results {
+fn without_guarantee_checks(results: &Results) -> Results {
     let mut rest = results.clone();
     rest.guarantees.retain(Row::is_finding);
     let findings = rest.findings();
@@ -179,7 +188,7 @@ fn without_guarantees(results: &Results) -> Results {
     rest
 }
 
-fn is_loss(row: &Row) -> bool {
+fn is_data_loss(row: &Row) -> bool {
     row.guarantee.starts_with("no-lost-") && row.verdict == Status::Violated
 }
 
@@ -187,13 +196,13 @@ fn signature_of(row: &Row, results: &Results) -> Signature {
     Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
 }
 
-/// Returns the permitted anomalies of a valid run: the one that its verdict mentions, and any data
-/// loss.
+/// Returns the anomalies of a valid run that the store's guarantees permit: the anomaly mentioned
+/// with the verdict, and any data loss.
 fn permitted_anomalies(results: &Results, documented: &[String]) -> Vec<Weakness> {
     let explained = results.explained().map(|row| &row.guarantee);
     let mut listed = BTreeSet::new();
     let rows = results.guarantees.iter().filter(|row| {
-        let matters = Some(&row.guarantee) == explained || is_loss(row);
+        let matters = Some(&row.guarantee) == explained || is_data_loss(row);
         matters && !row.given && row.verdict == Status::Violated && listed.insert(&row.guarantee)
     });
     let weakness = |row: &Row| {

@@ -1,4 +1,4 @@
-//! The state of a hunt: its log entries, grouped into findings.
+//! The state of a hunt: its log entries, with the violations grouped into distinct findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use super::minimise::Minimised;
 use super::outcome::Outcome;
-use super::points::Points;
-use super::space::Choices;
+use super::point_coverage::CrashPointCoverage;
+use super::search_space::Choices;
 use super::trial::{Timeline, Trial};
 use crate::campaign::{Ending, Record, Signature};
 
-/// A line of a hunt's log. A finding's line is appended again after it has been minimised.
+/// One line of a hunt's log, which describes one run. After a run's violation has been minimised,
+/// an updated line for that run is appended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {
@@ -30,12 +31,13 @@ pub struct Entry {
 pub struct Note {
     /// The run's setup and faults.
     pub trial: Trial,
-    /// The run's weaknesses and effective steps.
+    /// The run's documented anomalies, and the fault steps that took effect.
     pub outcome: Outcome,
     /// The crash points that the run reached, omitting those that added no new information.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<SeenPoint>,
-    /// The choices that the store supports. Present only on the first line, or when they change.
+    /// The settings, workloads and faults that the store supports. Present only on the first line
+    /// of the log, or when they change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choices: Option<Choices>,
     /// The hunt's elapsed time when the run ended, in seconds.
@@ -76,51 +78,53 @@ impl Entry {
         self
     }
 
-    /// Returns the crash points at which the run's steps fired, in order.
+    /// Returns the crash points at which the run injected faults, in order.
     pub(super) fn hits(&self) -> impl Iterator<Item = &CrashPoint> {
-        let steps = self.note.outcome.steps(&self.note.trial.timeline);
+        let steps = self.note.outcome.effective_steps(&self.note.trial.timeline);
         steps.filter_map(|step| Some(&step.aim.as_ref()?.point))
     }
 
-    /// Returns the shortest timeline known to reproduce the run's violation.
+    /// Returns the shortest fault schedule known to reproduce the run's violation.
     pub(super) fn timeline(&self) -> Timeline {
         let Note { trial, outcome, reproduction, .. } = &self.note;
         let minimised = reproduction.as_ref().map(|it| it.minimised.timeline.clone());
         minimised.unwrap_or_else(|| outcome.trimmed(&trial.timeline))
     }
 
-    /// Returns the last crash point that fired and was not removed by minimising.
+    /// Returns the last crash point at which a fault was injected, among those that remain after
+    /// minimisation.
     fn point(&self) -> Option<&CrashPoint> {
         let timeline = self.timeline();
         self.hits().filter(|hit| timeline.points().any(|kept| kept == *hit)).last()
     }
 }
 
-/// The runs that show one finding.
+/// A group of runs whose violations are assumed to be the same bug.
 #[derive(Debug)]
-pub(super) struct Group<'a> {
+pub(super) struct ViolationGroup<'a> {
     pub(super) signature: &'a Signature,
-    /// The representative run comes first.
+    /// The log entries of the runs. The first is the example shown in reports.
     pub(super) entries: Vec<&'a Entry>,
 }
 
-impl Group<'_> {
+impl ViolationGroup<'_> {
     pub(super) fn point(&self) -> Option<&CrashPoint> {
         self.entries[0].point()
     }
 
-    /// Returns whether `entry`, which has the same signature, belongs to this finding.
+    /// Returns whether `entry`, which has the same kind of violation, belongs to this group.
     fn includes(&self, entry: &Entry) -> bool {
         match self.point() {
             Some(point) if entry.note.reproduction.is_some() => entry.point() == Some(point),
             Some(point) => entry.hits().any(|hit| hit == point),
-            None => entry.point().is_none() && !self.may_hide(entry),
+            None => entry.point().is_none() && !self.may_be_different_bug(entry),
         }
     }
 
-    /// Returns whether `entry` may be a different bug: it has faults, whereas this finding needs
-    /// none but was seen only with settings that `entry` lacks.
-    fn may_hide(&self, entry: &Entry) -> bool {
+    /// Returns whether the violation in `entry` may be a different bug. That is so if `entry` has
+    /// faults, while this group's violation needs no faults but occurred only with store settings
+    /// that `entry` lacks.
+    fn may_be_different_bug(&self, entry: &Entry) -> bool {
         let store = &entry.note.trial.setup.store;
         !self.entries[0].timeline().has_faults()
             && entry.timeline().has_faults()
@@ -130,9 +134,10 @@ impl Group<'_> {
                 .all(|known| !has_settings_of(store, &known.note.trial.setup.store))
     }
 
-    /// Returns this finding's number of runs if `trial` targets crash points under the same
-    /// conditions, and 0 otherwise. One bug can often be triggered at many points.
-    pub(super) fn similar_runs(&self, trial: &Trial) -> usize {
+    /// Returns the number of runs in this group if `trial` injects faults at crash points under the
+    /// same conditions, and 0 otherwise. Such trials are avoided, because one bug can often be
+    /// triggered at many crash points.
+    pub(super) fn runs_similar_to(&self, trial: &Trial) -> usize {
         let first = self.entries[0];
         let (own, timeline) = (first.timeline(), &trial.timeline);
         let is_like = self.point().is_some()
@@ -144,8 +149,8 @@ impl Group<'_> {
         if is_like { self.entries.len() } else { 0 }
     }
 
-    /// Returns whether `trial` would probably reproduce this finding. Always `false` for findings
-    /// at a crash point, which are avoided by excluding the point.
+    /// Returns whether `trial` would probably reproduce this group's violation. Always `false` for
+    /// a violation at a crash point, which is avoided by excluding that point instead.
     pub(super) fn is_triggered_by(&self, trial: &Trial) -> bool {
         if self.point().is_some() {
             return false;
@@ -167,7 +172,7 @@ impl Group<'_> {
     }
 }
 
-/// Returns whether `store` has every setting that `other` has.
+/// Returns whether the store string `store` has every setting of the store string `other`.
 fn has_settings_of(store: &str, other: &str) -> bool {
     other.split([':', ',']).all(|setting| store.split([':', ',']).any(|it| it == setting))
 }
@@ -175,15 +180,15 @@ fn has_settings_of(store: &str, other: &str) -> bool {
 /// The state of a hunt.
 #[derive(Clone, Debug, Default)]
 pub struct Hunt {
-    /// Entries by seed. Their crash points are moved to `points`.
+    /// Log entries by seed. The crash points that each run reached are kept in `points` instead.
     entries: BTreeMap<u64, Entry>,
-    points: Points,
+    points: CrashPointCoverage,
     choices: Option<Choices>,
 }
 
 impl Hunt {
-    /// Builds the log entry for a run that reached the crash points `seen`. `choices` are those
-    /// that the store supports.
+    /// Builds the log entry for a run that reached the crash points `seen`. `choices` lists the
+    /// settings, workloads and faults that the store supports.
     pub fn entry(
         &self,
         record: Record,
@@ -206,15 +211,15 @@ impl Hunt {
         }
     }
 
-    /// Adds a log entry. Among entries with the same seed, a violation takes priority, then the
-    /// latest verdict.
+    /// Adds a log entry. Of several entries with the same seed, one with a violation is kept, or
+    /// else the latest one with a verdict.
     pub fn add(&mut self, mut entry: Entry) {
         self.choices = entry.note.choices.take().or(self.choices.take());
         let seen = std::mem::take(&mut entry.note.points);
         let known = self.entries.get(&entry.record.seed);
         let is_counted = known.is_some_and(|it| it.record.ending.is_verdict());
         if entry.record.ending.is_verdict() && !is_counted {
-            self.points.add(&entry.note.trial, &seen, entry.hits());
+            self.points.record_run(&entry.note.trial, &seen, entry.hits());
         }
         let priority = |Entry { record, note }: &Entry| {
             let is_violation = record.ending == Ending::Violation;
@@ -230,11 +235,11 @@ impl Hunt {
         self.entries.values()
     }
 
-    /// Returns the representative run of each finding that has not been minimised, and whether its
-    /// symptom is new. New symptoms come first.
+    /// Returns an example run of each finding that has not been minimised. Each comes with a flag
+    /// that is `true` for the first finding with its kind of violation, and those come first.
     pub fn unminimised(&self) -> Vec<(&Entry, bool)> {
         let mut symptoms = BTreeSet::new();
-        let groups = self.groups().into_iter();
+        let groups = self.violation_groups().into_iter();
         let mut pending: Vec<_> =
             groups.map(|it| (it.entries[0], symptoms.insert(it.signature))).collect();
         pending.retain(|(entry, _)| entry.note.reproduction.is_none());
@@ -249,10 +254,10 @@ impl Hunt {
 
     /// Returns the number of distinct findings.
     pub fn findings(&self) -> usize {
-        self.groups().len()
+        self.violation_groups().len()
     }
 
-    pub(super) fn points(&self) -> &Points {
+    pub(super) fn points(&self) -> &CrashPointCoverage {
         &self.points
     }
 
@@ -260,16 +265,16 @@ impl Hunt {
         self.choices.as_ref()
     }
 
-    /// Groups the violations by symptom and crash point, with minimised ones first.
-    pub(super) fn groups(&self) -> Vec<Group<'_>> {
+    /// Groups the violations by kind and crash point, with minimised ones first.
+    pub(super) fn violation_groups(&self) -> Vec<ViolationGroup<'_>> {
         let mut violations: Vec<(&Signature, &Entry)> =
             self.entries().filter_map(|it| Some((it.record.kind.as_ref()?, it))).collect();
         violations.sort_by_key(|(_, entry)| entry.note.reproduction.is_none());
-        let mut groups: Vec<Group<'_>> = Vec::new();
+        let mut groups: Vec<ViolationGroup<'_>> = Vec::new();
         for (signature, entry) in violations {
             match groups.iter_mut().find(|it| it.signature == signature && it.includes(entry)) {
                 Some(group) => group.entries.push(entry),
-                None => groups.push(Group { signature, entries: vec![entry] }),
+                None => groups.push(ViolationGroup { signature, entries: vec![entry] }),
             }
         }
         groups

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::outcome::Weakness;
-use super::space::{Choices, choice_name};
-use super::state::{Group, Hunt};
+use super::search_space::{Choices, stored_fault_name};
+use super::state::{Hunt, ViolationGroup};
 use super::trial::Setup;
 use crate::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
 
@@ -16,14 +16,14 @@ use crate::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature};
 pub struct Summary {
     /// Version of the file format.
     pub schema: u32,
-    /// The overall verdict. Documented weaknesses do not count as violations.
+    /// The overall verdict. Anomalies that the store documents do not count as violations.
     pub verdict: Ending,
     /// Number of runs with each outcome, excluding the runs used for minimising.
     #[serde(flatten)]
     pub counts: Counts,
-    /// The distinct findings.
+    /// The distinct violations that were found.
     pub findings: Vec<Finding>,
-    /// The documented weaknesses that were seen.
+    /// The anomalies that were seen but are documented or permitted by the store.
     pub weaknesses: Vec<WeaknessSeen>,
     /// Groups of inconclusive runs.
     pub doubts: Vec<InconclusiveRuns>,
@@ -34,26 +34,26 @@ pub struct Summary {
     pub missing: Vec<Shard>,
 }
 
-/// A group of violations with the same symptom and crash point.
+/// A group of violations of the same kind, at the same crash point if any.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
     /// The violated guarantee and the anomaly.
     #[serde(flatten)]
     pub signature: Signature,
-    /// The crash point, if there is one.
+    /// The crash point at which a fault caused the violation, if there is one.
     pub point: Option<String>,
     /// One sentence that describes the violation.
     pub why: String,
     /// Number of runs that showed the violation.
     pub seen: usize,
-    /// The hunt's elapsed time when the first such run ended, in seconds.
+    /// The hunt's elapsed time when the first run with this violation ended, in seconds.
     pub found_after: f64,
     /// The cluster and client settings used by `command`.
     pub setup: Setup,
     /// The shortest schedule that showed the violation.
     pub schedule: Vec<String>,
-    /// The command that runs that schedule.
+    /// The command that runs `schedule`.
     pub command: String,
     /// Number of reruns of `command` that reproduced the violation.
     pub reproduced: u32,
@@ -65,22 +65,22 @@ pub struct Finding {
     pub others: Vec<(Signature, String)>,
 }
 
-/// A documented weakness, and the runs that showed it.
+/// An anomaly that the store documents or permits, and the runs that showed it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct WeaknessSeen {
-    /// The weakness as observed in the first run.
+    /// The anomaly as observed in the first run that showed it.
     #[serde(flatten)]
     pub weakness: Weakness,
-    /// Number of runs that showed the weakness.
+    /// Number of runs that showed the anomaly.
     pub seen: usize,
-    /// The hunt's elapsed time when the first such run ended, in seconds.
+    /// The hunt's elapsed time when the first run with this anomaly ended, in seconds.
     pub found_after: f64,
-    /// The cluster and client settings of the first run.
+    /// The cluster and client settings of the first run that showed the anomaly.
     pub setup: Setup,
-    /// The schedule of the first run.
+    /// The fault schedule of the first run that showed the anomaly.
     pub schedule: Vec<String>,
-    /// The command of the first run.
+    /// The command of the first run that showed the anomaly.
     pub command: String,
 }
 
@@ -88,13 +88,14 @@ pub struct WeaknessSeen {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Covered {
-    /// The choices that were tested. Faults and administrative actions must have taken effect.
+    /// The settings, workloads and faults that were tested. Faults and admin actions count only if
+    /// they took effect.
     pub tested: Choices,
-    /// The supported choices that were not tested.
+    /// The supported settings, workloads and faults that were not tested.
     pub untested: Choices,
-    /// The number of steps that waited for a crash point.
+    /// Number of faults that were set to trigger at a crash point.
     pub crashes_tried: usize,
-    /// Number of those steps that reached their crash point.
+    /// Number of faults whose crash point was reached.
     pub crashes_hit: usize,
     /// Coverage of crash points at disk calls.
     pub disk_calls: PointCounts,
@@ -106,18 +107,18 @@ pub struct Covered {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct PointCounts {
-    /// Points that a node reached.
+    /// Number of crash points that a node reached.
     pub seen: usize,
-    /// Points reached only before the cluster first served requests.
+    /// Number of crash points reached only before the cluster first served requests.
     pub first_start_only: usize,
-    /// Points that a step waited for.
+    /// Number of crash points at which a fault was set to trigger.
     pub tried: usize,
-    /// Points at which a step fired.
+    /// Number of crash points at which a fault was injected.
     pub hit: usize,
 }
 
 impl Finding {
-    fn of(group: &Group<'_>) -> Self {
+    fn of(group: &ViolationGroup<'_>) -> Self {
         let entry = group.entries[0];
         let (record, reproduction) = (&entry.record, entry.note.reproduction.as_ref());
         Finding {
@@ -160,7 +161,7 @@ impl Hunt {
                 weaknesses.entry(key).or_insert_with(first).seen += 1;
             }
         }
-        let findings: Vec<Finding> = self.groups().iter().map(Finding::of).collect();
+        let findings: Vec<Finding> = self.violation_groups().iter().map(Finding::of).collect();
         Summary {
             schema: 1,
             verdict: if findings.is_empty() { campaign.verdict } else { Ending::Violation },
@@ -185,17 +186,17 @@ impl Hunt {
             tested.workloads.insert(trial.setup.workload.clone());
             tested.sizes.insert(trial.setup.nodes.to_string());
             tested.patterns.insert(trial.pattern.clone());
-            for step in entry.note.outcome.steps(&trial.timeline) {
+            for step in entry.note.outcome.effective_steps(&trial.timeline) {
                 match step.admin_action() {
                     Some(action) => tested.admin_actions.insert(action.to_owned()),
-                    None => tested.faults.insert(choice_name(step.verb())),
+                    None => tested.faults.insert(stored_fault_name(step.verb())),
                 };
             }
             crashes_tried += trial.timeline.points().count();
             crashes_hit += entry.hits().count();
         }
         let untested = self.choices().map(|all| all.without(&tested)).unwrap_or_default();
-        let [disk_calls, functions] = self.points().counts();
+        let [disk_calls, functions] = self.points().coverage_counts();
         Covered { tested, untested, crashes_tried, crashes_hit, disk_calls, functions }
     }
 }

@@ -1,11 +1,11 @@
-//! Tests of hunts that start no processes.
+//! Tests of a hunt's logic, using fake run results instead of real processes.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use rashomon_nemesis::{CrashPoint, FaultKind, FaultKinds, SeenPoint};
 
-use super::points::Kind;
+use super::point_coverage::Kind;
 use super::trial::{Aim, Step};
 use super::*;
 use crate::campaign::{self, Ending, Record, Signature};
@@ -14,16 +14,16 @@ use crate::run::run_dir::RunDir;
 use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 
 /// A fake store that supports planning but cannot be started.
-struct Store {
+struct FakeStore {
     has_hosts: bool,
     guarantees: Guarantees,
 }
 
-fn store(has_hosts: bool) -> Store {
-    Store { has_hosts, guarantees: Guarantees::linearizable() }
+fn store(has_hosts: bool) -> FakeStore {
+    FakeStore { has_hosts, guarantees: Guarantees::linearizable() }
 }
 
-impl System for Store {
+impl System for FakeStore {
     fn name(&self) -> String {
         self.guarantees.isolation.map_or("store".into(), |it| format!("store:isolation={it}"))
     }
@@ -83,36 +83,42 @@ impl System for Store {
     }
 }
 
-fn call(number: usize) -> CrashPoint {
+fn disk_call_point(number: usize) -> CrashPoint {
     CrashPoint::Call { call: "fsync".into(), files: format!("log{number}/*"), within: None }
 }
 
-fn function(name: &str) -> CrashPoint {
+fn function_point(name: &str) -> CrashPoint {
     CrashPoint::Function(name.into())
 }
 
-/// Returns the points that a run of `trial` reaches.
-fn reached(trial: &Trial) -> Vec<SeenPoint> {
+/// Returns the crash points that a fake run of `trial` reaches.
+fn reached_crash_points(trial: &Trial) -> Vec<SeenPoint> {
     let seen = |point, [first_start, recovery, work]: [u64; 3]| {
         let mut seen = SeenPoint::new(point);
         (seen.first_start, seen.recovery, seen.work) = (first_start, recovery, work);
         seen
     };
-    let mut points: Vec<_> = (0..20).map(|number| seen(call(number), [0, 0, 9])).collect();
-    points.extend([seen(call(99), [1, 0, 0]), seen(function("replay"), [0, 1, 0])]);
+    let mut points: Vec<_> =
+        (0..20).map(|number| seen(disk_call_point(number), [0, 0, 9])).collect();
+    points
+        .extend([seen(disk_call_point(99), [1, 0, 0]), seen(function_point("replay"), [0, 1, 0])]);
     if trial.timeline.background().contains("admin defrag") {
-        points.push(seen(function("defrag"), [0, 0, 1]));
+        points.push(seen(function_point("defrag"), [0, 0, 1]));
     }
     if trial.timeline.lists_points { points } else { Vec::new() }
 }
 
 /// Runs a hunt with fake results, in which a trial has a violation if `fails`. Returns the state
 /// and the log.
-fn hunt(store: &Store, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
-    hunt_in(&Space::of(&[store]).unwrap(), runs, fails)
+fn hunt(store: &FakeStore, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
+    run_fake_hunt_in(&Space::of(&[store]).unwrap(), runs, fails)
 }
 
-fn hunt_in(space: &Space, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
+fn run_fake_hunt_in(
+    space: &Space,
+    runs: u64,
+    fails: impl Fn(&Trial) -> bool,
+) -> (Hunt, Vec<Entry>) {
     let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
     let (mut hunt, mut log) = (Hunt::default(), Vec::new());
     for seed in 0..runs {
@@ -122,7 +128,8 @@ fn hunt_in(space: &Space, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, V
             (record.ending, record.kind) = (Ending::Violation, Some(Signature::invariant("x")));
         }
         let effective = (0..trial.timeline.steps.len()).collect();
-        let (outcome, seen) = (Outcome { effective, ..Outcome::default() }, reached(&trial));
+        let (outcome, seen) =
+            (Outcome { effective, ..Outcome::default() }, reached_crash_points(&trial));
         log.push(hunt.entry(record, (trial, outcome), seen, &space.choices()));
         hunt.add(log[log.len() - 1].clone());
     }
@@ -136,7 +143,7 @@ fn summary(hunt: &Hunt) -> Summary {
 }
 
 #[test]
-fn every_trial_can_be_planned_and_all_choices_are_made() {
+fn every_trial_has_a_valid_plan_and_the_search_space_is_covered() {
     for store in [store(false), store(true)] {
         let (hunt, log) = hunt(&store, 400, |_| false);
         for Entry { note: Note { trial, .. }, .. } in &log {
@@ -147,8 +154,8 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
         let damaging = log.iter().map(|it| &it.note.trial).filter(|it| it.pattern == "damage");
         assert!(damaging.into_iter().all(|it| !it.timeline.background().contains("admin rescale")));
         let Covered { tested, mut untested, .. } = hunt.coverage();
-        // With hosts, only half of the runs have timed faults, so rare faults are checked only for
-        // the other store.
+        // If the store supports crash points, only half of its runs have faults at fixed times.
+        // Rarely chosen faults may then be missed, so they are required only of the other store.
         untested
             .faults
             .retain(|it| !store.has_hosts || !["drift", "reset", "slow"].contains(&&**it));
@@ -183,7 +190,7 @@ fn early_trials_cover_the_main_patterns_and_point_kinds() {
 }
 
 #[test]
-fn a_finding_without_faults_does_not_hide_one_with_other_settings() {
+fn fault_free_finding_is_not_merged_with_one_under_other_settings() {
     let template = hunt(&store(true), 1, |_| true).1.remove(0);
     for (store, action, findings) in [
         ("store:a=1", "kill n1", 2),
@@ -204,9 +211,9 @@ fn a_finding_without_faults_does_not_hide_one_with_other_settings() {
 #[test]
 fn each_isolation_level_gets_an_early_run_without_faults() {
     let stores = ["serializable", "snapshot-isolation", "read-committed"]
-        .map(|level| Store { has_hosts: false, guarantees: level.parse().unwrap() });
+        .map(|level| FakeStore { has_hosts: false, guarantees: level.parse().unwrap() });
     let (_, log) =
-        hunt_in(&Space::of(&[&stores[0], &stores[1], &stores[2]]).unwrap(), 12, |_| false);
+        run_fake_hunt_in(&Space::of(&[&stores[0], &stores[1], &stores[2]]).unwrap(), 12, |_| false);
     for store in &stores[1..] {
         let mut trials =
             log.iter().map(|it| &it.note.trial).filter(|it| it.setup.store == store.name());
@@ -225,12 +232,12 @@ fn an_explicit_cluster_size_is_used_for_all_trials() {
 #[test]
 fn power_is_cut_only_for_stores_that_claim_durability() {
     let guarantees = "convergence".parse().unwrap();
-    let (_, log) = hunt(&Store { has_hosts: true, guarantees }, 200, |_| false);
+    let (_, log) = hunt(&FakeStore { has_hosts: true, guarantees }, 200, |_| false);
     assert!(log.iter().all(|entry| !entry.note.trial.timeline.has_power_loss()));
 }
 
 #[test]
-fn every_point_that_can_be_armed_is_tried_where_it_is_reached() {
+fn every_crash_point_is_tried_under_conditions_that_reach_it() {
     let (hunt, log) = hunt(&store(true), 240, |_| false);
     let Covered { disk_calls, functions, .. } = hunt.coverage();
     assert_eq!((disk_calls.seen, disk_calls.first_start_only, disk_calls.tried), (21, 1, 21));
@@ -238,10 +245,10 @@ fn every_point_that_can_be_armed_is_tried_where_it_is_reached() {
     let timelines = || log.iter().map(|entry| &entry.note.trial.timeline);
     let aiming_at =
         |point: CrashPoint| timelines().filter(move |it| it.points().any(|it| *it == point));
-    assert!(aiming_at(function("defrag")).any(|it| it.background().contains("admin defrag")));
-    assert!(aiming_at(call(99)).all(Timeline::crashes_first_start));
-    // A point can fire during recovery only if it is armed while its node is down.
-    for timeline in aiming_at(function("replay")) {
+    assert!(aiming_at(function_point("defrag")).any(|it| it.background().contains("admin defrag")));
+    assert!(aiming_at(disk_call_point(99)).all(Timeline::crashes_first_start));
+    // A crash point can fire during recovery only if it is armed while its node is down.
+    for timeline in aiming_at(function_point("replay")) {
         assert_eq!(timeline.spacing, Some(0), "{timeline:?}");
         assert!(timeline.steps.iter().any(|step| step.is_background_fault), "{timeline:?}");
     }
@@ -249,11 +256,11 @@ fn every_point_that_can_be_armed_is_tried_where_it_is_reached() {
 }
 
 #[test]
-fn the_log_restores_the_state() {
+fn hunt_state_is_restored_from_its_log() {
     let store = store(true);
     let (hunt, log) = hunt(&store, 60, |trial| trial.timeline.has_power_loss());
     let mut resumed = Hunt::default();
-    // Merging a directory twice must not count twice.
+    // Entries that are added twice, as when a directory is merged twice, must be counted once.
     for entry in log.iter().chain(&log) {
         let line = serde_json::to_string(entry).unwrap();
         assert_eq!(serde_json::from_str::<Record>(&line).unwrap(), entry.record);
@@ -272,7 +279,7 @@ fn a_hunt_without_runs_is_not_valid() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn the_trigger_of_a_finding_becomes_rare() {
+fn faults_that_reproduce_a_known_violation_are_chosen_less_often() {
     let fails = |trial: &Trial| trial.timeline.action_kinds() == BTreeSet::from(["cut".to_owned()]);
     let count = |log: Vec<Entry>| log.iter().filter(|entry| fails(&entry.note.trial)).count();
     let usual = count(hunt(&store(false), 1_000, |_| false).1);
@@ -282,13 +289,14 @@ fn the_trigger_of_a_finding_becomes_rare() {
     assert_eq!(hunt.findings(), 1);
 }
 
-fn aimed(at: u64, point: CrashPoint) -> Step {
+fn crash_point_step(at: u64, point: CrashPoint) -> Step {
     let aim = Some(Aim { node: "n2".into(), point, hold: 30 });
     Step { until: Some(at + 1_200), aim, ..Step::new(at, "kill n2", Some(200)) }
 }
 
-fn six_crashes() -> (Timeline, Outcome) {
-    let mut steps: Vec<Step> = (0..6).map(|n| aimed(1_000 + 2_000 * n as u64, call(n))).collect();
+fn timeline_with_six_crashes() -> (Timeline, Outcome) {
+    let mut steps: Vec<Step> =
+        (0..6).map(|n| crash_point_step(1_000 + 2_000 * n as u64, disk_call_point(n))).collect();
     for action in ["admin compact on n2", "admin defrag on n2"] {
         steps.push(Step { every: Some(500), ..Step::new(500, action, None) });
     }
@@ -303,17 +311,19 @@ impl<F: FnMut(&Timeline, Phase) -> Option<bool>> Attempts for F {
 }
 
 #[test]
-fn minimising_keeps_the_deciding_step_and_repeats_it() {
-    let (timeline, outcome) = six_crashes();
+fn minimising_keeps_and_repeats_the_step_that_causes_the_violation() {
+    let (timeline, outcome) = timeline_with_six_crashes();
     for culprit in 0..6 {
         let mut shows = |timeline: &Timeline, _: Phase| {
-            let has_point = timeline.points().any(|point| *point == call(culprit));
+            let has_point = timeline.points().any(|point| *point == disk_call_point(culprit));
             Some(has_point && timeline.background().contains("admin defrag"))
         };
         let Minimised { timeline, reproduced, runs } = minimise(&timeline, &outcome, &mut shows);
         let lines = timeline.lines();
-        let first =
-            format!("at 1s until 2.2s when n2 {} hold 30ms then kill n2 for 200ms", call(culprit));
+        let first = format!(
+            "at 1s until 2.2s when n2 {} hold 30ms then kill n2 for 200ms",
+            disk_call_point(culprit)
+        );
         assert_eq!((lines.len(), &lines[0]), (5, &first), "{lines:?}");
         assert_eq!(lines[4], "every 500ms from 500ms until 11.22s admin defrag on n2");
         assert_eq!((reproduced, runs), (8, 8));
@@ -321,19 +331,19 @@ fn minimising_keeps_the_deciding_step_and_repeats_it() {
 }
 
 #[test]
-fn minimising_a_spaced_timeline_leaves_one_repeated_step() {
-    let (mut timeline, outcome) = six_crashes();
+fn minimising_sequential_crash_points_leaves_one_repeated_step() {
+    let (mut timeline, outcome) = timeline_with_six_crashes();
     timeline.spacing = Some(100);
     for step in &mut timeline.steps[..6] {
         (step.at, step.until) = (1_000, None);
     }
     for culprit in 0..6 {
         let mut shows = |timeline: &Timeline, _: Phase| {
-            let has_point = timeline.points().any(|point| *point == call(culprit));
+            let has_point = timeline.points().any(|point| *point == disk_call_point(culprit));
             Some(has_point && timeline.background().contains("admin defrag"))
         };
         let short = minimise(&timeline, &outcome, &mut shows).timeline;
-        let step = format!("when n2 {} hold 30ms then kill n2 for 200ms", call(culprit));
+        let step = format!("when n2 {} hold 30ms then kill n2 for 200ms", disk_call_point(culprit));
         let expected = [
             "space crash-points by 100ms",
             &format!("every 500ms from 1s until 12.5s {step}"),
@@ -349,8 +359,8 @@ fn minimising_a_spaced_timeline_leaves_one_repeated_step() {
 }
 
 #[test]
-fn damage_excuses_a_violation_unless_the_store_claims_to_detect_it() {
-    let lax = Store { has_hosts: true, guarantees: "convergence".parse().unwrap() };
+fn violation_after_file_corruption_counts_only_if_the_store_detects_corruption() {
+    let lax = FakeStore { has_hosts: true, guarantees: "convergence".parse().unwrap() };
     let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
     for (store, action, guarantee, expected) in [
         (&store(true), "flip n1", "linearizable", Ending::Violation),
@@ -377,10 +387,10 @@ fn damage_excuses_a_violation_unless_the_store_claims_to_detect_it() {
 }
 
 #[test]
-fn the_timeline_of_a_plan_has_its_steps() {
+fn fault_steps_round_trip_through_a_plan() {
     let store = store(true);
     let mut trial = hunt(&store, 1, |_| false).1.remove(0).note.trial;
-    (trial.setup.nodes, trial.timeline) = (3, six_crashes().0);
+    (trial.setup.nodes, trial.timeline) = (3, timeline_with_six_crashes().0);
     let read = Timeline::of(&trial.plan(&store, None).unwrap());
     let lines =
         |timeline: &Timeline| BTreeSet::from_iter(timeline.steps.iter().map(Step::to_string));
@@ -389,17 +399,20 @@ fn the_timeline_of_a_plan_has_its_steps() {
 }
 
 #[test]
-fn spaced_steps_that_did_not_fire_are_dropped_without_a_run() {
-    let timeline = Timeline { spacing: Some(100), ..six_crashes().0 };
+fn unfired_crash_point_steps_are_dropped_without_a_rerun() {
+    let timeline = Timeline { spacing: Some(100), ..timeline_with_six_crashes().0 };
     let outcome = Outcome { effective: vec![4, 1], ..Outcome::default() };
     let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);
-    assert_eq!(Vec::from_iter(late.timeline.points().cloned()), [call(1), call(4)]);
+    assert_eq!(
+        Vec::from_iter(late.timeline.points().cloned()),
+        [disk_call_point(1), disk_call_point(4)]
+    );
     assert_eq!(late.timeline.background(), timeline.background());
 }
 
 #[test]
 fn reproduction_rate_counts_only_executed_runs() {
-    let (timeline, outcome) = six_crashes();
+    let (timeline, outcome) = timeline_with_six_crashes();
     let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);
     assert_eq!((&late.timeline, late.runs), (&timeline, 0));
     let never = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| Some(false));
@@ -416,13 +429,14 @@ fn an_unreliable_timeline_is_lengthened_until_it_reproduces() {
 }
 
 #[test]
-fn findings_are_grouped_by_the_point_that_minimising_kept() {
+fn findings_are_grouped_by_the_crash_point_left_after_minimising() {
     let store = store(true);
     let template = hunt(&store, 1, |_| true).1.remove(0);
     let violation = |seed: u64, points: &[usize]| {
         let mut entry = template.clone();
         entry.record.seed = seed;
-        entry.note.trial.timeline.steps = points.iter().map(|it| aimed(1_000, call(*it))).collect();
+        entry.note.trial.timeline.steps =
+            points.iter().map(|it| crash_point_step(1_000, disk_call_point(*it))).collect();
         entry.note.outcome.effective = (0..points.len()).collect();
         entry
     };
@@ -436,6 +450,9 @@ fn findings_are_grouped_by_the_point_that_minimising_kept() {
     hunt.add(violation(1, &[1, 2]).with_reproduction(short));
     let found =
         summary(&hunt).findings.into_iter().map(|it| (it.point.unwrap(), it.seen, it.attempts));
-    assert_eq!(Vec::from_iter(found), [(call(1).to_string(), 2, 8), (call(4).to_string(), 1, 0)]);
+    assert_eq!(
+        Vec::from_iter(found),
+        [(disk_call_point(1).to_string(), 2, 8), (disk_call_point(4).to_string(), 1, 0)]
+    );
     assert_eq!(hunt.unminimised().len(), 1);
 }

@@ -1,5 +1,5 @@
-//! One run of a hunt. Steps store their times as numbers and their action as schedule text, so any
-//! step can be moved, dropped or repeated.
+//! The settings and fault schedule of one run of a hunt. Each step of the schedule stores its times
+//! as numbers and its action as text, so it can be moved, dropped or repeated.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_nemesis::{CrashPoint, FaultPlan, Schedule, TextDuration, parse_duration, verbs};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::points::Kind;
+use super::point_coverage::Kind;
 use crate::plan::{Nemesis, Plan, Request};
 use crate::shell::quote;
 use crate::system::{System, Unsuitable};
@@ -53,7 +53,7 @@ pub(super) struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) aim: Option<Aim>,
     /// The fault without its times: `kill n2`.
-    #[serde(deserialize_with = "read_action")]
+    #[serde(deserialize_with = "deserialize_action")]
     pub(super) action: String,
     /// Duration of the fault, written after `for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -66,13 +66,13 @@ pub(super) struct Step {
     pub(super) is_first_start: bool,
 }
 
-/// Reads an action and updates its verb, so that the steps of an earlier release's hunt compare
-/// equal to new ones.
-fn read_action<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+/// Deserialises a step's action, replacing old fault names with current ones. Steps stored by an
+/// earlier release then compare equal to new ones.
+fn deserialize_action<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     String::deserialize(deserializer).map(|action| verbs::to_current(&action))
 }
 
-/// The crash point that a step waits for.
+/// The crash point that a node must reach before a step's fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Aim {
     pub(super) node: String,
@@ -81,9 +81,10 @@ pub(super) struct Aim {
 }
 
 impl Aim {
-    /// Parses the text between `when` and `then`.
+    /// Parses the text between `when` and `then` in a schedule line.
     fn parse_clause(text: &str) -> Option<Self> {
-        let held = text.rsplit_once(" hold ").and_then(|(it, time)| Some((it, ms(time)?)));
+        let held =
+            text.rsplit_once(" hold ").and_then(|(it, time)| Some((it, parse_millis(time)?)));
         let (text, hold) = held.unwrap_or((text, 0));
         let start =
             [" calls ", " enters ", " logs "].iter().filter_map(|it| text.find(it)).min()?;
@@ -92,7 +93,7 @@ impl Aim {
 }
 
 /// Parses a schedule time into milliseconds.
-fn ms(word: &str) -> Option<u64> {
+fn parse_millis(word: &str) -> Option<u64> {
     parse_duration(word).ok().map(|time| time.as_millis() as u64)
 }
 
@@ -105,12 +106,13 @@ impl Step {
     fn parse_line(line: &str) -> Option<Self> {
         let (at, rest) = line.strip_prefix("at ")?.split_once(' ')?;
         let is_first_start = at == "start";
-        let at = if is_first_start { 0 } else { ms(at)? };
+        let at = if is_first_start { 0 } else { parse_millis(at)? };
         let (until, rest) = match rest.strip_prefix("until ").and_then(|it| it.split_once(' ')) {
-            Some((until, rest)) => (Some(ms(until)?), rest),
+            Some((until, rest)) => (Some(parse_millis(until)?), rest),
             None => (None, rest),
         };
-        let lasting = rest.rsplit_once(" for ").and_then(|(it, time)| Some((it, Some(ms(time)?))));
+        let lasting =
+            rest.rsplit_once(" for ").and_then(|(it, time)| Some((it, Some(parse_millis(time)?))));
         let (action, lasts) = lasting.unwrap_or((rest, None));
         let aimed = action.strip_prefix("when ").and_then(|it| it.rsplit_once(" then "));
         let (aim, action) = match aimed {
@@ -141,7 +143,8 @@ impl Step {
         self.is_background_fault || self.every.is_some() && self.admin_action().is_some()
     }
 
-    /// Returns the same step, repeated with this period. [`Timeline::with_length`] sets its end.
+    /// Returns the same step, repeated with this period. [`Timeline::with_length`] later sets when
+    /// the repetition ends.
     pub(super) fn repeated(self, period: u64) -> Self {
         let is_background_fault = self.aim.is_none() && self.admin_action().is_none();
         Step { every: Some(period), is_background_fault, ..self }
@@ -168,10 +171,10 @@ impl Step {
     }
 }
 
-/// Formats milliseconds as a schedule does.
-struct Time(u64);
+/// A number of milliseconds, displayed in the schedule syntax.
+struct ScheduleTime(u64);
 
-impl fmt::Display for Time {
+impl fmt::Display for ScheduleTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             ms @ 1..1_000 => write!(f, "{ms}ms"),
@@ -184,25 +187,27 @@ impl fmt::Display for Time {
 impl fmt::Display for Aim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "when {} {} ", self.node, self.point)?;
-        if self.hold == 0 { Ok(()) } else { write!(f, "hold {} ", Time(self.hold)) }
+        if self.hold == 0 { Ok(()) } else { write!(f, "hold {} ", ScheduleTime(self.hold)) }
     }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.every {
-            Some(period) => write!(f, "every {} from {} ", Time(period), Time(self.at))?,
+            Some(period) => {
+                write!(f, "every {} from {} ", ScheduleTime(period), ScheduleTime(self.at))?
+            }
             None if self.is_first_start => f.write_str("at start ")?,
-            None => write!(f, "at {} ", Time(self.at))?,
+            None => write!(f, "at {} ", ScheduleTime(self.at))?,
         }
         if let Some(until) = self.until {
-            write!(f, "until {} ", Time(until))?;
+            write!(f, "until {} ", ScheduleTime(until))?;
         }
         if let Some(aim) = &self.aim {
             write!(f, "{aim}then ")?;
         }
         f.write_str(&self.action)?;
-        self.lasts.map_or(Ok(()), |lasts| write!(f, " for {}", Time(lasts)))
+        self.lasts.map_or(Ok(()), |lasts| write!(f, " for {}", ScheduleTime(lasts)))
     }
 }
 
@@ -214,13 +219,14 @@ pub struct Timeline {
     pub(super) steps: Vec<Step>,
     /// Time that the clients run, in milliseconds.
     pub(super) length: u64,
-    /// Whether the nodes list their crash points.
+    /// Whether the run records which crash points the nodes reach.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) lists_points: bool,
-    /// The argument of `space crash-points by`, in milliseconds.
+    /// If set, crash point steps fire one at a time, with this many milliseconds between them
+    /// (`space crash-points by`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) spacing: Option<u64>,
-    /// The kind of crash point that the timeline targets.
+    /// The kind of crash point at which this schedule injects faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<Kind>,
 }
@@ -234,9 +240,9 @@ impl Timeline {
             .with_length(length)
     }
 
-    /// Extracts the timeline of any plan, with times rounded down to milliseconds. An admin action
-    /// that occurs three or more times becomes one periodic step with the average period, and so
-    /// does any such step of a spaced schedule.
+    /// Extracts the fault schedule of any plan, with times rounded down to milliseconds. An admin
+    /// action that occurs three or more times becomes one periodic step with the average period. If
+    /// the schedule has `space crash-points`, this applies to every repeated step.
     pub fn of(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
@@ -271,17 +277,17 @@ impl Timeline {
     /// Returns the lines of the schedule, without its seed.
     pub fn lines(&self) -> Vec<String> {
         let list = self.lists_points.then(|| "list crash-points".to_owned());
-        let space = self.spacing.map(|it| format!("space crash-points by {}", Time(it)));
+        let space = self.spacing.map(|it| format!("space crash-points by {}", ScheduleTime(it)));
         list.into_iter().chain(space).chain(self.steps.iter().map(Step::to_string)).collect()
     }
 
-    fn text(&self) -> String {
+    fn schedule_text(&self) -> String {
         let lines = self.lines().into_iter().map(|line| format!("; {line}"));
         format!("seed {}{}", self.seed, lines.collect::<String>())
     }
 
-    fn schedule(&self) -> Result<Schedule, Unsuitable> {
-        let text = self.text();
+    fn parse_schedule(&self) -> Result<Schedule, Unsuitable> {
+        let text = self.schedule_text();
         text.parse().map_err(|error| Unsuitable(format!("cannot parse `{text}`: {error}")))
     }
 
@@ -291,16 +297,20 @@ impl Timeline {
     /// Fails if the timeline is not a valid schedule.
     pub fn apply_to(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
         let time_limit_s = Duration::from_millis(self.length).as_secs_f64();
-        Ok(Plan { faults: FaultPlan::Given(self.schedule()?), time_limit_s, ..plan.clone() })
+        Ok(Plan { faults: FaultPlan::Given(self.parse_schedule()?), time_limit_s, ..plan.clone() })
     }
 
-    /// Shortens `command`, which reproduces `plan`, by using this timeline's text, in which `every`
-    /// is not expanded.
+    /// Shortens `command`, which reproduces `plan`, by replacing its fault arguments with this
+    /// schedule's text. That text keeps `every` steps instead of listing each repetition.
     pub fn shorten_command(&self, command: &str, plan: &Plan) -> String {
-        command.replace(&plan.faults.arguments(), &format!("--schedule {}", quote(self.text())))
+        command.replace(
+            &plan.faults.arguments(),
+            &format!("--schedule {}", quote(self.schedule_text())),
+        )
     }
 
-    /// Sets the run's length, and extends background steps and repeated crash point steps to match.
+    /// Sets the run's length, and makes background steps and repeated crash point steps continue
+    /// for that long.
     pub(super) fn with_length(mut self, length: u64) -> Self {
         for step in &mut self.steps {
             if step.is_background_fault || step.every.is_some() && step.aim.is_some() {
@@ -318,8 +328,8 @@ impl Timeline {
         self.steps.iter().map(Step::action_kind).collect()
     }
 
-    /// Returns the kinds of action of the background steps, except restarts, which faults at crash
-    /// points cause anyway.
+    /// Returns the kinds of action that repeat throughout the run. Restarts are left out, because
+    /// faults at crash points cause them anyway.
     pub(super) fn background(&self) -> BTreeSet<String> {
         let counts =
             |step: &&Step| step.is_background() && !matches!(step.verb(), "kill" | POWER_LOSS);
@@ -351,7 +361,7 @@ pub struct Trial {
     pub setup: Setup,
     /// Name of the fault pattern.
     pub pattern: String,
-    /// The faults. Their seed is the run's seed.
+    /// The fault schedule. Its seed is also the run's seed.
     pub timeline: Timeline,
 }
 
@@ -371,7 +381,7 @@ impl Trial {
             rate: setup.rate.into(),
             time_limit: Duration::from_millis(timeline.length),
             roam: setup.roam,
-            nemesis: Some(Nemesis::Schedule(timeline.schedule()?)),
+            nemesis: Some(Nemesis::Schedule(timeline.parse_schedule()?)),
             seed: Some(timeline.seed),
             ..Request::default()
         };
@@ -384,7 +394,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_steps_are_read_with_current_verbs() {
+    fn old_fault_names_in_stored_steps_are_updated() {
         let step: Step = serde_json::from_str(r#"{"at":1,"action":"drift n1 at 25%"}"#).unwrap();
         assert_eq!(step, Step::new(1, "clock-drift n1 at 25%", None));
     }

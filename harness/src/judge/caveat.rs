@@ -14,11 +14,12 @@ use crate::results::{Coverage, Results};
 use crate::run::run_dir::RunDir;
 
 /// The guarantees that a lost write violates.
-const DURABILITY: [&str; 3] = ["no-lost-writes", "no-lost-elements", "no-lost-messages"];
-/// The guarantees, besides linearizability, that any stale read violates.
-const RECENCY: [&str; 3] = ["no-stale-reads", "regular", "safe"];
+const DURABILITY_GUARANTEES: [&str; 3] = ["no-lost-writes", "no-lost-elements", "no-lost-messages"];
+/// The guarantees, other than linearizability, that any stale read violates.
+const RECENCY_GUARANTEES: [&str; 3] = ["no-stale-reads", "regular", "safe"];
 
-/// A documented anomaly. It is reported only with a violation of the same kind.
+/// An anomaly that the system's documentation describes. It is shown to the user only if a run has
+/// a violation of the same kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caveat {
     symptom: Symptom,
@@ -59,7 +60,8 @@ impl Caveat {
         Caveat { symptom: Symptom::LostWrite, trigger: None, text: text.into() }
     }
 
-    /// Creates a caveat about a store that may need an operator after a majority of its nodes was down at once.
+    /// Creates a caveat stating that the store may need manual recovery after a majority of its
+    /// nodes was down at once.
     pub fn no_recovery_after_outage(text: impl Into<String>) -> Self {
         Caveat { symptom: Symptom::NoRecovery, trigger: None, text: text.into() }
     }
@@ -70,7 +72,7 @@ impl Caveat {
         Caveat { trigger: Some(trigger), ..self }
     }
 
-    /// Saves a system's caveats in the run directory.
+    /// Saves the system's documented anomalies in the run directory.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
@@ -78,63 +80,68 @@ impl Caveat {
         fs::write(directory.caveats(), serde_json::to_vec(caveats)?)
     }
 
-    /// Returns the texts of the saved caveats that match the anomaly in `results`.
+    /// Returns the descriptions of the documented anomalies that match the violation in `results`.
     pub(crate) fn explaining(directory: &RunDir, results: &Results) -> Vec<String> {
-        matching(directory, results)
+        matching_caveats(directory, results)
     }
 
-    /// Returns the texts of the run's caveats about power loss, if a node lost power.
+    /// Returns the descriptions of the anomalies that the system documents for power loss, if a
+    /// node lost power in the run.
     pub(crate) fn about_power_loss(directory: &RunDir, results: &Results) -> Vec<String> {
         let applies = |caveat: &Caveat| {
             caveat.trigger == Some(Trigger::PowerLoss)
-                && occurred(Trigger::PowerLoss, &results.coverage)
+                && trigger_occurred(Trigger::PowerLoss, &results.coverage)
         };
-        load(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
+        load_caveats(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
     }
 }
 
-fn load(directory: &RunDir) -> Vec<Caveat> {
-    // A missing or truncated file must not mask the verdict.
+fn load_caveats(directory: &RunDir) -> Vec<Caveat> {
+    // Treat a missing or truncated file as empty, so that it cannot prevent the verdict from being
+    // reported.
     let file = fs::read(directory.caveats()).unwrap_or_default();
     serde_json::from_slice(&file).unwrap_or_default()
 }
 
-/// Returns the texts of the saved caveats that match the anomaly in `results`.
-pub(super) fn matching(directory: &RunDir, results: &Results) -> Vec<String> {
+/// Returns the descriptions of the documented anomalies, saved in `directory`, that match the
+/// violation in `results`.
+pub(super) fn matching_caveats(directory: &RunDir, results: &Results) -> Vec<String> {
     let cause = results.finding.as_ref().map(|finding| finding.explanation.cause);
-    let symptom = results.explained().and_then(|row| symptom(row, cause, &results.guarantees));
+    let symptom =
+        results.explained().and_then(|row| classify_violation(row, cause, &results.guarantees));
     let is_stuck = results.recovery.missing.is_some()
         && results.findings().decisive().is_some_and(|it| it.kind == FindingKind::NotRecovered)
         && 2 * max_nodes_down(&results.coverage) > usize::from(results.plan.nodes);
     let symptom = if is_stuck { Some(Symptom::NoRecovery) } else { symptom };
     let applies = |caveat: &Caveat| {
         Some(caveat.symptom) == symptom
-            && caveat.trigger.is_none_or(|trigger| occurred(trigger, &results.coverage))
+            && caveat.trigger.is_none_or(|trigger| trigger_occurred(trigger, &results.coverage))
     };
-    load(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
+    load_caveats(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
 }
 
 /// Classifies the violation in `row`. `cause` comes from the linearizability counterexample.
-fn symptom(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
+fn classify_violation(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
     if row.verdict != Status::Violated {
         return None;
     }
     let violated = || rows.iter().filter(|row| row.verdict == Status::Violated);
     let is_recency =
-        |row: &Row| row.guarantee == LINEARIZABLE || RECENCY.contains(&&*row.guarantee);
+        |row: &Row| row.guarantee == LINEARIZABLE || RECENCY_GUARANTEES.contains(&&*row.guarantee);
     let is_loss = |row: &Row| {
-        DURABILITY.contains(&&*row.guarantee)
+        DURABILITY_GUARANTEES.contains(&&*row.guarantee)
             || row.transactions.as_ref().is_some_and(|it| it.anomaly == Anomaly::LostAppend)
     };
-    // A read that misses a lost write looks stale, too.
+    // A read that misses a lost write also looks like a stale read, so check for lost writes first.
     if is_loss(row) || is_recency(row) && violated().any(is_loss) {
         return Some(Symptom::LostWrite);
     }
     let is_stale = match cause {
         _ if row.guarantee != LINEARIZABLE => is_recency(row),
         Some(Cause::LostUpdate) => {
-            let is_durable =
-                |row: &Row| DURABILITY.contains(&&*row.guarantee) && row.verdict == Status::Held;
+            let is_durable = |row: &Row| {
+                DURABILITY_GUARANTEES.contains(&&*row.guarantee) && row.verdict == Status::Held
+            };
             return (!rows.iter().any(is_durable)).then_some(Symptom::LostWrite);
         }
         cause => cause == Some(Cause::StaleRead),
@@ -157,7 +164,7 @@ fn max_nodes_down(coverage: &Coverage) -> usize {
     outages.iter().map(|(span, _)| down_at(span.start())).max().unwrap_or(0)
 }
 
-fn occurred(trigger: Trigger, coverage: &Coverage) -> bool {
+fn trigger_occurred(trigger: Trigger, coverage: &Coverage) -> bool {
     let faults = coverage.faults.iter().filter(|fault| fault.took_effect);
     let mut actions = faults.filter_map(|fault| fault.done.parse::<Action>().ok());
     match trigger {
@@ -171,7 +178,7 @@ fn occurred(trigger: Trigger, coverage: &Coverage) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::coverage::tests::covering;
+    use super::super::coverage::tests::coverage_with_fault;
     use super::Symptom::*;
     use super::*;
 
@@ -183,7 +190,8 @@ mod tests {
             let row = serde_json::json!({ "guarantee": name, "given": true, "verdict": verdict });
             serde_json::from_value::<Row>(row).unwrap()
         };
-        // The first row is the reported one. `+` marks a guarantee that held.
+        // Each case lists violated guarantees, starting with the one that is reported. `+` marks a
+        // guarantee that held.
         for (rows, cause, expected) in [
             ("linearizable +no-lost-writes", Cause::StaleRead, Some(StaleRead)),
             ("linearizable no-lost-writes", Cause::StaleRead, Some(LostWrite)),
@@ -198,17 +206,17 @@ mod tests {
             ("+no-lost-writes", Cause::StaleRead, None),
         ] {
             let all: Vec<Row> = rows.split(' ').map(row).collect();
-            assert_eq!(symptom(&all[0], Some(cause), &all), expected, "{rows}: {cause}");
+            assert_eq!(classify_violation(&all[0], Some(cause), &all), expected, "{rows}: {cause}");
         }
     }
 
     #[test]
-    fn only_outages_at_the_same_time_add_up() {
+    fn only_overlapping_outages_count_as_nodes_down_together() {
         for (second, end, expected) in
             [("kill n2", None, 2), ("kill n2", Some(1), 1), ("pause n2", None, 1)]
         {
-            let mut coverage = covering("kill n1", &[]);
-            let mut earlier = covering(second, &[]).faults.remove(0);
+            let mut coverage = coverage_with_fault("kill n1", &[]);
+            let mut earlier = coverage_with_fault(second, &[]).faults.remove(0);
             (earlier.from_ns, earlier.to_ns) = (0, end);
             coverage.faults.push(earlier);
             assert_eq!(max_nodes_down(&coverage), expected, "{second} until {end:?}");
@@ -216,15 +224,19 @@ mod tests {
     }
 
     #[test]
-    fn a_trigger_needs_its_own_kind_of_event() {
+    fn each_trigger_matches_only_its_kind_of_event() {
         let all = [Trigger::Partition, Trigger::Failover, Trigger::PowerLoss];
         for (fault, leaders, expected) in [
             ("kill n1", &[(0, "n1")][..], [false, false, false]),
             ("cut n1 | n2, n3", &[(0, "n1"), (5, "n2")], [true, true, false]),
             ("unplug n1, n2", &[], [false, false, true]),
         ] {
-            let coverage = covering(fault, leaders);
-            assert_eq!(all.map(|trigger| occurred(trigger, &coverage)), expected, "{fault}");
+            let coverage = coverage_with_fault(fault, leaders);
+            assert_eq!(
+                all.map(|trigger| trigger_occurred(trigger, &coverage)),
+                expected,
+                "{fault}"
+            );
         }
     }
 }

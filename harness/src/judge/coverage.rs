@@ -25,7 +25,8 @@ pub fn coverage(history: &History) -> Coverage {
     let mut successful_reads = 0;
     for operation in history.operations() {
         let from = operation.call_time().unwrap_or(0);
-        overlapping += usize::from(overlap(&spans, from, operation.return_time().unwrap_or(from)));
+        overlapping +=
+            usize::from(overlaps_any(&spans, from, operation.return_time().unwrap_or(from)));
         successful_reads += usize::from(
             operation.outcome() == Outcome::Ok
                 && observes_state(operation.f(), || operation.input()),
@@ -36,9 +37,9 @@ pub fn coverage(history: &History) -> Coverage {
 }
 
 impl Coverage {
-    /// Removes the leader changes between the start of the final reads and `time_limit`. The run
-    /// itself transfers leadership to each node then, and reports would count those transfers as
-    /// elections.
+    /// Removes the leader changes between the start of the final reads and `time_limit`. In that
+    /// period the harness deliberately transfers leadership to each node, and reports would
+    /// otherwise count those transfers as elections.
     pub fn forget_transfers(&mut self, history: &History, time_limit: Duration) {
         let start = history.named_events().iter().find(|event| &*event.f == FINAL_READS);
         if let Some(start) = start.and_then(|event| event.time) {
@@ -48,8 +49,8 @@ impl Coverage {
     }
 }
 
-/// Returns a note if faults targeted the leader but no leader was ever known.
-pub(super) fn random_targets(plan: &Plan, coverage: &Coverage) -> Option<String> {
+/// Returns a message for the report if faults targeted the leader but no leader was ever known.
+pub(super) fn unknown_leader_message(plan: &Plan, coverage: &Coverage) -> Option<String> {
     let leaderless = Cluster::new(plan.nodes);
     let needs_leader = |fault: &&FaultSpan| {
         let Ok(asked) = fault.asked.parse::<Fault>() else { return false };
@@ -60,13 +61,18 @@ pub(super) fn random_targets(plan: &Plan, coverage: &Coverage) -> Option<String>
     Some(format!("no leader was known, so {} aimed at it hit a random node", many(aimed, "fault")))
 }
 
-/// Returns a note if the leader was cut off from a majority but never replaced.
-pub(super) fn missed_failover(nodes: u16, limit: Duration, coverage: &Coverage) -> Option<String> {
+/// Returns a message for the report if the leader was cut off from a majority but never replaced.
+pub(super) fn missed_failover_message(
+    nodes: u16,
+    limit: Duration,
+    coverage: &Coverage,
+) -> Option<String> {
     let (limit, name) = (nanoseconds(limit), &coverage.leaders.first()?.node);
     if coverage.leaders.iter().any(|leader| leader.time_ns <= limit && leader.node != *name) {
         return None;
     }
-    // A change of leader is recorded only if the term grows, and some systems have no terms.
+    // A change of leader is recorded only if the term grows. If the system has no terms, a failover
+    // could have gone unrecorded.
     if coverage.leaders.iter().all(|leader| leader.term == 0) {
         return None;
     }
@@ -107,7 +113,7 @@ fn merge_intervals(mut spans: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
 }
 
 /// Returns whether `from..=to` overlaps any of `spans`, which must be sorted and disjoint.
-pub(super) fn overlap(spans: &[(u64, u64)], from: u64, to: u64) -> bool {
+pub(super) fn overlaps_any(spans: &[(u64, u64)], from: u64, to: u64) -> bool {
     // Find the first interval that does not end before `from`.
     let next = spans.partition_point(|span| span.1 < from);
     spans.get(next).is_some_and(|span| span.0 <= to)
@@ -147,7 +153,7 @@ pub(super) mod tests {
 
     /// Returns the coverage of a run with one fault starting at 2 s, and leaders elected at the
     /// given seconds.
-    pub(in crate::judge) fn covering(fault: &str, leaders: &[(u64, &str)]) -> Coverage {
+    pub(in crate::judge) fn coverage_with_fault(fault: &str, leaders: &[(u64, &str)]) -> Coverage {
         let leader = |(second, node): &(u64, &str)| serde_json::json!({ "time_ns": second * 1_000_000_000, "node": node, "term": second });
         let coverage = serde_json::json!({
             "faults": [{
@@ -165,7 +171,7 @@ pub(super) mod tests {
     fn a_leader_that_was_cut_off_but_never_replaced_is_reported() {
         for (fault, leaders, is_reported) in [
             ("cut n1 | n2, n3", &[(1, "n1")][..], true),
-            // The term is 0.
+            // The leader's term is 0, as in a system without terms.
             ("cut n1 | n2, n3", &[(0, "n1")], false),
             ("cut n1 | n2, n3", &[(0, "n1"), (9, "n1"), (11, "n2")], true),
             ("cut n1 | n2, n3", &[(0, "n1"), (9, "n2")], false),
@@ -173,7 +179,11 @@ pub(super) mod tests {
             ("cut n1 | n2, n3", &[], false),
             ("kill n1", &[(1, "n1")], false),
         ] {
-            let note = missed_failover(3, Duration::from_secs(10), &covering(fault, leaders));
+            let note = missed_failover_message(
+                3,
+                Duration::from_secs(10),
+                &coverage_with_fault(fault, leaders),
+            );
             assert_eq!(note.is_some(), is_reported, "{fault} {leaders:?}");
             assert!(note.is_none_or(|note| note.contains("n1 was cut off for up to 8")));
         }
@@ -189,7 +199,7 @@ pub(super) mod tests {
             let spans: Vec<_> = lengths.into_iter().map(|(from, length)| (from, from + length)).collect();
             let to = from + length;
             let expected = spans.iter().any(|span| span.0 <= to && from <= span.1);
-            prop_assert_eq!(overlap(&merge_intervals(spans), from, to), expected);
+            prop_assert_eq!(overlaps_any(&merge_intervals(spans), from, to), expected);
         }
     }
 }

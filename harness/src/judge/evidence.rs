@@ -2,10 +2,10 @@
 //! workload, and a requested fault took effect.
 //!
 //! If the workload ends while a fault is active, operations still pending do not count, because
-//! they may have succeeded only after the final heal.
+//! they may have succeeded only after the fault was healed.
 //!
-//! These rules need the plan, so a run records their findings in its history for `rashomon check`
-//! to read.
+//! These rules need the run's plan, which `rashomon check` may not have. A run therefore records
+//! the resulting findings in its history.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,13 @@ use crate::operation::{is_read, observes_state};
 use crate::plan::Plan;
 use crate::run::fault_log::{self, FaultSpan};
 
-/// Incrementally collects evidence that a run tested something.
+/// Collects, event by event, the evidence that a run's reads, writes and faults were really
+/// exercised.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
     counter: OutcomeCounter,
     succeeded: SuccessTimes,
-    named: Vec<Event>,
+    non_client_events: Vec<Event>,
     has_work_ended: bool,
 }
 
@@ -41,7 +42,7 @@ struct SuccessTimes {
 
 impl SuccessTimes {
     /// Records a successful operation.
-    fn add(&mut self, f: &str, value: impl Fn() -> Value, time: Option<u64>) {
+    fn record_success(&mut self, f: &str, value: impl Fn() -> Value, time: Option<u64>) {
         let time = time.unwrap_or(0);
         self.last = self.last.max(time);
         self.read = self.read.or_else(|| observes_state(f, &value).then_some(time));
@@ -51,13 +52,14 @@ impl SuccessTimes {
         }
     }
 
-    fn first_of(&self, functions: &[String]) -> Option<u64> {
+    fn first_success_of(&self, functions: &[String]) -> Option<u64> {
         functions.iter().filter_map(|f| self.functions.get(f)).copied().min()
     }
 }
 
-/// Returns the time from which successes do not count: the time limit, if a fault was still active then.
-fn deadline(plan: &Plan, faults: &[FaultSpan]) -> u64 {
+/// Returns the time from which successful operations do not count as evidence. This is the
+/// workload's time limit if a fault was still active then, and `u64::MAX` otherwise.
+fn success_deadline(plan: &Plan, faults: &[FaultSpan]) -> u64 {
     let limit = (plan.time_limit_s * 1e9) as u64;
     let is_active = |fault: &FaultSpan| fault.to_ns.is_none_or(|healed| healed >= limit);
     if faults.iter().any(is_active) { limit } else { u64::MAX }
@@ -66,13 +68,14 @@ fn deadline(plan: &Plan, faults: &[FaultSpan]) -> u64 {
 impl Evidence {
     pub(crate) fn add(&mut self, event: &Event) {
         if self.counter.add(event) && !self.has_work_ended {
-            self.succeeded.add(&event.f, || event.value.clone(), event.time);
+            self.succeeded.record_success(&event.f, || event.value.clone(), event.time);
         } else if matches!(event.process, Process::Named(_)) {
-            self.named.push(event.clone());
+            self.non_client_events.push(event.clone());
         }
     }
 
-    /// Ignores all later successes. Used when a run is stopped before its time limit.
+    /// Ignores all operations that succeed from now on. Used when a run is stopped before its time
+    /// limit.
     pub(crate) fn end_work(&mut self) {
         self.has_work_ended = true;
     }
@@ -81,13 +84,19 @@ impl Evidence {
         self.counter.outcomes()
     }
 
-    /// Returns a finding for each thing that the run failed to test.
+    /// Returns a finding for each of reads, writes and faults that the run failed to exercise.
     pub(crate) fn findings(&self, plan: &Plan) -> Vec<Finding> {
-        missing(plan, &self.succeeded, self.outcomes(), &fault_log::faults(&self.named))
+        missing_evidence(
+            plan,
+            &self.succeeded,
+            self.outcomes(),
+            &fault_log::faults(&self.non_client_events),
+        )
     }
 }
 
-/// Returns a finding for each thing that the run failed to test, given its complete history.
+/// Returns a finding for each of reads, writes and faults that the run failed to exercise, given
+/// its complete history.
 pub(super) fn findings(
     plan: &Plan,
     history: &History,
@@ -95,21 +104,21 @@ pub(super) fn findings(
     faults: &[FaultSpan],
 ) -> Vec<Finding> {
     let mut succeeded = SuccessTimes::default();
-    let deadline = deadline(plan, faults);
+    let deadline = success_deadline(plan, faults);
     let is_in_time = |time: Option<u64>| time.is_none_or(|time| time < deadline);
     let working = history.working_operations();
     for operation in
         working.filter(|it| it.outcome() == Outcome::Ok && is_in_time(it.return_time()))
     {
-        succeeded.add(operation.f(), || operation.input(), operation.return_time());
+        succeeded.record_success(operation.f(), || operation.input(), operation.return_time());
         if succeeded.read.and(succeeded.write).is_some() && plan.workload.custom().is_none() {
             break;
         }
     }
-    missing(plan, &succeeded, outcomes, faults)
+    missing_evidence(plan, &succeeded, outcomes, faults)
 }
 
-fn missing(
+fn missing_evidence(
     plan: &Plan,
     succeeded: &SuccessTimes,
     outcomes: &Outcomes,
@@ -118,14 +127,15 @@ fn missing(
     let mut findings = Vec::new();
     let only_reads =
         matches!(plan.workload.model.parse(), Ok(Collection::Echo | Collection::UniqueIds));
-    let is_late = |time: Option<u64>| time.is_none_or(|time| time >= deadline(plan, faults));
+    let is_late =
+        |time: Option<u64>| time.is_none_or(|time| time >= success_deadline(plan, faults));
     let (no_reads, no_writes) = match plan.workload.custom() {
-        // A write such as `acquire` may also observe state, so the checker decides whether anything
-        // was observed.
+        // In a custom workload, a write such as `acquire` may also observe state. So only writes
+        // are required here, and the checker decides whether anything was observed.
         Some(custom) if !custom.writes.is_empty() => {
-            (false, is_late(succeeded.first_of(&custom.writes)))
+            (false, is_late(succeeded.first_success_of(&custom.writes)))
         }
-        Some(custom) => (is_late(succeeded.first_of(&custom.reads)), false),
+        Some(custom) => (is_late(succeeded.first_success_of(&custom.reads)), false),
         None => (is_late(succeeded.read), is_late(succeeded.write) && !only_reads),
     };
     for (kind, what, is_missing) in

@@ -1,4 +1,5 @@
-//! Builds a run's results from the checker's report and the run's own findings and statistics.
+//! Builds a run's results from the checker's report and from the problems and statistics that the
+//! harness recorded.
 //!
 //! A live run is checked from its history file, so `rashomon check` on that file gives the same
 //! verdict. A simulated run is checked from its events.
@@ -6,7 +7,7 @@
 mod caveat;
 mod coverage;
 pub(crate) mod evidence;
-mod long;
+mod long_runs;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ use crate::run::{NodeNames, Recovery};
 
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
-pub use long::Digest;
+pub use long_runs::Digest;
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::judge::*;
@@ -61,15 +62,15 @@ impl Scope {
     /// Returns the options for a simulated run. There is no time limit, so a seed gives the same
     /// verdict on any machine.
     pub fn simulated(all: bool) -> Self {
-        // Without this limit, enumerating the possible states of a long list takes as long as a
-        // hundred runs.
+        // Limit the work spent on explaining a violation. Otherwise, enumerating the possible
+        // states of a long list takes as long as a hundred runs.
         let explanation_limit = Limit::Steps(100_000);
         let limits =
             Options { limit: Limit::Steps(u64::MAX), explanation_limit, ..Options::default() };
         Scope { all, limits }
     }
 
-    fn spec(&self, plan: &Plan) -> Result<Spec, EvaluationError> {
+    fn checker_spec(&self, plan: &Plan) -> Result<Spec, EvaluationError> {
         let extra = match self.all {
             // For Maelstrom exercises, counterexamples to guarantees that were not requested are
             // just noise.
@@ -83,7 +84,7 @@ impl Scope {
             Some(program) => Spec::new().model_program(program.clone()),
             None => Spec::new().system(plan.workload.model.parse()?, plan.guarantees.clone()),
         };
-        let spec = models::require(spec, &plan.store, &plan.guarantees);
+        let spec = models::require_listed_models(spec, &plan.store, &plan.guarantees);
         Ok(spec.limits(self.limits).certify(true).extra(extra))
     }
 }
@@ -93,7 +94,11 @@ fn model_program(plan: &Plan) -> Option<&'static ModelProgram> {
 }
 
 /// Checks `history` against the model of the plan's workload.
-fn check(plan: &Plan, spec: &Spec, history: &History) -> Result<Report, EvaluationError> {
+fn check_against_model(
+    plan: &Plan,
+    spec: &Spec,
+    history: &History,
+) -> Result<Report, EvaluationError> {
     match model_program(plan) {
         Some(program) => spec.check_by_program(program, history),
         None => spec.check_as(&plan.workload.model.parse()?, history),
@@ -124,15 +129,16 @@ pub(crate) fn judge_file(
     end: End,
     scope: &Scope,
 ) -> Result<Judged, EvaluationError> {
-    // Load operations directly, because they take far less memory than their events.
+    // Load the file straight into operations, which take far less memory than a list of events.
     let loaded = load_file(&directory.history(), ReadOptions::default())?;
-    judge_history(plan, loaded.history, end, scope)
+    check_history(plan, loaded.history, end, scope)
 }
 
-/// Adds the remarks and matching caveats saved in the run directory to the results.
+/// Completes the results with information saved in the run directory: the cluster's warnings and
+/// measurements, and any documented anomalies that match the violation.
 ///
 /// # Errors
-/// Fails if the remarks cannot be parsed.
+/// Fails if the file of warnings and measurements cannot be parsed.
 pub fn complete(
     mut judged: Judged,
     directory: &RunDir,
@@ -145,19 +151,19 @@ pub fn complete(
     if let Some(why) = broken {
         results.add_finding(Finding::new(FindingKind::Protocol, why));
     }
-    let documented = caveat::matching(directory, results);
+    let documented = caveat::matching_caveats(directory, results);
     results.warnings.extend(documented);
     if results.verdict == VerdictKind::Valid {
         let Results { plan, coverage, figures, .. } = results;
-        figures.extend(coverage::missed_failover(plan.nodes, plan.time_limit(), coverage));
+        figures.extend(coverage::missed_failover_message(plan.nodes, plan.time_limit(), coverage));
     }
     results.stopped_by = stopped_by.map(str::to_owned);
     results.run = directory.path().to_owned();
     Ok(judged)
 }
 
-/// Reads the cluster's remarks. A file truncated by a full disk is treated as empty, so that it
-/// cannot mask the verdict.
+/// Reads the warnings and measurements that the cluster saved in the run directory. A file
+/// truncated by a full disk is treated as empty, so that the verdict is still reported.
 pub(crate) fn remarks(directory: &RunDir) -> Result<Remarks, serde_json::Error> {
     match serde_json::from_slice(&fs::read(directory.remarks()).unwrap_or_default()) {
         Err(error) if error.is_eof() => Ok(Remarks::default()),
@@ -175,7 +181,7 @@ pub fn judge_events(
     recovery: Recovery,
     scope: &Scope,
 ) -> Result<Judged, EvaluationError> {
-    judge_history(plan, History::from_events(events)?, (recovery, Findings::default()), scope)
+    check_history(plan, History::from_events(events)?, (recovery, Findings::default()), scope)
 }
 
 /// Returns whether the history of a run in progress already has a violation that later events
@@ -185,22 +191,22 @@ pub fn judge_events(
 /// See [`judge`].
 pub fn has_certain_violation(plan: &Plan, history: &Path) -> Result<bool, EvaluationError> {
     let history = load_file(history, ReadOptions::default())?.history;
-    let spec = Scope::live().spec(plan)?.extra(Extra::Nothing);
-    Ok(check(plan, &spec, &history)?.certain_violation().is_some())
+    let spec = Scope::live().checker_spec(plan)?.extra(Extra::Nothing);
+    Ok(check_against_model(plan, &spec, &history)?.certain_violation().is_some())
 }
 
-/// Returns the specification for checking a live run while it is in progress.
+/// Returns the checker settings for checking a live run while it is in progress.
 pub(crate) fn live_spec(plan: &Plan) -> Result<Spec, EvaluationError> {
-    Ok(Scope::live().spec(plan)?.extra(Extra::Nothing).certify(false))
+    Ok(Scope::live().checker_spec(plan)?.extra(Extra::Nothing).certify(false))
 }
 
-fn judge_history(
+fn check_history(
     plan: &Plan,
     history: History,
     (recovery, mut findings): End,
     scope: &Scope,
 ) -> Result<Judged, EvaluationError> {
-    let report = check(plan, &scope.spec(plan)?, &history)?;
+    let report = check_against_model(plan, &scope.checker_spec(plan)?, &history)?;
     let mut figures = (coverage(&history), functions(&history));
     if let Some(custom) = plan.workload.custom() {
         let reads = figures.1.iter().filter(|it| custom.reads.contains(&it.f));
@@ -209,11 +215,11 @@ fn judge_history(
     let none = Outcomes::default();
     let outcomes = report.outcomes().unwrap_or(&none);
     findings.extend(evidence::findings(plan, &history, outcomes, &figures.0.faults));
-    Ok(conclude(plan, report, history, (recovery, findings), figures))
+    Ok(assemble_results(plan, report, history, (recovery, findings), figures))
 }
 
 /// Assembles the results of a run. `history` is the part to show in reports.
-fn conclude(
+fn assemble_results(
     plan: &Plan,
     mut report: Report,
     history: History,
@@ -248,7 +254,7 @@ fn conclude(
         guarantees: report.guarantees,
         recovery,
         warnings: Vec::new(),
-        figures: coverage::random_targets(plan, &coverage).into_iter().collect(),
+        figures: coverage::unknown_leader_message(plan, &coverage).into_iter().collect(),
         coverage,
         functions,
         messages: Vec::new(),

@@ -19,7 +19,7 @@ use crate::guarantees::Guarantees;
 use crate::run::run_dir::RunDir;
 use crate::workload::WorkloadName;
 
-/// The keys of the table `faults.drawn`.
+/// The valid keys of the TOML table `faults.drawn`, which configures random faults.
 const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"];
 
 /// The contents of a `plan.toml`.
@@ -62,9 +62,10 @@ impl PlanFile {
     /// # Errors
     /// Fails if the file cannot be read or is not a valid plan.
     pub fn read(path: &Path) -> Result<Self, PlanFileError> {
-        // Errors in flattened fields have no line number, so parse the plan on its own first.
-        read::<Plan>(path)?;
-        read(path)
+        // Serde reports no line number for errors in flattened fields, so parse the plan on its own
+        // first.
+        read_plan_toml::<Plan>(path)?;
+        read_plan_toml(path)
     }
 
     /// Writes the plan into a run directory.
@@ -107,16 +108,16 @@ impl Claims {
     pub fn beside(history: &Path) -> Result<Option<Self>, PlanFileError> {
         let Some(directory) = history.parent().map(RunDir::open) else { return Ok(None) };
         let is_run_history = directory.history() == history && directory.plan().exists();
-        is_run_history.then(|| read(&directory.plan())).transpose()
+        is_run_history.then(|| read_plan_toml(&directory.plan())).transpose()
     }
 
     /// Makes the workload's model and the system's guarantees the defaults of `spec`.
     pub fn apply(&self, spec: Spec) -> Spec {
         let guarantees = self.guarantees.clone().unwrap_or_else(Guarantees::linearizable);
-        // Levels or guarantees that the user named take precedence.
+        // Isolation levels or guarantees that the user named take precedence over the plan's.
         let spec = match spec.clone().model(None).is_explicit() {
             true => spec,
-            false => models::require(spec, &self.store, &guarantees),
+            false => models::require_listed_models(spec, &self.store, &guarantees),
         };
         match self.workload.model.parse() {
             Ok(subject) => spec.system(subject, guarantees),
@@ -125,7 +126,7 @@ impl Claims {
     }
 }
 
-fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
+fn read_plan_toml<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
     let text =
         crate::text_file::read(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
     let syntax = |message: String| PlanFileError::Syntax(path.into(), message);
@@ -137,8 +138,9 @@ fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
     }
 }
 
-/// Moves unknown keys of `faults.drawn`, which `toml` would reject, to the top level, where they give a warning.
-/// Returns `true` if there were any.
+/// Moves unknown keys from the table `faults.drawn` to the top level of `plan`. In that table they
+/// would be a parse error, while at the top level they only cause a warning. Returns `true` if any
+/// key was moved.
 fn lift_unknown_fault_keys(plan: &mut Value) -> bool {
     let Some(Value::Object(faults)) = plan.pointer_mut("/faults/drawn") else { return false };
     let is_known = |(key, _): &(String, Value)| RANDOM_FAULT_KEYS.contains(&key.as_str());

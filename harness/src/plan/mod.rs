@@ -58,11 +58,11 @@ pub struct Plan {
     /// Whether clients switch to another node for each operation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub roam: bool,
-    /// Whether link faults also affect clients, so that a client can reach only the nodes that its
-    /// home node can.
+    /// Whether link faults also affect clients. If so, a client can reach only the nodes that its
+    /// assigned node can reach.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_links: bool,
-    /// Whether the nodes write traces.
+    /// Whether each node writes a trace of its internal events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trace_nodes: bool,
     /// Memory limit for the nodes and the test together, in MiB. Defaults to 8192
@@ -79,17 +79,19 @@ pub struct Plan {
     pub faults: FaultPlan,
 }
 
-/// Splits the store string of a named store file into the part that the user gave and the name.
-fn split_name(store: &str) -> Option<(&str, &str)> {
+/// Splits a store string such as `store.toml:@name=orders` into the part that the user gave and the
+/// store's name. Returns `None` unless the string refers to a store file and ends with such a name.
+fn split_store_name(store: &str) -> Option<(&str, &str)> {
     let is_file = store.split(':').any(crate::text_file::is_toml);
     let (store, name) = store.rsplit_once(Plan::NAME_SETTING)?;
     let store = store.strip_suffix([':', ','])?;
     (is_file && RunDir::file_name(name) == name).then_some((store, name))
 }
 
-/// Returns the store string as the user gave it, for use in commands and messages.
+/// Returns the store string as the user gave it, without any `@name=` suffix, for use in commands
+/// and messages.
 pub fn as_given(store: &str) -> &str {
-    split_name(store).map_or(store, |(store, _)| store)
+    split_store_name(store).map_or(store, |(store, _)| store)
 }
 
 impl Plan {
@@ -97,7 +99,8 @@ impl Plan {
     /// operations survive one, and much shorter than a partition.
     pub const OPERATION_TIMEOUT_MS: u64 = 1_000;
 
-    /// Prefix of the final setting that carries the name of a store file.
+    /// Prefix of the setting that is appended to a store string to record the name declared in a
+    /// store file.
     pub const NAME_SETTING: &'static str = "@name=";
 
     /// Default memory limit of a live run, in MiB.
@@ -144,7 +147,7 @@ impl Plan {
     /// Returns the store's title for reports: `orders (store.toml:w=1)` for a store file named
     /// `orders`.
     pub fn store_title(&self) -> String {
-        split_name(&self.store)
+        split_store_name(&self.store)
             .map_or(self.store.clone(), |(store, name)| format!("{name} ({store})"))
     }
 
@@ -153,8 +156,8 @@ impl Plan {
         Duration::from_secs_f64(self.time_limit_s)
     }
 
-    /// Returns the command that repeats this run. It has the same operations, faults and fault
-    /// times, but real processes will not behave identically.
+    /// Returns the command that repeats this run. The repeated run has the same operations, faults
+    /// and fault times, but real processes will not behave identically.
     pub fn command(&self) -> String {
         let mut command = format!(
             "rashomon test --store {} --workload {} {} --nodes {} --concurrency {} --rate {} \

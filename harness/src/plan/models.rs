@@ -23,10 +23,11 @@ pub enum ConsistencyModel {
 }
 
 impl ConsistencyModel {
-    /// Name of the store setting that lists the models, separated by `+`.
+    /// Name of the store setting that lists the consistency models, separated by `+`.
     pub const SETTING: &'static str = "consistency-models";
 
-    /// The level implied by every model. A store with the setting claims this level.
+    /// The weakest isolation level, which every model implies. A store that lists its models in
+    /// [`Self::SETTING`] claims this level.
     pub const WEAKEST: Level = Level::new(Isolation::ReadUncommitted, Order::Free);
 }
 
@@ -38,7 +39,10 @@ impl FromStr for ConsistencyModel {
             return Ok(ConsistencyModel::Elle(level));
         }
         name.parse().map(ConsistencyModel::Level).map_err(|error| {
-            format!("{error}; and Elle's {}", ElleLevel::names().collect::<Vec<_>>().join(", "))
+            format!(
+                "{error}; also accepted are Elle's models {}",
+                ElleLevel::names().collect::<Vec<_>>().join(", ")
+            )
         })
     }
 }
@@ -57,8 +61,9 @@ pub(crate) fn is_maelstrom(store: &str) -> bool {
     store.starts_with("maelstrom:")
 }
 
-/// Makes `spec` require the models that `store` lists, if it lists any, together with the level of `guarantees`.
-pub(crate) fn require(spec: Spec, store: &str, guarantees: &Guarantees) -> Spec {
+/// Makes `spec` require the consistency models listed in the store string `store`, and the
+/// isolation level in `guarantees`. Returns `spec` unchanged if `store` lists no models.
+pub(crate) fn require_listed_models(spec: Spec, store: &str, guarantees: &Guarantees) -> Spec {
     let setting = store.rsplit_once(&format!(",{}=", ConsistencyModel::SETTING));
     let Some((_, rest)) = setting.filter(|_| is_maelstrom(store)) else { return spec };
     // Unknown names were already rejected when the system was created.

@@ -15,9 +15,9 @@ use crate::workload::{Custom, WorkloadName};
 /// Maximum length of a run: one year.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// Minimum and maximum rate, in operations per second.
-const RATES: (f64, f64) = (0.01, 100_000.0);
+const RATE_RANGE: (f64, f64) = (0.01, 100_000.0);
 /// Minimum and maximum operation timeout, in milliseconds.
-const OPERATION_TIMEOUTS: (u64, u64) = (100, 600_000);
+const OPERATION_TIMEOUT_RANGE_MS: (u64, u64) = (100, 600_000);
 /// Maximum number of clients.
 const CONCURRENCY_MAX: u16 = 1_000;
 
@@ -45,15 +45,16 @@ pub struct Request {
     pub roam: bool,
     /// The faults; by default partitions, or kills for a system that cannot be partitioned.
     pub nemesis: Option<Nemesis>,
-    /// Whether each client is partitioned together with its home node.
+    /// Whether a partition also cuts each client off from the nodes that its assigned node cannot
+    /// reach.
     pub client_links: bool,
-    /// Whether nodes write traces.
+    /// Whether each node writes a trace of its internal events.
     pub trace_nodes: bool,
-    /// The memory that the nodes and the test may use together, in MiB.
+    /// Memory limit for the nodes and the test harness together, in MiB.
     pub memory_limit_mib: Option<u32>,
     /// The seed of operations and faults; by default a random one.
     pub seed: Option<u64>,
-    /// The guarantees to check, in place of the system's own.
+    /// The guarantees to check instead of those that the system claims.
     pub expect: Option<Guarantees>,
 }
 
@@ -61,7 +62,7 @@ pub struct Request {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Nemesis {
-    /// Random faults of these kinds, in turn.
+    /// Random faults of these kinds, one kind after another.
     Kinds(FaultKinds),
     /// A random mixture of all kinds that the system supports.
     Swarm,
@@ -118,7 +119,9 @@ impl Request {
         let faults = match &self.nemesis {
             Some(Nemesis::Schedule(schedule)) => FaultPlan::Given(schedule.clone()),
             Some(Nemesis::Swarm) => random(profile.mixed_faults(), true),
-            Some(Nemesis::Kinds(requested)) => random(supported(&profile, requested)?, false),
+            Some(Nemesis::Kinds(requested)) => {
+                random(supported_fault_kinds(&profile, requested)?, false)
+            }
             None => {
                 let usual = [FaultKind::Partition, FaultKind::Kill];
                 let first = usual.into_iter().find(|kind| profile.faults.0.contains(kind));
@@ -149,14 +152,16 @@ impl Request {
         if self.concurrency > CONCURRENCY_MAX {
             return Err(Unsuitable(format!("--concurrency must be at most {CONCURRENCY_MAX}")));
         }
-        if !(OPERATION_TIMEOUTS.0..=OPERATION_TIMEOUTS.1).contains(&plan.operation_timeout_ms) {
+        if !(OPERATION_TIMEOUT_RANGE_MS.0..=OPERATION_TIMEOUT_RANGE_MS.1)
+            .contains(&plan.operation_timeout_ms)
+        {
             return Err(Unsuitable("--operation-timeout must be from 100ms to 10m".into()));
         }
         plan.validate(system).map(|()| plan)
     }
 
-    /// Returns the kinds of fault that were requested as part of `all`, and that `plan` leaves out because its
-    /// system does not support them.
+    /// Returns the fault kinds that `--nemesis all` requested but `plan` omits, because the system
+    /// does not support them.
     pub fn skipped_faults(&self, plan: &Plan) -> FaultKinds {
         let Some(Nemesis::Kinds(requested)) = &self.nemesis else { return FaultKinds::default() };
         FaultKinds(requested.0.difference(&plan.faults.kinds().0).copied().collect())
@@ -168,9 +173,12 @@ pub fn random_seed() -> u64 {
     rand::random_range(0..1_000_000)
 }
 
-/// Returns the supported kinds among those requested. Unsupported kinds are an error unless `all`
-/// was requested.
-fn supported(profile: &Profile, requested: &FaultKinds) -> Result<FaultKinds, Unsuitable> {
+/// Returns the `requested` fault kinds that the system supports. An unsupported kind is an error,
+/// unless the user requested `all`.
+fn supported_fault_kinds(
+    profile: &Profile,
+    requested: &FaultKinds,
+) -> Result<FaultKinds, Unsuitable> {
     let (kinds, unsupported) = profile.split_faults(requested);
     if unsupported.0.is_empty() || requested.0.len() == FaultKind::ALL.len() {
         return Ok(kinds);
@@ -195,7 +203,7 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
             if lowest == highest { format!("{lowest}") } else { format!("{lowest} to {highest}") };
         let name = system.name();
         return Err(Unsuitable(format!(
-            "--nodes {nodes}: {} runs on {sizes}",
+            "--nodes {nodes}: {} runs on {sizes} node(s)",
             super::as_given(&name)
         )));
     }
@@ -275,7 +283,7 @@ pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), 
         if !actions.contains(action) {
             let has = if actions.is_empty() { "none".to_owned() } else { actions.join(", ") };
             return Err(Unsuitable(format!(
-                "--schedule: {name} has no {kind} `{action}`; it has {has}"
+                "--schedule: {name} has no {kind} `{action}`; available: {has}"
             )));
         }
     }
@@ -295,11 +303,12 @@ impl Plan {
         Ok(Plan { workload: found.ok_or_else(missing)?, ..self.clone() })
     }
 
-    fn check_options(&self, system: &dyn System) -> Result<(), Unsuitable> {
+    fn check_workload_options(&self, system: &dyn System) -> Result<(), Unsuitable> {
         let Plan { workload, store, guarantees, .. } = &self.resolved(system)?;
         if workload.value_size().is_some() && !system.pads_values() {
             return Err(Unsuitable(format!(
-                "--workload {workload}: the clients of {store} cannot pad values; those of etcd, NATS and store files can"
+                "--workload {workload}: the clients of {store} cannot pad values; `value-size` \
+                 works only with etcd, NATS and store files"
             )));
         }
         if workload.custom().is_some_and(Custom::has_program) && !guarantees.linearizable {
@@ -315,13 +324,13 @@ impl Plan {
     /// Checks that `system` can carry out this plan, which may come from a file.
     ///
     /// # Errors
-    /// Names the first choice that does not fit.
+    /// Names the first setting that the system does not support.
     pub fn validate(&self, system: &dyn System) -> Result<(), Unsuitable> {
         check_bug(system, self.bug.as_deref())?;
         let (_, profile) = profile(system, Some(self.nodes))?;
         profile.check_workload(self.workload)?;
-        self.check_options(system)?;
-        let (lowest, highest) = RATES;
+        self.check_workload_options(system)?;
+        let (lowest, highest) = RATE_RANGE;
         let is_idle = self.rate == 0.0 && self.operations.is_some();
         if !(lowest..=highest).contains(&self.rate) && !is_idle {
             return Err(Unsuitable(format!("--rate must be from {lowest} to {highest}")));

@@ -2,10 +2,10 @@
 
 use crate::system::{System, Unsuitable};
 
-const PREFIX: &str = "role:";
+const ROLE_PREFIX: &str = "role:";
 
 /// Returns the offset of the first `role:` outside quotes and comments.
-fn find(text: &str) -> Option<usize> {
+fn find_role(text: &str) -> Option<usize> {
     let (mut is_quoted, mut is_comment, mut previous) = (false, false, ' ');
     for (at, character) in text.char_indices() {
         match character {
@@ -14,7 +14,7 @@ fn find(text: &str) -> Option<usize> {
             '"' if previous != '\\' => is_quoted = !is_quoted,
             _ if is_quoted => {}
             '#' => is_comment = true,
-            _ if " \t\n,|>".contains(previous) && text[at..].starts_with(PREFIX) => {
+            _ if " \t\n,|>".contains(previous) && text[at..].starts_with(ROLE_PREFIX) => {
                 return Some(at);
             }
             _ => {}
@@ -27,7 +27,7 @@ fn find(text: &str) -> Option<usize> {
 
 /// Returns whether a schedule's text mentions a role, and so needs [`expand_roles`] before parsing.
 pub fn names_roles(text: &str) -> bool {
-    find(text).is_some()
+    find_role(text).is_some()
 }
 
 /// Returns the schedule's text with each role replaced by its nodes in `system`.
@@ -36,20 +36,20 @@ pub fn names_roles(text: &str) -> bool {
 /// Fails if the system has no such role.
 pub fn expand_roles(text: &str, system: &dyn System) -> Result<String, Unsuitable> {
     let (roles, mut text) = (system.roles(), text.to_owned());
-    while let Some(start) = find(&text) {
-        let rest = &text[start + PREFIX.len()..];
+    while let Some(start) = find_role(&text) {
+        let rest = &text[start + ROLE_PREFIX.len()..];
         let is_name = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
         let name = rest.split(|it| !is_name(it)).next().unwrap_or_default();
         let (_, nodes) = roles.iter().find(|(role, _)| role == name).ok_or_else(|| {
             let known: Vec<&str> = roles.iter().map(|(role, _)| &**role).collect();
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             Unsuitable(format!(
-                "--schedule: {} has no role `{name}`; it has {known}",
+                "--schedule: {} has no role `{name}`; available: {known}",
                 super::as_given(&system.name())
             ))
         })?;
         let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-        text.replace_range(start..start + PREFIX.len() + name.len(), &nodes.join(", "));
+        text.replace_range(start..start + ROLE_PREFIX.len() + name.len(), &nodes.join(", "));
     }
     Ok(text)
 }

@@ -11,7 +11,7 @@ use rashomon_nemesis::Node;
 use rustc_hash::FxHashSet;
 
 use super::recorder::Entry;
-use super::{Alarm, Effect, FINAL_READERS, Outbox, nanoseconds};
+use super::{Alarm, Effect, EffectQueue, FINAL_READERS, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::script::Script;
@@ -21,9 +21,9 @@ use crate::workload::{Generator, WorkloadName};
 /// Hands out operations to clients.
 #[derive(Debug)]
 pub(super) struct Clients {
-    source: Source,
+    source: OperationSource,
     workload: WorkloadName,
-    /// Number of nodes. Clients whose numbers are equal modulo this have the same home node.
+    /// Number of nodes. Client `i` connects to node `i % nodes` by default.
     nodes: usize,
     /// Each client's pending operation, if any.
     current: Vec<Option<Operation>>,
@@ -35,7 +35,7 @@ pub(super) struct Clients {
 
 /// The source of a run's operations.
 #[derive(Debug)]
-enum Source {
+enum OperationSource {
     /// A fixed script, in which each operation has a time and a client.
     Script { script: Script, due: usize, invoked: Vec<usize> },
     /// A generator, whose operations go to idle clients at the plan's rate.
@@ -62,9 +62,14 @@ impl Clients {
         let (source, count) = match &plan.operations {
             Some(script) => {
                 let count = script.clients().max(plan.concurrency);
-                (Source::Script { script: script.clone(), due: 0, invoked: Vec::new() }, count)
+                (
+                    OperationSource::Script { script: script.clone(), due: 0, invoked: Vec::new() },
+                    count,
+                )
             }
-            None => (Source::Generator(Box::new(PacedGenerator::new(plan))), plan.concurrency),
+            None => {
+                (OperationSource::Generator(Box::new(PacedGenerator::new(plan))), plan.concurrency)
+            }
         };
         Clients {
             source,
@@ -77,17 +82,18 @@ impl Clients {
         }
     }
 
-    /// Replaces the workload's generator. A script is kept.
+    /// Replaces the workload's generator. Does nothing if the operations come from a fixed script.
     pub(super) fn set_generator(&mut self, generator: Box<dyn Generator>) {
-        if let Source::Generator(paced) = &mut self.source {
+        if let OperationSource::Generator(paced) = &mut self.source {
             paced.generator = generator;
         }
     }
 
-    /// Returns a copy that continues with the script of `plan`.
-    pub(super) fn replanned(&self, plan: &Plan) -> Option<Self> {
-        let Source::Script { due, invoked, .. } = &self.source else { return None };
-        let source = Source::Script {
+    /// Returns a copy that takes its remaining operations from the script in `plan`. Returns `None`
+    /// unless both the current and the new operations come from a script.
+    pub(super) fn with_new_plan(&self, plan: &Plan) -> Option<Self> {
+        let OperationSource::Script { due, invoked, .. } = &self.source else { return None };
+        let source = OperationSource::Script {
             script: plan.operations.clone()?,
             due: *due,
             invoked: invoked.clone(),
@@ -96,7 +102,7 @@ impl Clients {
     }
 
     /// Returns the number of completed operations.
-    pub(super) fn count(&self) -> u64 {
+    pub(super) fn completed_count(&self) -> u64 {
         self.ended
     }
 
@@ -104,59 +110,61 @@ impl Clients {
         self.current.len() as u64
     }
 
-    pub(super) fn busy(&self) -> usize {
+    pub(super) fn busy_count(&self) -> usize {
         self.busy
     }
 
     pub(super) fn invoked(&self) -> &[usize] {
         match &self.source {
-            Source::Script { invoked, .. } => invoked,
-            Source::Generator(_) => &[],
+            OperationSource::Script { invoked, .. } => invoked,
+            OperationSource::Generator(_) => &[],
         }
     }
 
     /// Returns reads of all keys used so far, sorted by key.
-    pub(super) fn reads(&self) -> Vec<Operation> {
+    pub(super) fn final_reads(&self) -> Vec<Operation> {
         let mut keys: Vec<Value> = self.keys.iter().cloned().collect();
         keys.sort_unstable();
         self.workload.final_reads(&keys)
     }
 
     /// Sets a timer for the next operation, if there is one.
-    pub(super) fn plan_next(&mut self, out: &mut Outbox) {
+    pub(super) fn schedule_next_operation(&mut self, out: &mut EffectQueue) {
         let at = match &mut self.source {
-            Source::Script { script, due, .. } => {
+            OperationSource::Script { script, due, .. } => {
                 script.operations().get(*due).map(|planned| nanoseconds(planned.at))
             }
-            Source::Generator(paced) => {
+            OperationSource::Generator(paced) => {
                 Some(nanoseconds(paced.next_time(Duration::from_nanos(out.now))))
             }
         };
         if let Some(at) = at {
-            out.wake(at, Alarm::Operation);
+            out.set_timer(at, Alarm::Operation);
         }
     }
 
     /// Starts the operation that is due, and schedules the next one.
-    pub(super) fn due(&mut self, out: &mut Outbox) {
+    pub(super) fn on_operation_due(&mut self, out: &mut EffectQueue) {
         let (client, operation) = match &mut self.source {
-            Source::Script { script, due, invoked } => {
+            OperationSource::Script { script, due, invoked } => {
                 let planned = &script.operations()[*due];
                 let own = usize::from(planned.client);
                 *due += 1;
-                // Prefer low client numbers, so that a few clients do most of the work and have
-                // long sessions.
+                // If the planned client is busy, use the lowest-numbered idle client of the same
+                // node. A few clients then do most of the work, and have long sessions.
                 let pool =
                     (own % self.nodes..script.pool().map_or(0, usize::from)).step_by(self.nodes);
                 let mut candidates = std::iter::once(own).chain(pool);
                 let Some(client) = candidates.find(|client| self.current[*client].is_none()) else {
-                    out.detail(|| format!("left out, the client is busy: {planned}"));
-                    return self.plan_next(out);
+                    out.print_detail(|| {
+                        format!("operation skipped because its client is busy: {planned}")
+                    });
+                    return self.schedule_next_operation(out);
                 };
                 invoked.push(*due - 1);
                 (client, planned.operation.clone())
             }
-            Source::Generator(paced) => {
+            OperationSource::Generator(paced) => {
                 let Some(client) = paced.free.pop_front() else {
                     paced.overdue = true;
                     return;
@@ -165,7 +173,7 @@ impl Clients {
                     Ok(Some(operation)) => (client, operation),
                     Ok(None) => {
                         paced.free.push_back(client);
-                        return self.plan_next(out);
+                        return self.schedule_next_operation(out);
                     }
                     Err(why) => {
                         out.failure = Some(why);
@@ -174,12 +182,17 @@ impl Clients {
                 }
             }
         };
-        self.begin(client, operation, out);
-        self.plan_next(out);
+        self.invoke_operation(client, operation, out);
+        self.schedule_next_operation(out);
     }
 
     /// Invokes `operation` on `client`.
-    pub(super) fn begin(&mut self, client: usize, operation: Operation, out: &mut Outbox) {
+    pub(super) fn invoke_operation(
+        &mut self,
+        client: usize,
+        operation: Operation,
+        out: &mut EffectQueue,
+    ) {
         if !operation.key.as_ref().is_some_and(|key| self.keys.contains(key)) {
             self.keys.extend(operation.keys());
         }
@@ -189,7 +202,7 @@ impl Clients {
     }
 
     /// Adds a client for the final reads at `node`, and returns its index.
-    pub(super) fn add_reader(&mut self, node: Node, out: &mut Outbox) -> usize {
+    pub(super) fn add_reader(&mut self, node: Node, out: &mut EffectQueue) -> usize {
         self.current.push(None);
         out.push(Effect::Reader(node));
         self.current.len() - 1
@@ -197,19 +210,24 @@ impl Clients {
 
     /// Handles the completion of a client's operation. Returns the total number of completed
     /// operations.
-    pub(super) fn ended(&mut self, client: usize, answer: &Answer, out: &mut Outbox) -> u64 {
+    pub(super) fn on_operation_completed(
+        &mut self,
+        client: usize,
+        answer: &Answer,
+        out: &mut EffectQueue,
+    ) -> u64 {
         let Some(operation) = self.current[client].take() else { return self.ended };
         self.busy -= 1;
         self.ended += 1;
-        if let Source::Generator(paced) = &mut self.source {
+        if let OperationSource::Generator(paced) = &mut self.source {
             paced.generator.observe_for(client, &operation, &answer.outcome);
             if let Some(next) = paced.generator.follow_up(&operation, &answer.outcome) {
-                self.begin(client, next, out);
+                self.invoke_operation(client, next, out);
                 return self.ended;
             }
             paced.free.push_back(client);
             if std::mem::take(&mut paced.overdue) {
-                out.wake(out.now, Alarm::Operation);
+                out.set_timer(out.now, Alarm::Operation);
             }
         }
         self.ended
@@ -229,8 +247,8 @@ impl PacedGenerator {
     }
 
     /// Returns the time of the next operation. Gaps are uniform between zero and twice the mean, to
-    /// vary how clients overlap. Missed operations are not made up for, because a burst after a
-    /// stall would hide the cost of the stall.
+    /// vary how clients overlap. Operations missed during a stall are not sent later, because a
+    /// burst after the stall would hide its cost.
     fn next_time(&mut self, now: Duration) -> Duration {
         let due = self.due.max(now);
         self.due = due + self.interval.mul_f64(self.rng.random_range(0.0..2.0));
@@ -252,12 +270,12 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates the worker for client `number` out of `clients`.
+    /// Creates the process ID tracker for client `number` out of `clients`.
     pub fn new(number: u64, clients: u64, workload: WorkloadName) -> Self {
         Worker { process: number, stride: clients, initial: (workload.initial)() }
     }
 
-    /// Creates the worker for the client that performs the final reads at `node`.
+    /// Creates the process ID tracker for the client that performs the final reads at `node`.
     pub fn reader(node: Node, workload: WorkloadName) -> Self {
         let number = FINAL_READERS + u64::from(node.0) - 1;
         Worker::new(number, u64::from(u16::MAX), workload)
@@ -270,7 +288,7 @@ impl Worker {
 
     /// Returns the history entry for invoking `operation`.
     pub fn begins(&self, operation: &Operation, node: Arc<str>) -> Entry {
-        self.entry(EventType::Invoke, operation, operation.value.clone(), node, None)
+        self.history_entry(EventType::Invoke, operation, operation.value.clone(), node, None)
     }
 
     /// Returns the history entry for completing `operation`. If a read found no value, `answer` is
@@ -287,14 +305,14 @@ impl Worker {
             Outcome::Fail(why) => (EventType::Fail, argument(), Some(Value::text(why))),
             Outcome::Info(why) => (EventType::Info, argument(), Some(Value::text(why))),
         };
-        let entry = self.entry(kind, operation, value, node, error);
+        let entry = self.history_entry(kind, operation, value, node, error);
         if kind == EventType::Info {
             self.process += self.stride;
         }
         entry
     }
 
-    fn entry(
+    fn history_entry(
         &self,
         kind: EventType,
         operation: &Operation,

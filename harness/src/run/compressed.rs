@@ -1,9 +1,9 @@
 //! Compresses a history while it is written, so that a long run does not fill the disk.
 //!
-//! The file is a sequence of gzip members, as produced by `cat a.gz b.gz`, so any gzip reader can
-//! read it. Each member holds about a second of events and is written in one call, so a killed test
-//! loses little more than the last second. Large histories continue in further files: see
-//! [`Rotated`].
+//! The file is a sequence of independently compressed chunks (gzip members), as produced by `cat
+//! a.gz b.gz`, so any gzip reader can read it. Each chunk holds about a second of events and is
+//! written in one call, so a killed test loses little more than the last second. Large histories
+//! continue in further files: see [`Rotated`].
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -17,33 +17,34 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use rashomon_checker::history::Rotated;
 
-/// A gzip member is written once it has this many bytes or reaches [`MEMBER_MAX_AGE`].
-const MEMBER_BYTES: usize = 1 << 20;
-const MEMBER_MAX_AGE: Duration = Duration::from_secs(1);
+/// Buffered data is compressed and written once it has this many bytes, or is older than
+/// [`CHUNK_MAX_AGE`].
+const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_MAX_AGE: Duration = Duration::from_secs(1);
 /// File size at which the history rotates to a new file: about five million operations.
 pub(super) const PART_BYTES: usize = 256 << 20;
-/// Number of members that can queue for the disk before clients block.
+/// Number of chunks that can wait for compression and the disk before clients block.
 const QUEUE_LENGTH: usize = 8;
 
 /// A writer that compresses on a background thread, so that clients do not wait for it.
 #[derive(Debug)]
-pub(super) struct Compressed {
-    member: Vec<u8>,
+pub(super) struct CompressedWriter {
+    chunk: Vec<u8>,
     began: Instant,
     /// Queue to the compression thread; `None` once the writer is closed.
-    members: Option<SyncSender<Vec<u8>>>,
+    chunks: Option<SyncSender<Vec<u8>>>,
     thread: Option<JoinHandle<io::Result<()>>>,
 }
 
-impl Compressed {
+impl CompressedWriter {
     /// Creates a writer for `file`, whose path is `first`. It rotates to a new file after every
-    /// `part` bytes.
+    /// `part` bytes of compressed output.
     pub(super) fn new(file: File, first: &Path, part: usize) -> Self {
         let first = first.to_owned();
-        let (members, queue) = sync_channel(QUEUE_LENGTH);
-        let thread = thread::spawn(move || write_members(file, &first, part, &queue));
+        let (chunks, queue) = sync_channel(QUEUE_LENGTH);
+        let thread = thread::spawn(move || compress_and_write_chunks(file, &first, part, &queue));
         let thread = Some(thread);
-        Compressed { member: Vec::new(), began: Instant::now(), members: Some(members), thread }
+        CompressedWriter { chunk: Vec::new(), began: Instant::now(), chunks: Some(chunks), thread }
     }
 
     /// Buffers `bytes` for writing. A write error may be reported only by a later call.
@@ -51,12 +52,12 @@ impl Compressed {
     /// # Errors
     /// Fails if an earlier write failed.
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if self.member.is_empty() {
+        if self.chunk.is_empty() {
             self.began = Instant::now();
         }
-        self.member.extend_from_slice(bytes);
-        if self.member.len() >= MEMBER_BYTES || self.began.elapsed() >= MEMBER_MAX_AGE {
-            self.send()
+        self.chunk.extend_from_slice(bytes);
+        if self.chunk.len() >= CHUNK_BYTES || self.began.elapsed() >= CHUNK_MAX_AGE {
+            self.send_chunk()
         } else {
             Ok(())
         }
@@ -67,20 +68,20 @@ impl Compressed {
     /// # Errors
     /// Returns the first write error.
     pub(super) fn finish(&mut self) -> io::Result<()> {
-        let sent = self.send();
-        self.members = None;
+        let sent = self.send_chunk();
+        self.chunks = None;
         match self.thread.take() {
             Some(thread) => thread.join().expect("the compression thread does not panic"),
             None => sent,
         }
     }
 
-    fn send(&mut self) -> io::Result<()> {
-        let member = mem::take(&mut self.member);
-        if member.is_empty() {
+    fn send_chunk(&mut self) -> io::Result<()> {
+        let chunk = mem::take(&mut self.chunk);
+        if chunk.is_empty() {
             return Ok(());
         }
-        match self.members.as_ref().map(|members| members.send(member)) {
+        match self.chunks.as_ref().map(|chunks| chunks.send(chunk)) {
             Some(Ok(())) => Ok(()),
             // The thread has exited because a write failed.
             Some(Err(_)) => self.finish(),
@@ -89,21 +90,21 @@ impl Compressed {
     }
 }
 
-fn write_members(
+fn compress_and_write_chunks(
     mut file: File,
     first: &Path,
     part: usize,
-    members: &Receiver<Vec<u8>>,
+    chunks: &Receiver<Vec<u8>>,
 ) -> io::Result<()> {
     let (mut number, mut written) = (0, 0);
-    for member in members {
+    for chunk in chunks {
         if written >= part {
             file.sync_data()?;
             (number, written) = (number + 1, 0);
             file = File::create(Rotated::part(first, number))?;
         }
         let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
-        compressed.write_all(&member)?;
+        compressed.write_all(&chunk)?;
         let compressed = compressed.finish()?;
         file.write_all(&compressed)?;
         written += compressed.len();
@@ -123,7 +124,7 @@ mod tests {
     fn data_round_trips_across_rotated_files() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("history.jsonl.gz");
-        let mut compressed = Compressed::new(File::create(&path).expect("a file"), &path, 1);
+        let mut compressed = CompressedWriter::new(File::create(&path).expect("a file"), &path, 1);
         let (mut growing, mut bytes) = (Rotated::open(&path).expect("the file exists"), Vec::new());
         let line = |number: u32| format!("{{\"index\":{number}}}\n");
         let lines: String = (0..200_000).map(line).collect();
@@ -134,7 +135,7 @@ mod tests {
         compressed.finish().expect("the write succeeds");
         compressed.finish().expect("finishing twice succeeds");
         assert!(
-            compressed.write(b"more").and_then(|()| compressed.send()).is_err(),
+            compressed.write(b"more").and_then(|()| compressed.send_chunk()).is_err(),
             "the writer is closed"
         );
         let mut decompressed = String::new();
@@ -153,8 +154,8 @@ mod tests {
     #[test]
     fn a_full_disk_is_reported() {
         let full = File::options().write(true).open("/dev/full").expect("the file exists");
-        let mut compressed = Compressed::new(full, Path::new("/dev/full"), PART_BYTES);
-        let written = (0..100).try_for_each(|_| compressed.write(&[b'x'; MEMBER_BYTES]));
+        let mut compressed = CompressedWriter::new(full, Path::new("/dev/full"), PART_BYTES);
+        let written = (0..100).try_for_each(|_| compressed.write(&[b'x'; CHUNK_BYTES]));
         let error = written.and_then(|()| compressed.finish()).expect_err("the disk is full");
         assert!(error.to_string().contains("No space left"), "{error}");
     }

@@ -13,14 +13,14 @@ use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 
-use super::armed::Armed;
 use super::clients::Worker;
-use super::limits::{Limits, within};
-use super::live::{Control, RunError, Tally, Watcher, wait_until_set};
-use super::memory::MemoryWatch;
+use super::directive_tasks::DirectiveTasks;
+use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
+use super::memory::MemoryMonitor;
 use super::orders::Reply;
 use super::recorder::Recorder;
-use super::recovery::Waiting;
+use super::recovery::RecoveryBlocker;
+use super::timeouts::{CallTimeouts, with_timeout};
 use super::{Alarm, Effect, Input, NodeNames, Query, Recovery, Run, fault_log, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
@@ -31,11 +31,12 @@ const STOP_GRACE: Duration = Duration::from_secs(3);
 /// Time allowed for recovery once a violation is certain.
 const VIOLATION_GRACE: Duration = Duration::from_secs(3);
 /// Delay before the first progress message while waiting for recovery.
-const FIRST_REPORT: Duration = Duration::from_secs(2);
+const FIRST_REPORT_DELAY: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Records findings in the history, and keeps them in case the history cannot be written.
-pub(super) struct Journal {
+/// Records a run's findings, such as node crashes, in the history. Also keeps them in memory, in
+/// case the history cannot be written.
+pub(super) struct FindingLog {
     recorder: Arc<Recorder>,
     findings: Mutex<Findings>,
     /// The first infrastructure failure that the cluster reported, such as a node killed
@@ -43,31 +44,32 @@ pub(super) struct Journal {
     failure: OnceLock<String>,
 }
 
-impl Journal {
+impl FindingLog {
     pub(super) fn new(recorder: Arc<Recorder>) -> Self {
-        Journal { recorder, findings: Mutex::default(), failure: OnceLock::new() }
+        FindingLog { recorder, findings: Mutex::default(), failure: OnceLock::new() }
     }
 
-    pub(super) fn add(&self, finding: Finding) {
+    pub(super) fn record_finding(&self, finding: Finding) {
         self.recorder.record(fault_log::finding(&finding));
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).add(finding);
     }
 
-    /// Records the cluster's new findings, prefixed with the current time.
-    pub(super) fn collect(&self, cluster: &dyn Cluster) {
+    /// Takes the problems that the cluster has observed since the last call, and records each with
+    /// the current time.
+    pub(super) fn collect_from_cluster(&self, cluster: &dyn Cluster) {
         for mut finding in cluster.take_findings() {
             let seconds = self.recorder.began().elapsed().as_secs_f64();
             finding.message = format!("at {seconds:.1} s, {}", finding.message);
             match finding.kind {
                 FindingKind::RunFailed => _ = self.failure.set(finding.message),
-                _ => self.add(finding),
+                _ => self.record_finding(finding),
             }
         }
     }
 
-    /// Fails if the cluster has reported an infrastructure failure, after which the nodes'
-    /// behaviour proves nothing.
-    pub(super) fn check(&self) -> Result<(), RunError> {
+    /// Fails if the cluster has reported an infrastructure failure. After such a failure, the
+    /// nodes' behaviour is no evidence about the store.
+    pub(super) fn check_infrastructure(&self) -> Result<(), RunError> {
         self.failure.get().map_or(Ok(()), |why| Err(SystemError::Missing(why.clone()).into()))
     }
 
@@ -82,35 +84,35 @@ impl Journal {
     }
 }
 
-pub(super) type Shared = Arc<RwLock<Box<dyn Cluster>>>;
+pub(super) type SharedCluster = Arc<RwLock<Box<dyn Cluster>>>;
 
-/// A message from a task to the run.
+/// A message from one of the driver's tasks to the [`Run`] state machine.
 type TaskResult = Result<Input, SystemError>;
 
 /// An effect that changes the cluster.
-struct Change {
+struct ClusterChange {
     effect: Effect,
     kept: KeptFaults,
-    /// Whether a thread is held at a crash point until this change is applied.
+    /// Whether a node's thread stays suspended at a crash point until this change is applied.
     is_urgent: bool,
 }
 
-pub(super) struct Driver {
-    limits: Limits,
+pub(super) struct LiveDriver {
+    limits: CallTimeouts,
     /// Hard timeout for a client's operation.
     operation_timeout: Duration,
-    cluster: Shared,
-    journal: Arc<Journal>,
+    cluster: SharedCluster,
+    journal: Arc<FindingLog>,
     recorder: Arc<Recorder>,
     tally: Arc<Tally>,
     tasks: JoinSet<()>,
     /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
     /// Queue of changes to apply to the cluster.
-    commands: mpsc::UnboundedSender<Change>,
-    armed: Armed,
-    /// Interrupts leader queries in favour of an urgent change, because a node with a held thread
-    /// may never respond.
+    commands: mpsc::UnboundedSender<ClusterChange>,
+    armed: DirectiveTasks,
+    /// Interrupts leader queries so that a fault at a crash point can be injected. A node whose
+    /// thread is suspended there may never respond to the query.
     interrupt: Arc<Notify>,
     inputs: mpsc::UnboundedSender<TaskResult>,
     inbox: mpsc::UnboundedReceiver<TaskResult>,
@@ -119,18 +121,18 @@ pub(super) struct Driver {
     timers_set: u64,
     /// Time of the stop request, in nanoseconds since the start of the run.
     stopped_at: Option<u64>,
-    is_violated: bool,
+    has_seen_violation: bool,
     is_stopped_by_violation: bool,
     /// Earliest time for the next progress message about recovery.
     next_report: u64,
 }
 
-impl Driver {
+impl LiveDriver {
     pub(super) fn new(
         plan: &Plan,
-        limits: Limits,
-        cluster: Shared,
-        journal: Arc<Journal>,
+        limits: CallTimeouts,
+        cluster: SharedCluster,
+        journal: Arc<FindingLog>,
         tally: Arc<Tally>,
     ) -> Self {
         let recorder = journal.recorder.clone();
@@ -150,11 +152,14 @@ impl Driver {
         tasks.spawn(async move {
             loop {
                 tokio::time::sleep(super::WATCH_INTERVAL).await;
-                findings.collect(&**watched.read().await);
+                findings.collect_from_cluster(&**watched.read().await);
             }
         });
-        let watch =
-            MemoryWatch::of(plan).until_exceeded(cluster.clone(), recorder.clone(), tally.clone());
+        let watch = MemoryMonitor::of(plan).until_exceeded(
+            cluster.clone(),
+            recorder.clone(),
+            tally.clone(),
+        );
         let stop = inputs.clone();
         tasks.spawn(async move {
             if watch.await {
@@ -162,10 +167,10 @@ impl Driver {
             }
         });
         let clients = Vec::with_capacity(usize::from(plan.concurrency));
-        Driver {
+        LiveDriver {
             limits,
             operation_timeout: Duration::from_millis(plan.operation_timeout_ms) + limits.operation,
-            armed: Armed::new(cluster.clone(), limits.action),
+            armed: DirectiveTasks::new(cluster.clone(), limits.action),
             interrupt,
             cluster,
             journal,
@@ -179,18 +184,18 @@ impl Driver {
             alarms: BTreeMap::new(),
             timers_set: 0,
             stopped_at: None,
-            is_violated: false,
+            has_seen_violation: false,
             is_stopped_by_violation: false,
             next_report: 0,
         }
     }
 
-    pub(super) async fn drive(
+    pub(super) async fn run_event_loop(
         &mut self,
         mut run: Run,
         plan: &Plan,
         watcher: &dyn Watcher,
-        control: &mut Control,
+        control: &mut RunControl,
     ) -> Result<Recovery, RunError> {
         let count = run.clients();
         for number in 0..count {
@@ -204,26 +209,28 @@ impl Driver {
         run.step(0, Input::Begin);
         loop {
             while let Some(request) = run.out.requests.pop_front() {
-                self.armed.execute(request, &mut self.tasks);
+                self.armed.execute_request(request, &mut self.tasks);
             }
             while let Some(effect) = run.next_effect() {
                 match effect {
                     Effect::Done(recovery) => return Ok(recovery),
-                    Effect::Say(what) => watcher.say(began.elapsed(), &run.names.in_text(&what)),
+                    Effect::Say(what) => {
+                        watcher.say(began.elapsed(), &run.names.rename_in_text(&what))
+                    }
                     Effect::Reader(node) => {
                         let worker = Worker::reader(node, plan.workload);
                         self.spawn_client(u64::from(node.0) - 1, worker, &run.names).await?;
                     }
-                    effect => self.execute(effect, &run),
+                    effect => self.execute_effect(effect, &run),
                 }
             }
-            self.reap();
-            self.journal.check()?;
+            self.reap_finished_tasks();
+            self.journal.check_infrastructure()?;
             if let Some(why) = run.out.failure.take() {
                 return Err(SystemError::Missing(why).into());
             }
-            if control.until_violation && !self.is_violated && self.journal.has_violation() {
-                self.is_violated = true;
+            if control.until_violation && !self.has_seen_violation && self.journal.has_violation() {
+                self.has_seen_violation = true;
                 if run.is_working() {
                     self.is_stopped_by_violation = true;
                     recorder.end_work();
@@ -231,11 +238,12 @@ impl Driver {
                     continue;
                 }
             }
-            if let Some(why) = self.supervise(&run, now(), watcher) {
-                self.journal.add(Finding::new(FindingKind::Interrupted, why));
+            if let Some(why) = self.check_recovery_progress(&run, now(), watcher) {
+                self.journal.record_finding(Finding::new(FindingKind::Interrupted, why));
                 return Ok(Recovery { took_ms: None, missing: None });
             }
-            // Timers due exactly at the end of a pause fire after `PauseOver`.
+            // A timer that is due at the same time as the run's phase deadline fires after
+            // `PauseOver`.
             let alarm = self.alarms.first_entry().filter(|alarm| alarm.key().0 < run.pause());
             let next = alarm.as_ref().map_or(run.pause(), |alarm| alarm.key().0);
             if next <= now() {
@@ -246,7 +254,7 @@ impl Driver {
             let input = tokio::select! {
                 Some(result) = self.inbox.recv() => result?,
                 Some(report) = self.armed.next_report() => {
-                    run.report(now(), report);
+                    run.on_directive_report(now(), report);
                     continue;
                 }
                 () = sleep_until(to_instant(began, next.min(now() + tick))) => continue,
@@ -255,8 +263,8 @@ impl Driver {
                     self.stopped_at = Some(now());
                     Input::Stop
                 }
-                Some(found) = first_violation(&mut control.violation), if !self.is_violated => {
-                    self.is_violated = true;
+                Some(found) = first_violation(&mut control.violation), if !self.has_seen_violation => {
+                    self.has_seen_violation = true;
                     let found = run.names.name_final_readers(&found.message);
                     watcher.say(began.elapsed(), &format!("a violation was found: {found}"));
                     if !control.until_violation || !run.is_working() {
@@ -275,21 +283,26 @@ impl Driver {
 
     /// Reports progress while waiting for recovery. Returns the reason to end the run now, if there
     /// is one.
-    fn supervise(&mut self, run: &Run, now: u64, watcher: &dyn Watcher) -> Option<String> {
+    fn check_recovery_progress(
+        &mut self,
+        run: &Run,
+        now: u64,
+        watcher: &dyn Watcher,
+    ) -> Option<String> {
         let has_passed = |time: Duration, since: u64| now >= since + nanoseconds(time);
-        let waiting = run.waiting();
+        let waiting = run.recovery_blocker();
         if self.stopped_at.is_some_and(|since| has_passed(STOP_GRACE, since)) {
             let obstacle =
                 waiting.map_or("operations or faults were still in progress", |it| it.obstacle);
             return Some(format!("the run was stopped before the store had recovered: {obstacle}"));
         }
-        let Waiting { obstacle, since, limit } = waiting?;
-        if self.is_violated && has_passed(VIOLATION_GRACE, since) {
+        let RecoveryBlocker { obstacle, since, limit } = waiting?;
+        if self.has_seen_violation && has_passed(VIOLATION_GRACE, since) {
             return Some(format!(
                 "the run did not wait for recovery after the violation: {obstacle}"
             ));
         }
-        if has_passed(FIRST_REPORT, since) && now >= self.next_report {
+        if has_passed(FIRST_REPORT_DELAY, since) && now >= self.next_report {
             self.next_report = now + nanoseconds(REPORT_INTERVAL);
             let left = Duration::from_nanos(limit.saturating_sub(now)).as_secs_f64();
             let report =
@@ -299,15 +312,15 @@ impl Driver {
         None
     }
 
-    /// Stops all tasks, so that nothing else uses the cluster. Returns whether a violation ended
-    /// the workload.
+    /// Stops all tasks, so that nothing else uses the cluster. Returns whether the workload was
+    /// stopped early because of a violation.
     pub(super) async fn shut_down(mut self) -> bool {
         self.tasks.shutdown().await;
         self.is_stopped_by_violation
     }
 
     /// Removes finished tasks, and propagates their panics.
-    fn reap(&mut self) {
+    fn reap_finished_tasks(&mut self) {
         while let Some(ended) = self.tasks.try_join_next() {
             if let Err(error) = ended
                 && error.is_panic()
@@ -317,7 +330,7 @@ impl Driver {
         }
     }
 
-    /// Spawns a client task. `number` determines its home node.
+    /// Spawns a client task. `number` determines the node that the client connects to.
     async fn spawn_client(
         &mut self,
         number: u64,
@@ -334,15 +347,15 @@ impl Driver {
         let (operation_timeout, names) = (self.operation_timeout, names.clone());
         self.tasks.spawn(async move {
             let client = ClientTask { client, worker, names, operation_timeout, recorder, tally };
-            client.work(index, work, &inputs).await;
+            client.perform_operations(index, work, &inputs).await;
         });
         Ok(())
     }
 
-    fn execute(&mut self, effect: Effect, run: &Run) {
+    fn execute_effect(&mut self, effect: Effect, run: &Run) {
         match effect {
             Effect::Record(entry) => {
-                self.recorder.record(run.names.in_entry(entry));
+                self.recorder.record(run.names.rename_in_entry(entry));
             }
             Effect::Wake { at, alarm } => {
                 self.timers_set += 1;
@@ -352,7 +365,7 @@ impl Driver {
                 // Client tasks exit only when the run ends.
                 let _ = self.clients[client].send(operation);
             }
-            Effect::Ask(query) => self.ask(query, run),
+            Effect::Ask(query) => self.start_query(query, run),
             Effect::Order { request, node, task } => {
                 let unknown = Input::Replied { request, reply: Reply::Unknown };
                 self.spawn_query(unknown, move |cluster| {
@@ -365,15 +378,15 @@ impl Driver {
             }
             effect => {
                 let (kept, is_urgent) = (run.kept_faults().clone(), run.faults.is_firing());
-                let _ = self.commands.send(Change { effect, kept, is_urgent });
+                let _ = self.commands.send(ClusterChange { effect, kept, is_urgent });
             }
         }
     }
 
-    fn ask(&mut self, query: Query, run: &Run) {
+    fn start_query(&mut self, query: Query, run: &Run) {
         match query {
             Query::Watch | Query::Strike => {
-                self.ask_for_leader(query, run.unobserved_link_faults().collect());
+                self.spawn_leader_query(query, run.unobserved_link_faults().collect());
             }
             Query::Members { order, age, .. } => {
                 let no_members = Input::Members { order, age, members: Vec::new() };
@@ -396,25 +409,25 @@ impl Driver {
         }
     }
 
-    /// Queries the leader, and which of the `unproven` faults took effect. Starts over if
-    /// interrupted.
-    fn ask_for_leader(&mut self, query: Query, unproven: Vec<u64>) {
+    /// Asks the cluster for its leader, and which `unobserved_faults` on links have taken
+    /// effect. Repeats the query if it is interrupted.
+    fn spawn_leader_query(&mut self, query: Query, unobserved_faults: Vec<u64>) {
         let (cluster, inputs, limit) =
-            (self.cluster.clone(), self.inputs.clone(), self.limits.question);
+            (self.cluster.clone(), self.inputs.clone(), self.limits.query);
         let interrupt = self.interrupt.clone();
         self.tasks.spawn(async move {
             let (leader, took_effect) = loop {
                 let interrupted = interrupt.notified();
                 let cluster = cluster.read().await;
-                let question = async {
+                let status = async {
                     let leader = cluster.leader().await;
-                    match unproven.is_empty() {
+                    match unobserved_faults.is_empty() {
                         true => (leader, Vec::new()),
-                        false => (leader, cluster.took_effect(unproven.clone()).await),
+                        false => (leader, cluster.took_effect(unobserved_faults.clone()).await),
                     }
                 };
                 tokio::select! {
-                    answer = timeout(limit, question) => break answer.unwrap_or_default(),
+                    answer = timeout(limit, status) => break answer.unwrap_or_default(),
                     () = interrupted => {}
                 }
             };
@@ -427,15 +440,15 @@ impl Driver {
     fn spawn_query<F>(
         &mut self,
         fallback: Input,
-        question: impl FnOnce(OwnedRwLockReadGuard<Box<dyn Cluster>>) -> F + Send + 'static,
+        query: impl FnOnce(OwnedRwLockReadGuard<Box<dyn Cluster>>) -> F + Send + 'static,
     ) where
         F: Future<Output = Input> + Send,
     {
         let (cluster, inputs, limit) =
-            (self.cluster.clone(), self.inputs.clone(), self.limits.question);
+            (self.cluster.clone(), self.inputs.clone(), self.limits.query);
         self.tasks.spawn(async move {
             let cluster = cluster.read_owned().await;
-            let input = timeout(limit, question(cluster)).await.unwrap_or(fallback);
+            let input = timeout(limit, query(cluster)).await.unwrap_or(fallback);
             let _ = inputs.send(Ok(input));
         });
     }
@@ -448,38 +461,40 @@ async fn first_violation(violation: &mut watch::Receiver<Option<Finding>>) -> Op
 
 /// Applies the queued changes to the cluster, one at a time.
 async fn apply_changes(
-    limits: Limits,
-    cluster: Shared,
-    journal: Arc<Journal>,
-    mut commands: mpsc::UnboundedReceiver<Change>,
+    limits: CallTimeouts,
+    cluster: SharedCluster,
+    journal: Arc<FindingLog>,
+    mut commands: mpsc::UnboundedReceiver<ClusterChange>,
     interrupt: Arc<Notify>,
     inputs: mpsc::UnboundedSender<TaskResult>,
 ) {
-    while let Some(Change { effect, kept, is_urgent }) = commands.recv().await {
+    while let Some(ClusterChange { effect, kept, is_urgent }) = commands.recv().await {
         let applied = match effect {
             Effect::Apply { action, fault, ends } => {
-                // Queue for the write lock first, so that interrupted queries restart behind it.
+                // Queue for the write lock before interrupting the leader queries, so that they can
+                // restart only after this change.
                 let (mut cluster, ()) = tokio::join!(biased; cluster.write(), async {
                     if is_urgent {
                         interrupt.notify_waiters();
                     }
                 });
-                journal.collect(&**cluster);
+                journal.collect_from_cluster(&**cluster);
                 let apply = if kept.is_empty() {
                     cluster.apply(&action, fault, &ends)
                 } else {
                     cluster.apply_keeping(&action, &kept, &ends)
                 };
                 let applied =
-                    within(limits.action, || format!("carry out `{action}`"), apply).await;
-                journal.collect(&**cluster);
+                    with_timeout(limits.action, || format!("carry out `{action}`"), apply).await;
+                journal.collect_from_cluster(&**cluster);
                 applied
             }
             Effect::Membership(change) => {
                 cluster.write().await.note(change);
                 continue;
             }
-            // A real cluster has no random environment faults to stop.
+            // This is `Effect::Calm`, which stops the simulator's random faults. A real cluster has
+            // none.
             _ => Ok(Applied::default()),
         };
         let _ = inputs.send(applied.map(Input::Applied));
@@ -498,7 +513,7 @@ struct ClientTask {
 }
 
 impl ClientTask {
-    async fn work(
+    async fn perform_operations(
         mut self,
         index: usize,
         mut operations: mpsc::UnboundedReceiver<Operation>,
@@ -506,17 +521,17 @@ impl ClientTask {
     ) {
         let knows_home = self.client.knows_node();
         while let Some(operation) = operations.recv().await {
-            let home = Arc::from(self.names.of(self.client.home()));
+            let home = Arc::from(self.names.name_of(self.client.home()));
             let mut entry = self.worker.begins(&operation, home);
             entry.node.take_if(|_| !knows_home);
             self.recorder.record(entry);
-            let mut answer = self.perform(&operation).await;
+            let mut answer = self.perform_with_timeout(&operation).await;
             let process = self.worker.process();
-            let node = Arc::from(self.names.of(answer.node));
+            let node = Arc::from(self.names.name_of(answer.node));
             let mut entry = self.worker.ends(&operation, &mut answer, node);
             entry.node.take_if(|_| !self.client.knows_node());
             self.recorder.record(entry);
-            self.tally.count(&answer.outcome);
+            self.tally.count_outcome(&answer.outcome);
             if self.worker.process() != process {
                 self.client.renew(self.worker.process());
             }
@@ -527,7 +542,7 @@ impl ClientTask {
     }
 
     /// Performs an operation. It is indeterminate if the client does not return in time.
-    async fn perform(&mut self, operation: &Operation) -> Answer {
+    async fn perform_with_timeout(&mut self, operation: &Operation) -> Answer {
         let home = self.client.home();
         timeout(self.operation_timeout, self.client.perform(operation)).await.unwrap_or_else(|_| {
             let seconds = self.operation_timeout.as_secs_f64();
@@ -537,7 +552,7 @@ impl ClientTask {
     }
 }
 
-/// Converts a time of the run to an instant, capped at one year from now.
+/// Converts nanoseconds since the start of the run to an instant, capped at one year from now.
 fn to_instant(began: Instant, at: u64) -> tokio::time::Instant {
     let max_delay = Duration::from_secs(365 * 24 * 3_600);
     (began + Duration::from_nanos(at).min(began.elapsed() + max_delay)).into()

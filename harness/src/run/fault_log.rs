@@ -15,13 +15,13 @@ use rashomon_nemesis::{Action, Node, Resolved, Shutdown, verbs};
 use serde::{Deserialize, Serialize};
 
 use super::crash_points::{ADMIN, CRASH_POINT, DISK_ERROR};
-use super::names::replace_words;
+use super::node_names::replace_words;
 use super::recorder::Entry;
 
 /// A fault, from injection to healing.
 ///
-/// `kind`, `asked` and `done` have the original spelling of fault verbs, as in the history. Convert
-/// them with [`verbs::to_current`] for display.
+/// `kind`, `asked` and `done` use the fault names of the first release, as the history does (`fill`
+/// for `full-disk`). Convert them with [`verbs::to_current`] for display.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FaultSpan {
@@ -52,15 +52,16 @@ pub struct FaultSpan {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Injected {
-    /// An action of the schedule language. The simulator's random pauses are recorded as such too.
+    /// A fault that can be written in a schedule. The simulator's random pauses are also reported
+    /// this way.
     Action(Action),
-    /// One of the simulator's random node faults, a fault in another tool's history, or an effect
-    /// of a [`Directive`](rashomon_nemesis::Directive) that is not an action.
+    /// Any other fault: one of the simulator's random node faults, a fault in another tool's
+    /// history, a thread suspended at a crash point, an admin action or a custom fault.
     Unscheduled {
         /// The effect on the nodes.
         impact: Impact,
-        /// The affected nodes. Other tools record free-form values, so for their faults this holds every
-        /// word of the value: look up known node names in it.
+        /// The affected nodes. Other tools record faults as free-form text, so for them this holds
+        /// every word of that text. Callers should look for known node names in it.
         nodes: Vec<String>,
     },
 }
@@ -87,8 +88,9 @@ impl FaultSpan {
     /// Returns what the fault did. Use this instead of parsing [`done`](Self::done);
     /// [`sentence`](Self::sentence) and [`observed`](Self::observed) are only for display.
     pub fn injected(&self) -> Injected {
-        // Actions are recorded with their original verbs, so `fill n1` is an action, whereas
-        // `full-disk n1` is a random fault. No random fault is called `power-loss`.
+        // Scheduled faults are recorded under their old names, and the simulator's random faults
+        // under the current ones. So `fill n1` is scheduled, whereas `full-disk n1` is random.
+        // `power-loss` is always scheduled, because no random fault has that name.
         let verb = self.done.split_whitespace().next().unwrap_or_default();
         if (verbs::original(verb) == verb || verb == Shutdown::Unplug.name())
             && let Some(action) = self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done))
@@ -117,7 +119,8 @@ impl Impact {
     fn of(kind: &str) -> Self {
         let mentions = |parts: &[&str]| parts.iter().any(|part| kind.contains(part));
         match kind {
-            // These link faults did not parse because their node names are not valid in a schedule.
+            // A link fault gets here only if its node names are not valid in a schedule, so that it
+            // failed to parse.
             "cut" | "slow" | "lose" => Impact::Links,
             "pause" => Impact::Paused,
             "slow-cpu" | "custom" | CRASH_POINT | ADMIN => Impact::Slow,
@@ -154,97 +157,102 @@ pub struct MemoryUse {
     pub bytes: BTreeMap<String, u64>,
 }
 
-/// Returns the entry for an injected fault.
+/// Returns the history entry for an injected fault.
 pub fn injected(id: u64, resolved: &Resolved) -> Entry {
-    let value = map([
-        ("fault", number(id)),
+    let value = map_value([
+        ("fault", int_value(id)),
         ("asked", Value::text(verbs::to_original(&resolved.asked.to_string()))),
         ("done", Value::text(verbs::to_original(&resolved.action.to_string()))),
         ("sentence", Value::text(resolved.sentence())),
     ]);
-    named_entry("nemesis", verbs::original(resolved.asked.name()), value)
+    non_client_entry("nemesis", verbs::original(resolved.asked.name()), value)
 }
 
-/// Returns the entry for a random node fault that is not part of the schedule.
+/// Returns the history entry for a random node fault that is not part of the schedule.
 pub fn random_fault(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
     let what = Value::text(format!("{kind} {node}"));
-    let value = map([
-        ("fault", number(id)),
+    let value = map_value([
+        ("fault", int_value(id)),
         ("asked", what.clone()),
         ("done", what),
         ("sentence", Value::text(sentence)),
     ]);
-    named_entry("nemesis", kind, value)
+    non_client_entry("nemesis", kind, value)
 }
 
-/// Returns the entry for a held thread, failed disk call or admin action that the step `asked`
-/// caused at `node`.
-pub(super) fn directed(
+/// Returns the history entry for a suspended thread, failed disk call, admin action or custom fault
+/// at `node`. `asked` is the text of the schedule step that caused it.
+pub(super) fn directive_entry(
     id: u64,
     kind: &str,
     asked: &str,
     node: Option<Node>,
     sentence: &str,
 ) -> Entry {
-    let value = map([
-        ("fault", number(id)),
+    let value = map_value([
+        ("fault", int_value(id)),
         ("asked", Value::text(verbs::to_original(asked))),
         ("done", Value::text(node.map_or(kind.to_owned(), |node| format!("{kind} {node}")))),
         ("sentence", Value::text(sentence)),
     ]);
-    named_entry("nemesis", kind, value)
+    non_client_entry("nemesis", kind, value)
 }
 
-/// Returns the entry for the first observed effect of a fault.
+/// Returns the history entry for the first observed effect of a fault.
 pub fn took_effect(id: u64) -> Entry {
-    named_entry("nemesis", "bite", map([("fault", number(id))]))
+    non_client_entry("nemesis", "bite", map_value([("fault", int_value(id))]))
 }
 
-/// Returns the entry for a healed fault, with its observed effect.
+/// Returns the history entry for a healed fault, with its observed effect.
 pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
-    let value = map([
-        ("fault", number(id)),
+    let value = map_value([
+        ("fault", int_value(id)),
         ("bit", Value::Bool(took_effect)),
         ("observed", Value::text(observed)),
     ]);
-    named_entry("nemesis", "heal", value)
+    non_client_entry("nemesis", "heal", value)
 }
 
-/// Returns the entry that marks the start of the final reads, when all faults are healed and all
-/// clients are idle.
+/// Returns the history entry that marks the start of the final reads, when all faults are healed
+/// and all clients are idle.
 pub fn final_reads() -> Entry {
-    named_entry("monitor", FINAL_READS, Value::Nil)
+    non_client_entry("monitor", FINAL_READS, Value::Nil)
 }
 
-/// Returns the entry for a finding of the run, which `rashomon check` reads back.
+/// Returns the history entry for a problem that the run found, such as a node crash. `rashomon
+/// check` reads it back.
 pub fn finding(finding: &Finding) -> Entry {
-    named_entry(Finding::PROCESS, Finding::FUNCTION, finding.to_value())
+    non_client_entry(Finding::PROCESS, Finding::FUNCTION, finding.to_value())
 }
 
-/// Returns the entry for a new leader.
+/// Returns the history entry for a new leader.
 pub fn new_leader(node: &str, term: u64) -> Entry {
-    named_entry("monitor", "leader", map([("node", Value::text(node)), ("term", number(term))]))
+    non_client_entry(
+        "monitor",
+        "leader",
+        map_value([("node", Value::text(node)), ("term", int_value(term))]),
+    )
 }
 
-/// Returns the entry for a memory sample, given in bytes per process name.
+/// Returns the history entry for a memory sample, given in bytes per process name.
 pub fn memory_sample(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
-    let bytes = bytes.into_iter().map(|(name, bytes)| (Value::text(name), number(bytes)));
-    named_entry("monitor", "memory", Value::map(bytes))
+    let bytes = bytes.into_iter().map(|(name, bytes)| (Value::text(name), int_value(bytes)));
+    non_client_entry("monitor", "memory", Value::map(bytes))
 }
 
-/// Returns the entry for a run that is stopped because it exceeded a resource limit.
+/// Returns the history entry for a run that is stopped because it exceeded a resource limit.
 pub fn over_budget(why: &str) -> Entry {
-    named_entry("monitor", "over-budget", Value::text(why))
+    non_client_entry("monitor", "over-budget", Value::text(why))
 }
 
 /// Returns the reason if the run was stopped for exceeding a resource limit.
 pub fn exceeded(events: &[Event]) -> Option<&str> {
-    events_of(events, "monitor").find(|event| &*event.f == "over-budget")?.value.as_text()
+    events_of_process(events, "monitor").find(|event| &*event.f == "over-budget")?.value.as_text()
 }
 
 /// Returns the memory samples in a history.
 pub fn memory(events: &[Event]) -> Vec<MemoryUse> {
-    let samples = events_of(events, "monitor").filter(|event| &*event.f == "memory");
+    let samples = events_of_process(events, "monitor").filter(|event| &*event.f == "memory");
     let reading = |event: &Event| {
         let Value::Map(pairs) = &event.value else { return None };
         let bytes = pairs.iter().filter_map(|(name, bytes)| {
@@ -258,13 +266,13 @@ pub fn memory(events: &[Event]) -> Vec<MemoryUse> {
 /// Returns all faults in a history, in order of injection.
 pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let mut spans: BTreeMap<u64, FaultSpan> = BTreeMap::new();
-    for event in events_of(events, "nemesis") {
-        let Some(id) = integer(&event.value, "fault") else { continue };
+    for event in events_of_process(events, "nemesis") {
+        let Some(id) = integer_field(&event.value, "fault") else { continue };
         match (&*event.f, spans.get_mut(&id)) {
             ("heal", Some(span)) => {
                 span.to_ns = event.time;
                 span.took_effect = field(&event.value, "bit") == Some(&Value::Bool(true));
-                span.observed = text(&event.value, "observed");
+                span.observed = text_field(&event.value, "observed");
             }
             ("bite", Some(span)) => (span.took_effect, span.took_effect_ns) = (true, event.time),
             ("heal" | "bite", None) => {}
@@ -272,9 +280,9 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
                 let span = FaultSpan {
                     id,
                     kind: kind.to_owned(),
-                    asked: text(&event.value, "asked"),
-                    done: text(&event.value, "done"),
-                    sentence: text(&event.value, "sentence"),
+                    asked: text_field(&event.value, "asked"),
+                    done: text_field(&event.value, "done"),
+                    sentence: text_field(&event.value, "sentence"),
                     from_ns: event.time.unwrap_or(0),
                     to_ns: None,
                     took_effect: false,
@@ -290,23 +298,26 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
 
 /// Returns all observed leader changes, including the first election.
 pub fn leader_changes(events: &[Event]) -> Vec<LeaderChange> {
-    let changes = events_of(events, "monitor").filter(|event| &*event.f == "leader");
+    let changes = events_of_process(events, "monitor").filter(|event| &*event.f == "leader");
     changes
         .map(|event| LeaderChange {
             time_ns: event.time.unwrap_or(0),
-            node: text(&event.value, "node"),
-            term: integer(&event.value, "term").unwrap_or(0),
+            node: text_field(&event.value, "node"),
+            term: integer_field(&event.value, "term").unwrap_or(0),
         })
         .collect()
 }
 
-pub(super) fn events_of<'a>(events: &'a [Event], name: &str) -> impl Iterator<Item = &'a Event> {
+pub(super) fn events_of_process<'a>(
+    events: &'a [Event],
+    name: &str,
+) -> impl Iterator<Item = &'a Event> {
     events
         .iter()
         .filter(move |event| matches!(&event.process, Process::Named(own) if &**own == name))
 }
 
-fn named_entry(process: &str, f: &str, value: Value) -> Entry {
+fn non_client_entry(process: &str, f: &str, value: Value) -> Entry {
     Entry {
         process: Process::Named(Arc::from(process)),
         kind: EventType::Info,
@@ -318,11 +329,11 @@ fn named_entry(process: &str, f: &str, value: Value) -> Entry {
     }
 }
 
-fn map<const N: usize>(pairs: [(&str, Value); N]) -> Value {
+fn map_value<const N: usize>(pairs: [(&str, Value); N]) -> Value {
     Value::map(pairs.into_iter().map(|(key, value)| (Value::text(key), value)))
 }
 
-pub(super) fn number(number: u64) -> Value {
+pub(super) fn int_value(number: u64) -> Value {
     Value::Int(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
@@ -331,11 +342,11 @@ pub(super) fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
 }
 
-pub(super) fn integer(value: &Value, name: &str) -> Option<u64> {
+pub(super) fn integer_field(value: &Value, name: &str) -> Option<u64> {
     field(value, name).and_then(Value::as_int).and_then(|int| u64::try_from(int).ok())
 }
 
-pub(super) fn text(value: &Value, name: &str) -> String {
+pub(super) fn text_field(value: &Value, name: &str) -> String {
     field(value, name).and_then(Value::as_text).unwrap_or_default().to_owned()
 }
 
@@ -368,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_read_back_as_data() {
+    fn recorded_faults_are_parsed_into_actions() {
         let read_back = |entry| faults(&[event(0, entry)])[0].injected();
         let action = |text: &str| Injected::Action(text.parse().unwrap());
         let cut = injected(1, &resolved("cut leader | rest", "cut n2 | n1, n3"));
@@ -388,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_recorded_with_their_original_verbs() {
+    fn faults_are_recorded_under_their_original_names() {
         for (current, original) in [
             ("half-open n1 | n2", "strand n1 | n2"),
             ("power-loss n1", "unplug n1"),
@@ -404,7 +415,8 @@ mod tests {
             assert_eq!(Some(&*span.kind), original.split(' ').next());
             assert_eq!(span.injected(), Injected::Action(current.parse().unwrap()));
         }
-        let entry = directed(1, CRASH_POINT, "at 0s when n1 enters f then full-disk n1", None, "");
+        let entry =
+            directive_entry(1, CRASH_POINT, "at 0s when n1 enters f then full-disk n1", None, "");
         assert_eq!(faults(&[event(0, entry)])[0].asked, "at 0s when n1 enters f then fill n1");
     }
 

@@ -2,8 +2,9 @@
 //! idle.
 //!
 //! They are ordinary operations that follow a marker event, so the history alone shows whether the
-//! nodes converged. A linearizable store is read once. For other stores, keys on which the nodes
-//! disagree are reread until they agree or time runs out, and the last results count.
+//! nodes converged. For a linearizable store, each key is read once per node. For other stores,
+//! keys on which the nodes disagree are reread until they agree or time runs out, and the last
+//! results count.
 
 use std::hash::BuildHasher;
 
@@ -30,7 +31,7 @@ pub(super) struct FinalReads {
 }
 
 impl FinalReads {
-    /// Creates the first round. If `linearizable`, it is also the only one.
+    /// Creates the first round of final reads. If `linearizable`, there are no further rounds.
     pub(super) fn new(reads: Vec<Operation>, linearizable: bool) -> Self {
         let answers = vec![Vec::new(); reads.len()];
         FinalReads { pending: reads, answers, rereads: !linearizable }
@@ -42,11 +43,12 @@ impl FinalReads {
     }
 
     /// Records a node's result for the read at `index`.
-    pub(super) fn answered(&mut self, index: usize, node: Node, value: Value) {
+    pub(super) fn record_result(&mut self, index: usize, node: Node, value: Value) {
         if !self.rereads {
             return;
         }
-        // Siblings and set elements are unordered.
+        // Sort lists before comparing them, because concurrent versions (siblings) and set elements
+        // are unordered.
         let value = match (&*self.pending[index].f, value.as_list()) {
             ("read", Some(items)) => {
                 let mut items = items.to_vec();
@@ -61,9 +63,9 @@ impl FinalReads {
         self.answers[index].push((node, same.unwrap_or(value)));
     }
 
-    /// Ends a round and drops the reads on which all nodes agree. Describes the first disagreement
-    /// if another round is needed.
-    pub(super) fn disagreement(&mut self, names: &NodeNames) -> Option<Unsettled> {
+    /// Ends a round of final reads, and drops the reads on which all nodes agree. If another round
+    /// is needed, returns a description of the first disagreement.
+    pub(super) fn end_round(&mut self, names: &NodeNames) -> Option<Unsettled> {
         let answers = std::mem::take(&mut self.answers);
         if !self.rereads {
             self.pending.clear();
@@ -81,7 +83,7 @@ impl FinalReads {
         self.answers = vec![Vec::new(); pending.len()];
         self.pending = pending;
         let (first, answers) = (self.pending.first()?, answers.first()?);
-        let (key, answers) = differing(first, answers);
+        let (key, answers) = first_differing_key(first, answers);
         let base = answers[0].1.to_string();
         let per_node = answers.iter().enumerate().map(|(index, (node, value))| {
             let value = value.to_string();
@@ -92,7 +94,7 @@ impl FinalReads {
                 }
                 shown => shown.unwrap_or(value),
             };
-            format!("{} has {shown}", names.of(*node))
+            format!("{} has {shown}", names.name_of(*node))
         });
         let per_node: Vec<String> = per_node.collect();
         let on = key.map_or(String::new(), |key| format!(" on {}", key.name()));
@@ -105,7 +107,10 @@ impl FinalReads {
 
 /// Returns the key on which `answers` differ and each node's value for it. For a transaction, this
 /// is the first such key.
-fn differing(read: &Operation, answers: &[(Node, Value)]) -> (Option<Value>, Vec<(Node, Value)>) {
+fn first_differing_key(
+    read: &Operation,
+    answers: &[(Node, Value)],
+) -> (Option<Value>, Vec<(Node, Value)>) {
     for (index, step) in read.steps().into_iter().enumerate() {
         let value = |(node, answer): &(Node, Value)| {
             (*node, steps(answer).nth(index).map(|it| it.value).unwrap_or_default())
@@ -131,16 +136,16 @@ mod tests {
     fn keys_with_disagreement_are_read_again() {
         let mut finals = FinalReads::new(reads(), false);
         let pair = |one, other| Value::list([Value::Int(one), Value::Int(other)]);
-        finals.answered(0, Node(1), Value::Int(1));
-        finals.answered(0, Node(2), Value::Int(2));
-        finals.answered(1, Node(1), pair(1, 2));
-        finals.answered(1, Node(2), pair(2, 1));
-        let why = finals.disagreement(&NodeNames::default()).expect("the nodes disagree").why;
+        finals.record_result(0, Node(1), Value::Int(1));
+        finals.record_result(0, Node(2), Value::Int(2));
+        finals.record_result(1, Node(1), pair(1, 2));
+        finals.record_result(1, Node(2), pair(2, 1));
+        let why = finals.end_round(&NodeNames::default()).expect("the nodes disagree").why;
         assert_eq!(why, "the nodes do not agree on x: n1 has 1; n2 has 2");
         assert_eq!((finals.get(0), finals.get(1)), (Some(&reads()[0]), None));
-        finals.answered(0, Node(1), Value::Int(2));
-        finals.answered(0, Node(2), Value::Int(2));
-        assert_eq!((finals.disagreement(&NodeNames::default()), finals.get(0)), (None, None));
+        finals.record_result(0, Node(1), Value::Int(2));
+        finals.record_result(0, Node(2), Value::Int(2));
+        assert_eq!((finals.end_round(&NodeNames::default()), finals.get(0)), (None, None));
     }
 
     #[test]
@@ -149,13 +154,13 @@ mod tests {
         let list = |skipped: i64| Value::list((0..60).filter(|it| *it != skipped).map(Value::Int));
         for (node, skipped) in [(1, 30), (2, 30), (3, 31)] {
             let step = |key: &str, value| Value::list(["r".into(), key.into(), value]);
-            finals.answered(
+            finals.record_result(
                 0,
                 Node(node),
                 Value::list([step("x", list(0)), step("y", list(skipped))]),
             );
         }
-        let why = finals.disagreement(&NodeNames::default()).expect("the nodes disagree").why;
+        let why = finals.end_round(&NodeNames::default()).expect("the nodes disagree").why;
         assert!(why.starts_with("the nodes do not agree on y: n1 has [0 1 2 "), "{why}");
         assert!(why.ends_with("…; n2 has the same; n3 has the same with 30, without 31"), "{why}");
     }
@@ -163,8 +168,8 @@ mod tests {
     #[test]
     fn a_linearizable_store_is_read_once() {
         let mut finals = FinalReads::new(reads(), true);
-        finals.answered(0, Node(1), Value::Int(1));
-        finals.answered(0, Node(2), Value::Int(2));
-        assert_eq!(finals.disagreement(&NodeNames::default()), None);
+        finals.record_result(0, Node(1), Value::Int(1));
+        finals.record_result(0, Node(2), Value::Int(2));
+        assert_eq!(finals.end_round(&NodeNames::default()), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Saves a run's input files in its directory, so that `again` repeats exactly that run.
+//! Saves a run's input files in its directory, so that `rashomon again` repeats exactly that run.
 //!
 //! Store files and configurations are copied to `inputs/`. Binaries are too large to copy, so
 //! `inputs/manifest.json` records their checksums. Files that those binaries load are not tracked.
@@ -21,7 +21,8 @@ const MANIFEST: &str = "manifest.json";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inputs {
-    /// The files to copy, spelled as in the system's [name](System::name).
+    /// Paths of the files to copy, written exactly as they appear in the system's
+    /// [name](System::name).
     pub files: Vec<PathBuf>,
     /// The binaries and scripts that the system runs. A name without a directory is looked up in
     /// `PATH`.
@@ -38,7 +39,7 @@ pub struct Inputs {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restored {
-    /// The name of the system, with the saved copies in place of the original files.
+    /// The system's name with its settings, with file paths changed to point to the saved copies.
     pub store: String,
     /// The directory to change to before the system is started, if it needs one.
     pub working_directory: Option<PathBuf>,
@@ -51,8 +52,8 @@ pub struct Restored {
 struct Manifest {
     working_directory: PathBuf,
     needs_working_directory: bool,
-    /// The original locations of the run directory and the project, used to find the project after
-    /// both have moved.
+    /// The original locations of the run directory and the project directory. They are used to find
+    /// the project again if both were moved.
     run_directory: PathBuf,
     project: PathBuf,
     files: Vec<SavedFile>,
@@ -61,11 +62,11 @@ struct Manifest {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct SavedFile {
-    /// The path as it appears in the system's name.
+    /// The original file's path, as it appears in the system's name and settings.
     name: String,
     /// The file name of the copy.
     copy: String,
-    /// The directory of the original.
+    /// The directory of the original file.
     directory: PathBuf,
 }
 
@@ -92,7 +93,7 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
     let (inputs_dir, working_directory) =
         (directory.path().join(INPUTS_DIR), std::env::current_dir()?);
     fs::create_dir_all(&inputs_dir)?;
-    let project = normalize(inputs.project.as_deref().unwrap_or(&working_directory));
+    let project = canonical_directory(inputs.project.as_deref().unwrap_or(&working_directory));
     let mut files: Vec<SavedFile> = Vec::new();
     for file in &inputs.files {
         let mut copy = RunDir::file_name(&file.file_name().unwrap_or_default().to_string_lossy());
@@ -100,15 +101,16 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
             copy.insert(0, '_');
         }
         fs::copy(file, inputs_dir.join(&copy)).map_err(|error| path_error("copy", file, &error))?;
-        let directory = original_directory(file).unwrap_or_else(|| split(file).0);
+        let directory = original_directory(file).unwrap_or_else(|| split_path(file).0);
         files.push(SavedFile { name: file.display().to_string(), copy, directory });
     }
-    let mut paths: Vec<PathBuf> = inputs.programs.iter().filter_map(|it| locate(it)).collect();
+    let mut paths: Vec<PathBuf> =
+        inputs.programs.iter().filter_map(|it| locate_binary(it)).collect();
     paths.sort();
     paths.dedup();
     let program = |path: PathBuf| {
         let is_in_path =
-            !path.starts_with(&project) && in_path(path.file_name()?).as_ref() == Some(&path);
+            !path.starts_with(&project) && find_in_path(path.file_name()?).as_ref() == Some(&path);
         Some(Program { sha256: sha256(&path).ok()?, is_in_path, path })
     };
     let manifest = Manifest {
@@ -125,7 +127,8 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
     )
 }
 
-/// Returns the settings for repeating the run in `directory`, whose plan names the system `store`.
+/// Returns the settings for repeating the run in `directory`. `store` is the system's name with its
+/// settings, from the run's plan.
 ///
 /// If the run has no saved inputs, `store` is returned unchanged, with a warning if it names a
 /// file.
@@ -135,7 +138,7 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
 pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
     let mut restored =
         Restored { store: store.to_owned(), working_directory: None, warnings: Vec::new() };
-    let Some(saved) = Saved::open(directory.path())? else {
+    let Some(saved) = SavedInputs::open(directory.path())? else {
         let settings = ["config=", "program=", "bin="].iter().any(|it| store.contains(it));
         if settings || store.split(':').any(crate::text_file::is_toml) {
             let warning = format!("the run has no copies or checksums of the files in `{store}`");
@@ -143,15 +146,16 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
         }
         return Ok(restored);
     };
-    let Saved { manifest, inputs_dir, project } = &saved;
+    let SavedInputs { manifest, inputs_dir, project } = &saved;
     for file in &manifest.files {
         let copy = inputs_dir.join(&file.copy);
         fs::metadata(&copy).map_err(|error| path_error("read", &copy, &error))?;
         match replace_path(&restored.store, &file.name, &copy) {
             Some(store) => {
                 restored.store = store;
-                let original =
-                    manifest.moved(&file.directory, project).join(split(file.name.as_ref()).1);
+                let original = manifest
+                    .relocated_path(&file.directory, project)
+                    .join(split_path(file.name.as_ref()).1);
                 if sha256(&original).is_ok_and(|now| sha256(&copy).is_ok_and(|then| now != then)) {
                     let original = original.display();
                     restored
@@ -159,20 +163,23 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
                         .push(format!("{original} has changed; the run's copy is used"));
                 }
             }
-            None => restored
-                .warnings
-                .push(format!("the plan no longer names {}, so its copy is not used", file.name)),
+            None => restored.warnings.push(format!(
+                "the plan does not refer to {}, so the saved copy is not used",
+                file.name
+            )),
         }
     }
     if *project != manifest.project
         && (manifest.needs_working_directory || !manifest.files.is_empty())
     {
         let (then, now) = (manifest.project.display(), project.display());
-        restored.warnings.push(format!("the run was made in {then}; it is repeated in {now}"));
+        restored.warnings.push(format!(
+            "the project directory was {then} for the original run, and is now {now}"
+        ));
     }
     for program in &manifest.programs {
-        let found = program.path.file_name().filter(|_| program.is_in_path).and_then(in_path);
-        let path = found.unwrap_or_else(|| manifest.moved(&program.path, project));
+        let found = program.path.file_name().filter(|_| program.is_in_path).and_then(find_in_path);
+        let path = found.unwrap_or_else(|| manifest.relocated_path(&program.path, project));
         if let Some(store) = replace_path(&restored.store, &program.path.to_string_lossy(), &path) {
             restored.store = store;
         }
@@ -185,7 +192,8 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
         restored.warnings.push(format!("{} {problem}", path.display()));
     }
     if manifest.needs_working_directory {
-        restored.working_directory = Some(manifest.moved(&manifest.working_directory, project));
+        restored.working_directory =
+            Some(manifest.relocated_path(&manifest.working_directory, project));
     }
     Ok(restored)
 }
@@ -193,24 +201,26 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
 /// If `file` is a copy made by [`save`], returns the directory of its original. Relative paths in the copy refer
 /// to that directory.
 pub fn original_directory(file: &Path) -> Option<PathBuf> {
-    let (inputs_dir, name) = split(file);
+    let (inputs_dir, name) = split_path(file);
     let run = inputs_dir.parent().filter(|_| inputs_dir.ends_with(INPUTS_DIR))?;
-    let Saved { manifest, project, .. } = Saved::open(run).ok()??;
+    let SavedInputs { manifest, project, .. } = SavedInputs::open(run).ok()??;
     let file = manifest.files.iter().find(|file| name == OsStr::new(&file.copy))?;
-    Some(manifest.moved(&file.directory, &project))
+    Some(manifest.relocated_path(&file.directory, &project))
 }
 
-/// A run's saved inputs, with the current locations of the copies and the project.
-struct Saved {
+/// The input files saved with a run: their manifest, and the current locations of the copies and of
+/// the project directory.
+struct SavedInputs {
     manifest: Manifest,
     inputs_dir: PathBuf,
     project: PathBuf,
 }
 
-impl Saved {
+impl SavedInputs {
     fn open(run: &Path) -> io::Result<Option<Self>> {
-        // Resolve the `latest` link now, because the next run will change it.
-        let run = normalize(run);
+        // `run` may be the symlink `latest`. Resolve it now, because starting the next run will
+        // point it elsewhere.
+        let run = canonical_directory(run);
         let (inputs_dir, file) = (run.join(INPUTS_DIR), run.join(INPUTS_DIR).join(MANIFEST));
         let manifest: Manifest = match fs::read(&file) {
             Ok(json) => serde_json::from_slice(&json)
@@ -218,26 +228,28 @@ impl Saved {
             Err(_) if !inputs_dir.is_dir() => return Ok(None),
             Err(error) => return Err(path_error("read", &file, &error)),
         };
-        Ok(Some(Saved { project: manifest.find_project(&run), manifest, inputs_dir }))
+        Ok(Some(SavedInputs { project: manifest.find_project(&run), manifest, inputs_dir }))
     }
 }
 
 impl Manifest {
-    /// Returns the project directory for the run that is now at `run`. If either has moved, the
-    /// candidates are the old directory, the same location relative to the run, and the working
-    /// directory. The first one with the most unchanged binaries wins.
+    /// Returns the project directory of the run that is now at `run`. If the run or the project has
+    /// moved, there are three candidates: the old project directory, the same location relative to
+    /// the run, and the working directory. The first candidate with the most unchanged binaries is
+    /// chosen.
     fn find_project(&self, run: &Path) -> PathBuf {
         if run == self.run_directory && self.project.is_dir() {
             return self.project.clone();
         }
         let relative_to_run =
             self.run_directory.ancestors().zip(run.ancestors()).find_map(|(then, now)| {
-                Some(normalize(&now.join(self.project.strip_prefix(then).ok()?)))
+                Some(canonical_directory(&now.join(self.project.strip_prefix(then).ok()?)))
             });
         let score = |project: &PathBuf| {
             let own = self.programs.iter().filter(|it| it.path.starts_with(&self.project));
-            let found = own
-                .filter_map(|it| Some(sha256(&self.moved(&it.path, project)).ok()? == it.sha256));
+            let found = own.filter_map(|it| {
+                Some(sha256(&self.relocated_path(&it.path, project)).ok()? == it.sha256)
+            });
             found.fold((0, 0), |(same, present), is_same| (same + u32::from(is_same), present + 1))
         };
         let candidates =
@@ -248,7 +260,7 @@ impl Manifest {
     }
 
     /// Returns the new location of `path` after the project has moved to `project`.
-    fn moved(&self, path: &Path, project: &Path) -> PathBuf {
+    fn relocated_path(&self, path: &Path, project: &Path) -> PathBuf {
         match path.strip_prefix(&self.project) {
             Ok(inside) => project.components().chain(inside.components()).collect(),
             Err(_) => path.to_owned(),
@@ -256,8 +268,8 @@ impl Manifest {
     }
 }
 
-/// Replaces the path `old` in a system's name, where it is the name itself or the whole value of a
-/// setting.
+/// Replaces the path `old` with `new` in a system's name and settings. `old` must be the name
+/// itself, or the whole value of a setting.
 fn replace_path(store: &str, old: &str, new: &Path) -> Option<String> {
     let mut matches =
         store.match_indices(old).map(|(at, _)| (&store[..at], &store[at + old.len()..]));
@@ -269,28 +281,28 @@ fn replace_path(store: &str, old: &str, new: &Path) -> Option<String> {
 }
 
 /// Returns the absolute path of a binary.
-fn locate(program: &Path) -> Option<PathBuf> {
+fn locate_binary(program: &Path) -> Option<PathBuf> {
     if program.components().count() == 1 {
-        return in_path(program.as_os_str());
+        return find_in_path(program.as_os_str());
     }
-    let (directory, name) = split(program);
+    let (directory, name) = split_path(program);
     Some(directory.join(name))
 }
 
-fn in_path(name: &OsStr) -> Option<PathBuf> {
+fn find_in_path(name: &OsStr) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     let found = std::env::split_paths(&path).find(|directory| directory.join(name).is_file())?;
-    Some(normalize(&found).join(name))
+    Some(canonical_directory(&found).join(name))
 }
 
-/// Returns a file's canonical directory and its name. The file itself is not resolved, because it
-/// may be a link that changes.
-fn split(file: &Path) -> (PathBuf, &OsStr) {
+/// Returns a file's canonical directory and its name. The name is not resolved, because the file
+/// may be a symlink whose target changes.
+fn split_path(file: &Path) -> (PathBuf, &OsStr) {
     let directory = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    (normalize(directory), file.file_name().unwrap_or_default())
+    (canonical_directory(directory), file.file_name().unwrap_or_default())
 }
 
-fn normalize(directory: &Path) -> PathBuf {
+fn canonical_directory(directory: &Path) -> PathBuf {
     fs::canonicalize(directory).unwrap_or_else(|_| directory.to_owned())
 }
 

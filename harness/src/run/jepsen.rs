@@ -1,19 +1,19 @@
 //! Extracts faults from the nemesis events of Jepsen histories.
 //!
-//! Each nemesis operation appears twice: at its invocation and at its completion. Only the names
-//! show that one operation heals another: `start` and `stop`, `kill` and `restart`, `quorum-pause`
-//! and `quorum-resume`. An operation with no counterpart, such as a leadership transfer, ends when
-//! it completes.
+//! Each nemesis operation appears twice: at its invocation and at its completion. Jepsen does not
+//! record which operation heals which fault, so this module pairs them by name: `start` and `stop`,
+//! `kill` and `restart`, `quorum-pause` and `quorum-resume`. An operation with no counterpart, such
+//! as a leadership transfer, ends when it completes.
 
 use rashomon_checker::history::{Event, Process};
 
 use super::fault_log::FaultSpan;
 
-/// Words in the names of operations that heal a fault.
+/// Words that mark a Jepsen nemesis operation as healing a fault.
 const HEAL_WORDS: [&str; 8] =
     ["stop", "heal", "resume", "restart", "restore", "recover", "reset", "unfreeze"];
-/// Words in the names of faults that stay active until healed.
-const LASTING_WORDS: [&str; 9] =
+/// Words that mark a Jepsen nemesis operation as a fault that stays active until it is healed.
+const LASTING_FAULT_WORDS: [&str; 9] =
     ["start", "kill", "crash", "pause", "partition", "isolate", "freeze", "drop", "strobe"];
 
 /// Returns the faults in the nemesis events, in order of their start.
@@ -25,12 +25,12 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let mut open: Vec<usize> = Vec::new();
     while let Some(asked) = events.next() {
         let done = events.next_if(|done| done.f == asked.f).unwrap_or(asked);
-        let healed = open.iter().rposition(|&span| heals(&asked.f, &spans[span].kind));
+        let healed = open.iter().rposition(|&span| heals_fault(&asked.f, &spans[span].kind));
         if let Some(position) = healed {
             spans[open.remove(position)].to_ns = done.time;
             continue;
         }
-        let lasts = words(&asked.f).any(|word| LASTING_WORDS.contains(&word));
+        let lasts = name_words(&asked.f).any(|word| LASTING_FAULT_WORDS.contains(&word));
         if lasts {
             open.push(spans.len());
         }
@@ -51,17 +51,18 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     spans
 }
 
-fn words(f: &str) -> impl Iterator<Item = &str> {
+fn name_words(f: &str) -> impl Iterator<Item = &str> {
     f.split(['-', '_', '/'])
 }
 
-/// Returns whether the operation `f` heals `fault`: `f` contains a healing word, and all its other
-/// words occur in `fault`.
-fn heals(f: &str, fault: &str) -> bool {
+/// Returns whether the nemesis operation named `f` heals the fault named `fault`. It does if `f`
+/// contains one of [`HEAL_WORDS`] and all its other words occur in `fault`, or if `start` follows a
+/// kill or crash.
+fn heals_fault(f: &str, fault: &str) -> bool {
     let starts_again = f == "start" && matches!(fault, "kill" | "crash");
-    let mut others = words(f).filter(|word| !HEAL_WORDS.contains(word));
-    let is_end = words(f).any(|word| HEAL_WORDS.contains(&word));
-    starts_again || is_end && others.all(|word| words(fault).any(|known| known == word))
+    let mut others = name_words(f).filter(|word| !HEAL_WORDS.contains(word));
+    let is_end = name_words(f).any(|word| HEAL_WORDS.contains(&word));
+    starts_again || is_end && others.all(|word| name_words(fault).any(|known| known == word))
 }
 
 #[cfg(test)]

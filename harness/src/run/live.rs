@@ -9,11 +9,11 @@ use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 
-use super::driver::{Driver, Journal};
-use super::limits::{Limits, within};
-use super::node_data::NodeData;
+use super::driver::{FindingLog, LiveDriver};
+use super::node_data::NodeDataDirs;
 use super::recorder::{HistoryLost, Recorder};
 use super::run_dir::RunDir;
+use super::timeouts::{CallTimeouts, with_timeout};
 use super::{NodeNames, Recovery, Run, logs};
 use crate::judge::remarks;
 use crate::operation::Outcome;
@@ -48,7 +48,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    pub(super) fn count(&self, outcome: &Outcome) {
+    pub(super) fn count_outcome(&self, outcome: &Outcome) {
         let count = match outcome {
             Outcome::Ok(_) => &self.ok,
             Outcome::Fail(_) => &self.fail,
@@ -87,7 +87,7 @@ pub async fn run_to_end(
 
 /// Starts a system, runs the plan, and always stops the system afterwards. When `stop` turns true,
 /// the workload ends early, and healing and the final reads get a few seconds. Returns `None` if
-/// that happens before the system is ready.
+/// `stop` turns true before the system is ready.
 ///
 /// # Errors
 /// Fails if the system does not start, a fault cannot be injected, or the history cannot be
@@ -100,30 +100,30 @@ pub async fn run(
     tally: Arc<Tally>,
     stop: watch::Receiver<bool>,
 ) -> Result<Option<Recovery>, RunError> {
-    let control = Control { stop, ..Control::default() };
-    let ending = record(control, system, plan, directory, watcher, tally).await?;
+    let control = RunControl { stop, ..RunControl::default() };
+    let ending = run_and_record(control, system, plan, directory, watcher, tally).await?;
     ending.map(|ending| ending.failure.map_or(Ok(ending.recovery), Err)).transpose()
 }
 
 /// The stop signals and timeouts of a run.
 #[derive(Debug)]
-pub(super) struct Control {
-    pub(super) limits: Limits,
+pub(super) struct RunControl {
+    pub(super) limits: CallTimeouts,
     /// Becomes true to end the run early.
     pub(super) stop: watch::Receiver<bool>,
-    /// Receives the first certain violation.
+    /// Receives the first violation that later events cannot undo.
     pub(super) violation: watch::Receiver<Option<Finding>>,
-    /// Whether the first certain violation ends the workload.
+    /// Whether to stop the workload at the first violation that later events cannot undo.
     pub(super) until_violation: bool,
     pub(super) recovery_timeout: Option<Duration>,
-    /// The kinds of missing evidence that do not affect the verdict.
+    /// Kinds of finding, such as "no fault took effect", that must not affect the verdict.
     pub(super) waived: Vec<FindingKind>,
 }
 
-impl Default for Control {
+impl Default for RunControl {
     fn default() -> Self {
-        Control {
-            limits: Limits::default(),
+        RunControl {
+            limits: CallTimeouts::default(),
             stop: watch::channel(false).1,
             violation: watch::channel(None).1,
             until_violation: false,
@@ -140,30 +140,31 @@ pub(super) async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
     }
 }
 
-/// The final state of a run that had started recording its history.
+/// The final state of a run that got as far as recording a history.
 #[derive(Debug)]
-pub(super) struct Ending {
+pub(super) struct RecordedRun {
     pub(super) recovery: Recovery,
     pub(super) failure: Option<RunError>,
     /// The findings that were recorded, or would have been if the history had been writable.
     pub(super) findings: Findings,
     pub(super) is_stopped_by_violation: bool,
-    pub(super) data: NodeData,
+    pub(super) data: NodeDataDirs,
 }
 
 /// Starts the system, runs the plan, records its findings, and always stops the system afterwards.
 /// Returns `None` if the run was stopped before the system was ready.
-pub(super) async fn record(
-    mut control: Control,
+pub(super) async fn run_and_record(
+    mut control: RunControl,
     system: &dyn System,
     plan: &Plan,
     directory: &RunDir,
     watcher: &dyn Watcher,
     tally: Arc<Tally>,
-) -> Result<Option<Ending>, RunError> {
+) -> Result<Option<RecordedRun>, RunError> {
     let limits = control.limits;
     let profile = system.profile(plan.nodes).map_err(SystemError::from)?;
-    let starting = within(limits.start, || "start its nodes".into(), system.start(plan, directory));
+    let starting =
+        with_timeout(limits.start, || "start its nodes".into(), system.start(plan, directory));
     let cluster = tokio::select! {
         started = starting => started?,
         // Dropping the future kills the nodes that have already started.
@@ -173,9 +174,9 @@ pub(super) async fn record(
     tally.began.get_or_init(|| recorder.began());
     cluster.begin(recorder.began());
     let mut stamping = JoinSet::new();
-    stamping.spawn(logs::stamp(directory.clone(), recorder.began()));
+    stamping.spawn(logs::record_timestamps(directory.clone(), recorder.began()));
     let mut run = Run::new(plan, &profile);
-    run.faults.records_stand_ins = true;
+    run.faults.records_leader_substitutes = true;
     run.faults.is_live = true;
     run.ending = cluster.ending();
     run.names = NodeNames::new(cluster.node_names());
@@ -188,13 +189,13 @@ pub(super) async fn record(
         None => run.set_progress_timeout(cluster.patience()),
     }
     let cluster = Arc::new(RwLock::new(cluster));
-    let journal = Arc::new(Journal::new(recorder.clone()));
-    let mut driver = Driver::new(plan, limits, cluster.clone(), journal.clone(), tally);
-    let result = driver.drive(run, plan, watcher, &mut control).await;
+    let journal = Arc::new(FindingLog::new(recorder.clone()));
+    let mut driver = LiveDriver::new(plan, limits, cluster.clone(), journal.clone(), tally);
+    let result = driver.run_event_loop(run, plan, watcher, &mut control).await;
     let is_stopped_by_violation = driver.shut_down().await;
-    let mut data = NodeData::default();
+    let mut data = NodeDataDirs::default();
     if let Ok(mut cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
-        journal.collect(&*cluster);
+        journal.collect_from_cluster(&*cluster);
         data.0 = cluster.leave_data();
         let grace_expired = async {
             wait_until_set(&mut control.stop).await;
@@ -208,7 +209,7 @@ pub(super) async fn record(
     }
     drop(stamping);
     let (recovery, mut failure) =
-        match result.and_then(|recovery| journal.check().map(|()| recovery)) {
+        match result.and_then(|recovery| journal.check_infrastructure().map(|()| recovery)) {
             Ok(recovery) => (recovery, None),
             Err(error) => (Recovery { took_ms: None, missing: None }, Some(error)),
         };
@@ -216,16 +217,17 @@ pub(super) async fn record(
     let mut final_findings: Findings = recorder.missing_evidence(plan).into();
     control.waived.iter().for_each(|kind| final_findings.waive(*kind));
     final_findings.extend(broken.map(|why| Finding::new(FindingKind::Protocol, why)));
-    final_findings.extend(recovery.finding().into_iter().chain(failure.as_ref().map(finding_of)));
-    final_findings.into_iter().for_each(|finding| journal.add(finding));
+    final_findings
+        .extend(recovery.finding().into_iter().chain(failure.as_ref().map(run_failure_finding)));
+    final_findings.into_iter().for_each(|finding| journal.record_finding(finding));
     let mut findings = journal.findings();
     if let (Err(lost), None) = (recorder.finish(), &failure) {
-        findings.add(finding_of(failure.insert(lost.into())));
+        findings.add(run_failure_finding(failure.insert(lost.into())));
     }
-    Ok(Some(Ending { recovery, failure, findings, is_stopped_by_violation, data }))
+    Ok(Some(RecordedRun { recovery, failure, findings, is_stopped_by_violation, data }))
 }
 
-fn finding_of(failure: &RunError) -> Finding {
+fn run_failure_finding(failure: &RunError) -> Finding {
     Finding::new(FindingKind::RunFailed, format!("the run failed: {}", with_causes(failure)))
 }
 

@@ -19,14 +19,14 @@ use super::run_dir::RunDir;
 /// Interval at which log lengths are polled. On an idle machine this bounds the error of a line's
 /// timestamp.
 pub const INTERVAL: Duration = Duration::from_millis(20);
-/// Number of polls between searches for the logs of new nodes.
-const SEARCH_EVERY: u32 = 10;
+/// Number of polls between scans for the log files of newly added nodes.
+const POLLS_PER_SCAN: u32 = 10;
 /// Maximum number of bytes returned per line.
-const LINE_MAX: usize = 2_000;
+const LINE_BYTES_MAX: usize = 2_000;
 
-const LOG: &str = "log";
-const TIMES: &str = "log.times";
-const START: &str = "start.json";
+const LOG_FILE: &str = "log";
+const TIMES_FILE: &str = "log.times";
+const START_FILE: &str = "start.json";
 
 #[derive(Serialize, Deserialize)]
 struct Start {
@@ -37,36 +37,37 @@ struct Start {
 /// Returns the wall-clock time of a run's start, if it was recorded.
 pub fn start_of(directory: &RunDir) -> Option<SystemTime> {
     let start: Start =
-        serde_json::from_slice(&fs::read(directory.path().join(START)).ok()?).ok()?;
+        serde_json::from_slice(&fs::read(directory.path().join(START_FILE)).ok()?).ok()?;
     UNIX_EPOCH.checked_add(Duration::from_millis(start.unix_ms))
 }
 
 /// Returns the names of the nodes that have a log, in order.
 pub fn nodes(directory: &RunDir) -> Vec<String> {
     let node_dirs = fs::read_dir(directory.path().join("nodes")).into_iter().flatten().flatten();
-    let node_dirs = node_dirs.filter(|node_dir| node_dir.path().join(LOG).is_file());
+    let node_dirs = node_dirs.filter(|node_dir| node_dir.path().join(LOG_FILE).is_file());
     let mut nodes: Vec<String> =
         node_dirs.filter_map(|it| it.file_name().into_string().ok()).collect();
     nodes.sort_by_key(|node| (node.len(), node.clone()));
     nodes
 }
 
-/// Records the run's start time, then polls its logs until the future is dropped. Errors are
-/// ignored, because a log without timestamps is merely omitted from the report.
-pub(super) async fn stamp(directory: RunDir, origin: Instant) {
+/// Records the run's start time, then records the length of each node's log at intervals until the
+/// future is dropped. Errors are ignored, because a log without timestamps is merely omitted from
+/// the report.
+pub(super) async fn record_timestamps(directory: RunDir, origin: Instant) {
     let start =
         (SystemTime::now() - origin.elapsed()).duration_since(UNIX_EPOCH).unwrap_or_default();
     let start =
         serde_json::to_vec(&Start { unix_ms: start.as_millis() as u64 }).unwrap_or_default();
-    let _ = fs::write(directory.path().join(START), start);
+    let _ = fs::write(directory.path().join(START_FILE), start);
     let mut logs: BTreeMap<PathBuf, (Option<File>, u64)> = BTreeMap::new();
-    for round in (0..SEARCH_EVERY).cycle() {
+    for round in (0..POLLS_PER_SCAN).cycle() {
         // Lines already in a log at the start of the run get time 0.
         let now = if logs.is_empty() { 0 } else { nanoseconds(origin.elapsed()) };
         for node_dir in (round == 0).then(|| nodes(&directory)).into_iter().flatten() {
             let node_dir = directory.node(&node_dir);
-            logs.entry(node_dir.join(LOG))
-                .or_insert_with(|| (File::create_new(node_dir.join(TIMES)).ok(), 0));
+            logs.entry(node_dir.join(LOG_FILE))
+                .or_insert_with(|| (File::create_new(node_dir.join(TIMES_FILE)).ok(), 0));
         }
         for (log, (times, last_length)) in &mut logs {
             let length = fs::metadata(log).map_or(0, |it| it.len());
@@ -90,8 +91,9 @@ pub struct Line {
     pub text: String,
 }
 
-/// Returns about `max_bytes` bytes of lines from the log of `node`, in order, from the time range
-/// `focus` or closest to it. If the range has more than that, its start is preferred.
+/// Returns about `max_bytes` bytes of lines from the log of `node`, in order. The lines come from
+/// the time range `focus`, or as close to it as possible. If the range has more than `max_bytes`,
+/// its earliest lines are returned.
 ///
 /// # Errors
 /// Fails if the log has no timestamps or cannot be read.
@@ -102,14 +104,14 @@ pub fn read(
     max_bytes: u64,
 ) -> io::Result<Vec<Line>> {
     let node_dir = directory.node(node);
-    let stamps = stamps(&node_dir.join(TIMES))?;
+    let stamps = read_length_samples(&node_dir.join(TIMES_FILE))?;
     let length_at =
         |time: u64| stamps[..stamps.partition_point(|it| it.0 < time)].last().map_or(0, |it| it.1);
     let (first, last, length) =
         (length_at(*focus.start()), length_at(focus.end().saturating_add(1)), length_at(u64::MAX));
     let margin = max_bytes.saturating_sub(last.saturating_sub(first)) / 2;
     let mut offset = first.saturating_sub(margin).min(length.saturating_sub(max_bytes));
-    let mut log = open(&node_dir.join(LOG))?;
+    let mut log = open_regular_file(&node_dir.join(LOG_FILE))?;
     // Read the preceding byte too, to see whether a line starts at the offset.
     let is_inside = offset > 0;
     offset -= u64::from(is_inside);
@@ -121,7 +123,7 @@ pub fn read(
             break;
         };
         offset += text.len() as u64 + 1;
-        let text = text[..text.len().min(LINE_MAX)].trim_ascii_end();
+        let text = text[..text.len().min(LINE_BYTES_MAX)].trim_ascii_end();
         if !(text.is_empty() || number == 0 && is_inside) {
             lines
                 .push(Line { time_ns: *time_ns, text: String::from_utf8_lossy(text).into_owned() });
@@ -132,7 +134,7 @@ pub fn read(
 
 /// Opens a regular file. Symlinks are rejected, because one in an untrusted run directory could
 /// leak any local file into the report.
-fn open(path: &Path) -> io::Result<File> {
+fn open_regular_file(path: &Path) -> io::Result<File> {
     match fs::symlink_metadata(path)?.is_file() {
         true => File::open(path),
         false => Err(io::Error::other("not a regular file")),
@@ -140,14 +142,15 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Reads the (time, length) samples of a log.
-fn stamps(path: &Path) -> io::Result<Vec<(u64, u64)>> {
+fn read_length_samples(path: &Path) -> io::Result<Vec<(u64, u64)>> {
     let mut stamps: Vec<(u64, u64)> = Vec::new();
-    for line in BufReader::new(open(path)?).lines() {
+    for line in BufReader::new(open_regular_file(path)?).lines() {
         let line = line?;
         let stamp = line
             .split_once(' ')
             .and_then(|(time, length)| Some((time.parse().ok()?, length.parse().ok()?)));
-        // Skip samples that go backwards, since a full disk may have truncated a line.
+        // Skip a sample whose time or length is lower than the previous one. It may come from a
+        // line that was truncated by a full disk.
         stamps.extend(stamp.filter(|it: &(u64, u64)| {
             stamps.last().is_none_or(|last| last.0 <= it.0 && last.1 < it.1)
         }));
@@ -160,12 +163,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_the_time_at_which_its_start_was_seen() {
+    fn log_line_is_timestamped_when_its_first_byte_is_seen() {
         let node_dir = tempfile::tempdir().unwrap();
         let directory = RunDir::open(node_dir.path());
         fs::create_dir_all(directory.node("n1")).unwrap();
-        fs::write(directory.node("n1").join(LOG), "aaa\nbbb\n\nccc\nddd\nafter the run\n").unwrap();
-        fs::write(directory.node("n1").join(TIMES), "0 4\n10 6\n20 13\n30 17\n4").unwrap();
+        fs::write(directory.node("n1").join(LOG_FILE), "aaa\nbbb\n\nccc\nddd\nafter the run\n")
+            .unwrap();
+        fs::write(directory.node("n1").join(TIMES_FILE), "0 4\n10 6\n20 13\n30 17\n4").unwrap();
         let read = |focus, max_bytes| {
             let lines = read(&directory, "n1", &focus, max_bytes).unwrap();
             lines.iter().map(|it| format!("{} {}", it.time_ns, it.text)).collect::<Vec<_>>()

@@ -7,27 +7,27 @@ use std::time::Duration;
 
 use rashomon_nemesis::{Node, memory_of, own_memory};
 
-use super::driver::Shared;
+use super::driver::SharedCluster;
 use super::fault_log;
 use super::live::Tally;
 use super::recorder::Recorder;
 use crate::plan::Plan;
 
-/// Estimated memory per operation when a history is checked as a whole, based on a short
-/// transaction.
+/// Estimated memory that the checker needs per operation if it loads the whole history, in bytes.
+/// The estimate assumes short transactions.
 const OPERATION_BYTES: u64 = 256;
 
 /// Samples a run's memory use and enforces its limit.
-pub(super) struct MemoryWatch {
+pub(super) struct MemoryMonitor {
     interval: Duration,
     limit_mib: u32,
     /// Memory that the final check will need per operation, in bytes.
     operation_bytes: u64,
 }
 
-impl MemoryWatch {
+impl MemoryMonitor {
     pub(super) fn of(plan: &Plan) -> Self {
-        MemoryWatch {
+        MemoryMonitor {
             interval: (plan.time_limit() / 100)
                 .clamp(Duration::from_secs(1), Duration::from_secs(60)),
             limit_mib: plan.memory_limit_mib.unwrap_or(Plan::MEMORY_LIMIT_MIB),
@@ -40,19 +40,20 @@ impl MemoryWatch {
     /// measurements.
     pub(super) async fn until_exceeded(
         self,
-        cluster: Shared,
+        cluster: SharedCluster,
         recorder: Arc<Recorder>,
         tally: Arc<Tally>,
     ) -> bool {
         loop {
             let nodes = cluster.read().await.processes();
-            let bytes = tokio::task::spawn_blocking(|| measure(nodes)).await.unwrap_or_default();
+            let bytes =
+                tokio::task::spawn_blocking(|| measure_memory(nodes)).await.unwrap_or_default();
             if bytes.is_empty() {
                 return false;
             }
             let operations =
                 [&tally.ok, &tally.fail, &tally.info].map(|it| it.load(Ordering::Relaxed));
-            let exceeded = self.exceeded(&bytes, operations.iter().sum());
+            let exceeded = self.over_limit_reason(&bytes, operations.iter().sum());
             recorder.record(fault_log::memory_sample(bytes));
             if let Some(why) = exceeded {
                 recorder.record(fault_log::over_budget(&why));
@@ -62,7 +63,7 @@ impl MemoryWatch {
         }
     }
 
-    fn exceeded(&self, bytes: &[(String, u64)], operations: u64) -> Option<String> {
+    fn over_limit_reason(&self, bytes: &[(String, u64)], operations: u64) -> Option<String> {
         let (name, largest) = bytes.iter().max_by_key(|(_, bytes)| *bytes)?;
         let exceeds_limit = |bytes: u64| bytes > u64::from(self.limit_mib) << 20;
         let limit = || format!("more than {} MiB (--memory-limit)", self.limit_mib);
@@ -78,7 +79,7 @@ impl MemoryWatch {
     }
 }
 
-fn measure(nodes: Vec<(Node, u32)>) -> Vec<(String, u64)> {
+fn measure_memory(nodes: Vec<(Node, u32)>) -> Vec<(String, u64)> {
     let memory = |(node, pid): (Node, u32)| Some((node.to_string(), memory_of(pid)?));
     let own = own_memory().map(|bytes| ("rashomon".to_owned(), bytes));
     own.into_iter().chain(nodes.into_iter().filter_map(memory)).collect()

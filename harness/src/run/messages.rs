@@ -26,7 +26,7 @@ pub const BODY_BYTES: usize = 16 << 10;
 pub enum Event {
     /// Setup has ended and the history begins.
     Begin {
-        /// The time that corresponds to zero in the history.
+        /// The message log's time at the moment when the history's clock is zero.
         time_ns: u64,
         /// Maps each node's name in the history to its name in messages.
         nodes: BTreeMap<String, String>,
@@ -68,14 +68,14 @@ pub enum Event {
         /// The reason for dropping it.
         reason: String,
     },
-    /// Events are missing here.
+    /// Some events are missing at this position in the log.
     Gap {
         /// The reason why the events are missing.
         reason: String,
     },
 }
 
-fn file(directory: &Path, number: u64) -> PathBuf {
+fn log_file_path(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("{number:06}.jsonl"))
 }
 
@@ -98,7 +98,7 @@ impl Writer {
     pub fn create(run: &RunDir) -> io::Result<Self> {
         let directory = run.messages();
         fs::create_dir_all(&directory)?;
-        let output = BufWriter::new(File::create(file(&directory, 0))?);
+        let output = BufWriter::new(File::create(log_file_path(&directory, 0))?);
         Ok(Writer { directory, output, number: 0, written: 0, file_bytes: FILE_BYTES })
     }
 
@@ -110,10 +110,11 @@ impl Writer {
         if self.written >= self.file_bytes {
             self.output.flush()?;
             self.number += 1;
-            self.output = BufWriter::new(File::create(file(&self.directory, self.number))?);
+            self.output =
+                BufWriter::new(File::create(log_file_path(&self.directory, self.number))?);
             self.written = 0;
             if self.number >= 2 * FILES_KEPT {
-                fs::remove_file(file(&self.directory, self.number - FILES_KEPT))?;
+                fs::remove_file(log_file_path(&self.directory, self.number - FILES_KEPT))?;
             }
         }
         let mut line = serde_json::to_vec(event)?;
@@ -130,13 +131,13 @@ impl Writer {
         self.output.flush()
     }
 
-    /// Describes what the size limit has removed, if anything.
+    /// Returns a message for the user if the size limit has removed part of the log.
     pub fn cut_off(&self) -> Option<String> {
-        (self.number >= 2 * FILES_KEPT).then(size_limit)
+        (self.number >= 2 * FILES_KEPT).then(size_limit_message)
     }
 }
 
-fn size_limit() -> String {
+fn size_limit_message() -> String {
     format!("only the first and the last {} MiB are kept", (FILE_BYTES as u64 * FILES_KEPT) >> 20)
 }
 
@@ -155,11 +156,12 @@ pub fn read(run: &RunDir, mut visit: impl FnMut(Event)) {
     for number in numbers.into_iter().take(2 * FILES_KEPT as usize + 1) {
         if number != expected {
             let is_limit = expected == FILES_KEPT;
-            let reason = if is_limit { size_limit() } else { "a file is missing".to_owned() };
+            let reason =
+                if is_limit { size_limit_message() } else { "a file is missing".to_owned() };
             visit(Event::Gap { reason });
         }
         expected = number.saturating_add(1);
-        if let Err(error) = read_file(&file(&directory, number), &mut visit) {
+        if let Err(error) = read_file(&log_file_path(&directory, number), &mut visit) {
             visit(Event::Gap { reason: format!("messages/{number:06}.jsonl: {error}") });
         }
     }
@@ -179,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_record_keeps_both_ends_and_reports_gaps() {
+    fn long_message_log_keeps_its_start_and_end_and_reports_gaps() {
         let directory = tempfile::tempdir().unwrap();
         let run = RunDir::open(directory.path());
         let mut writer = Writer::create(&run).unwrap();
@@ -190,7 +192,7 @@ mod tests {
             assert_eq!(writer.cut_off().is_some(), id >= 16);
         }
         writer.flush().unwrap();
-        fs::write(file(&run.messages(), 29), "{\"recv\":{").unwrap();
+        fs::write(log_file_path(&run.messages(), 29), "{\"recv\":{").unwrap();
         let mut events = Vec::new();
         read(&run, |event| events.push(event));
         let gap = |reason: &str| [Event::Gap { reason: reason.to_owned() }];

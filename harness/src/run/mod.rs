@@ -12,34 +12,34 @@
 //! |---|---|
 //! | `clients` | assigns operations to clients, and builds their history entries |
 //! | `faults` | injects and heals faults, and tracks whether they took effect |
-//! | `crash_points`, `armed` | crash points in the history ([`hits`]), and the threads held at them |
+//! | `crash_points` | crash points in the history ([`hits`]) |
+//! | `directive_tasks` | live tasks for crash points, admin actions and custom faults |
 //! | [`orders`] | membership changes and leadership transfers |
 //! | `recovery` | healing, the final reads, and the convergence check |
 //! | [`Runner`], [`monitor`] | a live run from plan to verdict, and checking while it runs |
 //! | [`fault_log`] | fault and leader events in the history |
-//! | `names` | node names other than n1, n2 and so on |
+//! | `node_names` | node names other than n1, n2 and so on |
 //! | [`jepsen`] | fault events in Jepsen histories |
 //! | [`recorder`], `compressed`, [`run_dir`], [`logs`], [`node_data`] | the files of a live run |
 
-mod active;
-mod armed;
+mod active_faults;
 mod clients;
 mod compressed;
 mod crash_points;
+mod directive_tasks;
 mod driver;
 pub mod fault_log;
 mod faults;
 mod final_reads;
 pub mod inputs;
 pub mod jepsen;
-mod limits;
 pub mod live;
 pub mod logs;
 mod memory;
 pub mod messages;
 pub mod monitor;
-mod names;
 pub mod node_data;
+mod node_names;
 pub mod orders;
 pub mod recorder;
 mod recovery;
@@ -47,6 +47,7 @@ pub mod run_dir;
 mod runner;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -61,35 +62,37 @@ use crate::system::{Applied, Ending, Leader, Membership, Profile, Unsettled};
 use clients::Clients;
 pub use clients::Worker;
 pub use crash_points::{RecordedHit, hits, hits_in};
-use faults::{Faults, Report, Request};
-pub(crate) use names::NodeNames;
+use faults::{DirectiveReport, DirectiveRequest, FaultScheduler};
+pub(crate) use node_names::NodeNames;
 use orders::{Member, Reply, Task};
 use recorder::Entry;
 pub use recovery::PROGRESS_TIMEOUT;
-use recovery::{Event, Phase};
+use recovery::{PhaseEvent, RunPhase};
 pub use runner::{Finished, Runner, RunnerError};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::run::*;
 
-/// First process ID of the final readers. Lower IDs belong to the workload's clients.
+/// First process ID of the clients that perform the final reads. Lower IDs belong to the workload's
+/// clients.
 pub const FINAL_READERS: u64 = 1_000_000_000;
 
-/// Rewrites `sentence` to refer to final readers by their node instead of their process ID.
+/// Rewrites `sentence` so that clients that perform final reads are named by their node instead of
+/// their process ID.
 pub fn name_final_readers(sentence: &str) -> String {
-    name_readers(sentence, &[])
+    name_final_readers_with(sentence, &[])
 }
 
 /// Like [`name_final_readers`], with `nodes` as the names of n1, n2 and so on.
-fn name_readers(sentence: &str, nodes: &[String]) -> String {
+fn name_final_readers_with(sentence: &str, nodes: &[String]) -> String {
     let mut parts = sentence.split("process ");
     let mut named = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
         let process = part[..part.len() - rest.len()].parse::<u64>();
         match process.ok().and_then(|process| process.checked_sub(FINAL_READERS)) {
-            // The live checker replaces discarded operations by synthetic writes with huge process
-            // IDs.
+            // The online checker replaces the operations that it has discarded with synthetic
+            // writes, which have even higher process IDs.
             Some(reader) if reader > u64::from(u16::MAX) => {
                 named += &format!("an earlier process{rest}");
             }
@@ -125,7 +128,8 @@ impl Recovery {
     }
 }
 
-/// A timer that a run sets with [`Effect::Wake`] and receives back as [`Input::Alarm`].
+/// Identifies a timer. A run sets it with [`Effect::Wake`], and receives it back as
+/// [`Input::Alarm`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alarm {
     /// The next operation is due.
@@ -142,7 +146,7 @@ pub enum Alarm {
     Order {
         /// ID of the request.
         number: u64,
-        /// Generation of the request, used to ignore stale timers.
+        /// Generation counter of the request, used to ignore stale timers.
         age: u64,
     },
 }
@@ -152,20 +156,23 @@ pub enum Alarm {
 pub enum Query {
     /// Periodic poll for the leader and for the link faults that have taken effect.
     Watch,
-    /// The same query as [`Query::Watch`], made just before injecting a fault.
+    /// Query for the leader and the link faults that have taken effect, made just before injecting
+    /// a fault.
     Strike,
     /// Query for the cluster's members, made before a membership or leadership request.
     Members {
         /// ID of the request.
         order: u64,
-        /// Generation of the request.
+        /// Generation counter of the request, used to ignore stale responses.
         age: u64,
-        /// The presumed leader. If given, responses from undamaged followers are not needed.
+        /// The node that is presumed to be the leader. If it is given, the driver may leave out
+        /// followers whose data is undamaged.
         hint: Option<Node>,
     },
     /// Query whether the nodes have converged.
     Settled {
-        /// Whether they must agree on a consistent snapshot, which rules out momentary agreement.
+        /// Whether the nodes must agree in a consistent snapshot of the cluster, which rules out
+        /// momentary agreement.
         thorough: bool,
     },
 }
@@ -177,7 +184,7 @@ pub enum Input {
     Begin,
     /// A timer has fired.
     Alarm(Alarm),
-    /// The time returned by [`Run::pause`] has been reached.
+    /// The run's current deadline, as returned by [`Run::pause`], has been reached.
     PauseOver,
     /// A client's operation has completed, and the driver has recorded the completion.
     Ended {
@@ -199,7 +206,7 @@ pub enum Input {
     Members {
         /// ID of the request.
         order: u64,
-        /// Generation of the request.
+        /// Generation counter of the request, copied from the query.
         age: u64,
         /// The membership view of each node that responded.
         members: Vec<Member>,
@@ -210,7 +217,7 @@ pub enum Input {
     Applied(Applied),
     /// A node responded to an [`Effect::Order`].
     Replied {
-        /// ID of the attempt.
+        /// ID of this attempt at the membership or leadership request.
         request: u64,
         /// The node's response.
         reply: Reply,
@@ -238,7 +245,8 @@ pub enum Effect {
         /// The operation.
         operation: Operation,
     },
-    /// Create a client for the final reads, with this home node. It gets the next client index.
+    /// Create a client that performs the final reads at this node. The client gets the next unused
+    /// index.
     Reader(Node),
     /// Query the cluster.
     Ask(Query),
@@ -251,12 +259,12 @@ pub enum Effect {
         /// IDs of the faults that the action heals.
         ends: Vec<u64>,
     },
-    /// Stop random environment faults, if the driver has any. Sent after all scheduled faults are
-    /// healed.
+    /// Stop the random faults of the simulated environment, if there are any. Sent after all
+    /// scheduled faults are healed.
     Calm,
     /// Send a membership or leadership request to a node.
     Order {
-        /// ID of the attempt.
+        /// ID of this attempt at the request.
         request: u64,
         /// The node to send the request to.
         node: Node,
@@ -279,21 +287,23 @@ pub struct Run {
     size: u16,
     linearizable: bool,
     clients: Clients,
-    faults: Faults,
-    phase: Phase,
-    /// Whether the first operation is waiting for the steps at time zero to be injected.
+    faults: FaultScheduler,
+    phase: RunPhase,
+    /// Whether the first client operation is waiting until the faults scheduled for time zero are
+    /// injected.
     first_operation_waits: bool,
     /// Time that the healed system may go without progress, in nanoseconds.
     progress_timeout: u64,
-    /// Whether a change of state gives the system more time to recover.
+    /// Whether the recovery deadline is extended each time the nodes' state changes.
     progress_extends_deadline: bool,
     ending: Ending,
     names: NodeNames,
     /// Nodes that clients do not contact, and that get no final reads.
     internal: BTreeSet<Node>,
-    /// Time at which the driver must send [`Input::PauseOver`].
+    /// The deadline of the current phase or delay, at which the driver must send
+    /// [`Input::PauseOver`].
     pause: u64,
-    out: Outbox,
+    out: EffectQueue,
 }
 
 /// The verbosity of a run's progress messages.
@@ -308,18 +318,19 @@ pub enum Verbosity {
     Everything,
 }
 
-/// The run's pending effects, in order, and the current time.
+/// The effects that the run has requested but the driver has not yet executed, in order. Also holds
+/// the current time.
 #[derive(Debug, Default)]
-struct Outbox {
+struct EffectQueue {
     now: u64,
     verbosity: Verbosity,
     effects: VecDeque<Effect>,
-    requests: VecDeque<Request>,
+    requests: VecDeque<DirectiveRequest>,
     /// The reason why the test cannot continue, such as a workload program that has exited.
     failure: Option<String>,
 }
 
-impl Outbox {
+impl EffectQueue {
     fn push(&mut self, effect: Effect) {
         self.effects.push_back(effect);
     }
@@ -328,17 +339,17 @@ impl Outbox {
         self.push(Effect::Record(entry));
     }
 
-    fn wake(&mut self, at: u64, alarm: Alarm) {
+    fn set_timer(&mut self, at: u64, alarm: Alarm) {
         self.push(Effect::Wake { at, alarm });
     }
 
-    fn say(&mut self, what: impl FnOnce() -> String) {
+    fn print_progress(&mut self, what: impl FnOnce() -> String) {
         if self.verbosity >= Verbosity::News {
             self.push(Effect::Say(what()));
         }
     }
 
-    fn detail(&mut self, what: impl FnOnce() -> String) {
+    fn print_detail(&mut self, what: impl FnOnce() -> String) {
         if self.verbosity == Verbosity::Everything {
             self.push(Effect::Say(what()));
         }
@@ -356,8 +367,8 @@ impl Run {
             size: plan.nodes,
             linearizable: plan.guarantees.linearizable,
             clients: Clients::new(plan),
-            faults: Faults::new(plan),
-            phase: Phase::Working,
+            faults: FaultScheduler::new(plan),
+            phase: RunPhase::Working,
             first_operation_waits: false,
             progress_timeout: nanoseconds(PROGRESS_TIMEOUT),
             progress_extends_deadline: true,
@@ -365,19 +376,19 @@ impl Run {
             names: NodeNames::default(),
             internal: BTreeSet::new(),
             pause: nanoseconds(Duration::from_secs_f64(plan.time_limit_s)),
-            out: Outbox::default(),
+            out: EffectQueue::default(),
         }
     }
 
-    /// Returns a copy of this run that continues with `plan`. The two plans must agree on
-    /// everything due before `now` and on the time of the next operation. The copy requests every
-    /// pending [`Alarm::Step`] again.
+    /// Returns a copy of this run that continues with a different `plan`. The two plans must agree
+    /// on everything due before `now`, and on the time of the next operation. The copy sets the
+    /// timer ([`Alarm::Step`]) of every pending fault step again.
     ///
     /// Returns `None` if the workload has ended or the operations do not come from a script.
     pub fn replanned(&self, plan: &Plan, now: u64) -> Option<Self> {
-        let clients = self.clients.replanned(plan).filter(|_| self.is_working())?;
-        let mut out = Outbox { now, verbosity: self.out.verbosity, ..Outbox::default() };
-        let faults = self.faults.replanned(plan, &mut out);
+        let clients = self.clients.with_new_plan(plan).filter(|_| self.is_working())?;
+        let mut out = EffectQueue { now, verbosity: self.out.verbosity, ..EffectQueue::default() };
+        let faults = self.faults.with_new_plan(plan, &mut out);
         let &Run { progress_timeout, progress_extends_deadline, .. } = self;
         Some(Run {
             clients,
@@ -396,8 +407,8 @@ impl Run {
         self.out.effects.pop_front()
     }
 
-    /// Returns the time at which the driver must send [`Input::PauseOver`], before any timer due at
-    /// the same time.
+    /// Returns the deadline of the current phase or delay. At that time the driver must send
+    /// [`Input::PauseOver`], before any timer that is due at the same time.
     pub fn pause(&self) -> u64 {
         self.pause
     }
@@ -406,62 +417,62 @@ impl Run {
     pub fn step(&mut self, now: u64, input: Input) {
         self.out.now = now;
         match input {
-            Input::Begin => self.begin(),
-            Input::Alarm(alarm) => self.wake(alarm),
-            Input::PauseOver => self.advance(Event::PauseOver),
-            Input::Stop if self.is_working() => self.advance(Event::PauseOver),
+            Input::Begin => self.on_begin(),
+            Input::Alarm(alarm) => self.on_timer(alarm),
+            Input::PauseOver => self.advance_phase(PhaseEvent::PauseOver),
+            Input::Stop if self.is_working() => self.advance_phase(PhaseEvent::PauseOver),
             Input::Stop => {}
             Input::Ended { client, answer } => {
-                let ended = self.clients.ended(client, &answer, &mut self.out);
-                self.faults.count(ended, &mut self.out);
+                let ended = self.clients.on_operation_completed(client, &answer, &mut self.out);
+                self.faults.on_operations_completed(ended, &mut self.out);
                 if matches!(answer.outcome, Outcome::Ok(_)) {
-                    self.faults.succeeded(&mut self.out);
+                    self.faults.on_operation_succeeded(&mut self.out);
                 }
-                self.advance(Event::Ended(answer.outcome));
+                self.advance_phase(PhaseEvent::Ended(answer.outcome));
             }
             Input::Leader { query, leader, took_effect } => {
-                self.faults.observe(leader, &took_effect, &mut self.out);
+                self.faults.on_leader_status(leader, &took_effect, &mut self.out);
                 match query {
                     Query::Strike => self.faults.inject_waiting_step(&self.profile, &mut self.out),
-                    _ => self.out.wake(now + nanoseconds(WATCH_INTERVAL), Alarm::Watch),
+                    _ => self.out.set_timer(now + nanoseconds(WATCH_INTERVAL), Alarm::Watch),
                 }
             }
             Input::Members { order, age, members } => {
-                self.faults.members((order, age), &members, &mut self.out);
-                self.advance(Event::Ordered);
+                self.faults.on_members_response((order, age), &members, &mut self.out);
+                self.advance_phase(PhaseEvent::Ordered);
             }
             Input::Replied { request, reply } => {
-                self.faults.replied(request, reply, &mut self.out);
-                self.advance(Event::Ordered);
+                self.faults.on_request_reply(request, reply, &mut self.out);
+                self.advance_phase(PhaseEvent::Ordered);
             }
-            Input::Settled(settled) => self.advance(Event::Settled(settled)),
+            Input::Settled(settled) => self.advance_phase(PhaseEvent::Settled(settled)),
             Input::Applied(applied) => {
-                self.faults.applied(applied, &mut self.out);
+                self.faults.on_action_applied(applied, &mut self.out);
                 if self.faults.is_idle() {
-                    self.advance(Event::Applied);
+                    self.advance_phase(PhaseEvent::Applied);
                 }
             }
         }
-        self.end_step();
+        self.start_unblocked_work();
     }
 
-    /// Handles the live driver's response to a [`Request`].
-    fn report(&mut self, now: u64, report: Report) {
+    /// Handles the live driver's response about a crash point, admin action or custom fault.
+    fn on_directive_report(&mut self, now: u64, report: DirectiveReport) {
         self.out.now = now;
-        let is_custom = matches!(report, Report::Custom { .. });
-        self.faults.reported(report, &mut self.out);
+        let is_custom = matches!(report, DirectiveReport::Custom { .. });
+        self.faults.on_directive_report(report, &mut self.out);
         if is_custom {
-            self.advance(Event::CustomFault);
+            self.advance_phase(PhaseEvent::CustomFault);
         }
-        self.end_step();
+        self.start_unblocked_work();
     }
 
     /// Starts any work that the last input has unblocked.
-    fn end_step(&mut self) {
-        self.faults.fire(&self.profile, &mut self.out);
+    fn start_unblocked_work(&mut self) {
+        self.faults.fire_crash_point_faults(&self.profile, &mut self.out);
         if self.first_operation_waits && !self.faults.is_starting() {
             self.first_operation_waits = false;
-            self.wake(Alarm::Operation);
+            self.on_timer(Alarm::Operation);
         }
     }
 
@@ -471,14 +482,15 @@ impl Run {
         self.progress_timeout = nanoseconds(timeout);
     }
 
-    /// Gives the system `timeout` to recover after all faults are healed, even if its state keeps
-    /// changing. The timeout restarts after each successful read in the first round of final reads.
+    /// Gives the system a fixed `timeout` to recover after all faults are healed. Unlike the
+    /// progress timeout, it is not extended when the nodes' state changes. It does restart after
+    /// each successful read in the first round of final reads.
     pub fn set_recovery_timeout(&mut self, timeout: Duration) {
         (self.progress_timeout, self.progress_extends_deadline) = (nanoseconds(timeout), false);
     }
 
-    /// Sets the verbosity of [`Effect::Say`]. Lower it to avoid formatting messages that are never
-    /// shown.
+    /// Sets the verbosity of progress messages ([`Effect::Say`]). Lower it to avoid formatting
+    /// messages that are never shown.
     pub fn set_verbosity(&mut self, verbosity: Verbosity) {
         self.out.verbosity = verbosity;
     }
@@ -486,7 +498,7 @@ impl Run {
     /// Records the leader and the link faults that took effect, outside the periodic poll.
     pub fn watched(&mut self, now: u64, leader: Option<Leader>, took_effect: &[u64]) {
         self.out.now = now;
-        self.faults.observe(leader, took_effect, &mut self.out);
+        self.faults.on_leader_status(leader, took_effect, &mut self.out);
     }
 
     /// Records a node fault that is not part of the schedule, and returns its ID.
@@ -506,7 +518,7 @@ impl Run {
         self.faults.set_lost(node, is_lost);
     }
 
-    /// Returns the members that must recover: all except lost nodes.
+    /// Returns the members that must recover: all except those whose data is permanently lost.
     pub fn living_members(&self) -> BTreeSet<Node> {
         self.faults.living_members()
     }
@@ -516,8 +528,8 @@ impl Run {
         self.faults.unobserved_link_faults()
     }
 
-    /// Returns whether `fault` is an active resource shortage, which takes effect only when a node
-    /// needs the resource.
+    /// Returns whether `fault` is an active resource shortage, such as a full disk. Such a fault
+    /// takes effect only when a node needs the resource.
     pub fn is_resource_shortage(&self, fault: u64) -> bool {
         self.faults.is_resource_shortage(fault)
     }
@@ -529,7 +541,7 @@ impl Run {
 
     /// Returns whether the workload and the fault injection are still running.
     fn is_working(&self) -> bool {
-        matches!(self.phase, Phase::Working)
+        matches!(self.phase, RunPhase::Working)
     }
 
     /// Returns the number of clients.
@@ -537,15 +549,15 @@ impl Run {
         self.clients.len()
     }
 
-    /// Returns the faults that the latest [`Effect::Apply`] must leave active. This is empty unless
-    /// its action is an [`Action::Cure`] from a step with a [`Scope`](rashomon_nemesis::Scope).
+    /// Returns the node faults that the latest [`Effect::Apply`] must leave active. This is empty
+    /// unless the action heals only some node faults, as `resume n1` does while n2 is paused too.
     pub fn kept_faults(&self) -> &KeptFaults {
         &self.faults.kept
     }
 
     /// Returns the executed steps, with their actual times and resolved nodes.
     pub fn executed_steps(&self) -> &[Step] {
-        self.faults.executed()
+        self.faults.executed_steps()
     }
 
     /// Returns the indices of the script's operations that were invoked.
@@ -556,30 +568,32 @@ impl Run {
     /// Returns labelled outcome counts of membership and leadership requests. Empty if the plan has
     /// no membership faults.
     pub fn orders(&self) -> Vec<(&'static str, u64)> {
-        self.faults.order_counts()
+        self.faults.request_counts()
     }
 
-    fn begin(&mut self) {
+    fn on_begin(&mut self) {
         self.faults.generate_steps(&mut self.out);
-        self.out.wake(0, Alarm::Watch);
-        self.clients.plan_next(&mut self.out);
+        self.out.set_timer(0, Alarm::Watch);
+        self.clients.schedule_next_operation(&mut self.out);
     }
 
-    fn wake(&mut self, alarm: Alarm) {
+    fn on_timer(&mut self, alarm: Alarm) {
         let (working, out) = (self.is_working(), &mut self.out);
         match alarm {
             Alarm::Operation if self.faults.is_starting() => self.first_operation_waits = true,
-            Alarm::Operation if working => self.clients.due(out),
-            Alarm::Step(number) if working => self.faults.due(number, self.clients.count(), out),
-            Alarm::Triggered(number) if working => self.faults.triggered(number, out),
+            Alarm::Operation if working => self.clients.on_operation_due(out),
+            Alarm::Step(number) if working => {
+                self.faults.on_step_due(number, self.clients.completed_count(), out)
+            }
+            Alarm::Triggered(number) if working => self.faults.on_step_triggered(number, out),
             Alarm::Schedule if working => self.faults.generate_steps(out),
             Alarm::Watch => {
                 out.push(Effect::Ask(Query::Watch));
                 self.restart_exited();
             }
             Alarm::Order { number, age } => {
-                self.faults.wake_order((number, age), out);
-                self.advance(Event::Ordered);
+                self.faults.on_request_timer((number, age), out);
+                self.advance_phase(PhaseEvent::Ordered);
             }
             _ => {}
         }

@@ -14,40 +14,42 @@ use super::run_dir::RunDir;
 use crate::judge::{Digest, End, EvaluationError, Judged, Scope, complete, judge_file, live_spec};
 use crate::plan::Plan;
 
-/// Runs with at most this many operations are rechecked as a whole at the end, which gives more
-/// detail.
+/// A history with at most this many operations is checked again in full when the run ends, which
+/// gives more detail.
 const MAX_RECHECK_OPERATIONS: usize = 1_000_000;
-/// Number of operations shown in the report of a longer run.
+/// Number of operations shown in the report of a run whose history is too long to load.
 const REPORT_OPERATIONS: usize = 50_000;
 
-/// The verdict and statistics of a run that is too long to load.
-pub(super) type Summary = (StreamResult, Digest);
+/// The verdict and statistics of a run whose history is too long to load.
+pub(super) type LongRunSummary = (StreamResult, Digest);
 
 /// The thread that checks a growing history.
 #[derive(Debug)]
-pub(super) struct Follower {
-    /// Dropped when the history is complete.
+pub(super) struct CheckerThread {
+    /// Dropped to signal to the checker thread that the history is complete.
     is_running: mpsc::Sender<()>,
-    thread: JoinHandle<Option<Summary>>,
+    thread: JoinHandle<Option<LongRunSummary>>,
     is_summarizing: bool,
 }
 
-impl Follower {
+impl CheckerThread {
     /// Spawns the checker thread; call this before the run starts. Calls `on_violation` with the
-    /// first certain violation.
+    /// first violation that later events cannot undo.
     pub(super) fn start(
         plan: &Plan,
         directory: &RunDir,
         on_violation: impl FnOnce(Finding) + Send + 'static,
     ) -> Self {
         let (is_running, running) = mpsc::channel();
-        // A comparison measures every operation of its script, so it needs the whole history.
+        // A run with scripted operations belongs to a comparison of stores, which measures every
+        // operation and so needs the whole history.
         let is_summarizing =
             plan.is_long() && plan.online_model().is_some() && plan.operations.is_none();
         let (history, plan) = (directory.new_history(plan.is_long()), plan.clone());
-        let thread =
-            thread::spawn(move || follow(&history, &plan, is_summarizing, &running, on_violation));
-        Follower { is_running, thread, is_summarizing }
+        let thread = thread::spawn(move || {
+            check_growing_history(&history, &plan, is_summarizing, &running, on_violation)
+        });
+        CheckerThread { is_running, thread, is_summarizing }
     }
 
     /// Returns whether the history may become too long to load, so that only [`Self::finish`] can
@@ -56,8 +58,9 @@ impl Follower {
         self.is_summarizing
     }
 
-    /// Ends the check. Returns its results if the history is too long to be rechecked as a whole.
-    pub(super) fn finish(self) -> Option<Summary> {
+    /// Ends the incremental check. Returns its results only if the history is too long to be
+    /// checked again in full.
+    pub(super) fn finish(self) -> Option<LongRunSummary> {
         drop(self.is_running);
         // Join only if the result is needed. Otherwise the thread exits on its own.
         let joined = self.is_summarizing.then(|| self.thread.join())?;
@@ -66,22 +69,22 @@ impl Follower {
 }
 
 /// Waits for one polling interval, and returns whether the run is over.
-fn wait(running: &Receiver<()>) -> bool {
+fn wait_for_next_poll(running: &Receiver<()>) -> bool {
     running.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Disconnected)
 }
 
 /// Checks the growing history until the run is over. Stops at the first error, which the final
 /// check will report when it reads the whole file.
-fn follow(
+fn check_growing_history(
     history: &Path,
     plan: &Plan,
     is_summarizing: bool,
     running: &Receiver<()>,
     on_violation: impl FnOnce(Finding),
-) -> Option<Summary> {
-    // The first event is recorded once the system is ready.
+) -> Option<LongRunSummary> {
+    // Wait for the first event, which is recorded once the system is ready.
     while !history.metadata().is_ok_and(|file| file.len() > 0) {
-        if wait(running) {
+        if wait_for_next_poll(running) {
             return None;
         }
     }
@@ -93,7 +96,7 @@ fn follow(
             Some(events) if is_summarizing => events.iter().for_each(|event| digest.add(event)),
             Some(_) => {}
             None if is_over => break,
-            None => is_over = wait(running),
+            None => is_over = wait_for_next_poll(running),
         }
         if let Some(violation) = stream.violation()
             && let Some(on_violation) = on_violation.take()
@@ -105,32 +108,35 @@ fn follow(
     Some((growing.finish().ok()?, digest))
 }
 
-/// Returns the results of a finished run, from its `summary` if it has one and else from its history file.
-pub(super) fn conclude(
+/// Returns the results of a finished run. Uses the `summary` from the incremental check if there is
+/// one, and otherwise checks the history file.
+pub(super) fn final_results(
     plan: &Plan,
     directory: &RunDir,
-    summary: Option<Summary>,
+    summary: Option<LongRunSummary>,
     end: End,
     scope: &Scope,
 ) -> Result<Judged, EvaluationError> {
     let judged = match summary {
-        Some((found, digest)) => digest.conclude(plan, end, found),
+        Some((found, digest)) => digest.build_results(plan, end, found),
         None => judge_file(plan, directory, end, scope),
     };
     complete(judged?, directory, None)
 }
 
-/// Checks a run that the caller drives with [`live::run`](super::live::run). [`Runner`](super::Runner) does both.
+/// Checks a run that the caller executes with [`live::run`](super::live::run). To execute and check
+/// a run in one call, use [`Runner`](super::Runner).
 #[derive(Debug)]
 pub struct Monitor<'a> {
     plan: &'a Plan,
     directory: &'a RunDir,
-    follower: Option<Follower>,
+    checker_thread: Option<CheckerThread>,
 }
 
 impl<'a> Monitor<'a> {
-    /// Creates the monitor; call this before the run starts. It checks during the run if
-    /// `is_urgent` is set or if that saves memory, and calls `on_violation` at the first violation.
+    /// Creates the monitor; call this before the run starts. The history is checked during the run
+    /// if `is_urgent` is set, or if that saves memory. In that case, `on_violation` is called at
+    /// the first violation.
     pub fn start(
         plan: &'a Plan,
         directory: &'a RunDir,
@@ -138,8 +144,9 @@ impl<'a> Monitor<'a> {
         on_violation: impl FnOnce() + Send + 'static,
     ) -> Self {
         let follows = is_urgent || plan.is_long() && plan.online_model().is_some();
-        let follower = follows.then(|| Follower::start(plan, directory, |_| on_violation()));
-        Monitor { plan, directory, follower }
+        let checker_thread =
+            follows.then(|| CheckerThread::start(plan, directory, |_| on_violation()));
+        Monitor { plan, directory, checker_thread }
     }
 
     /// Returns the results of the finished run.
@@ -152,8 +159,8 @@ impl<'a> Monitor<'a> {
         stopped_by: Option<&str>,
     ) -> Result<Judged, Box<dyn Error>> {
         let (summary, end) =
-            (self.follower.and_then(Follower::finish), (recovery, Findings::default()));
-        let mut judged = conclude(self.plan, self.directory, summary, end, &Scope::live())?;
+            (self.checker_thread.and_then(CheckerThread::finish), (recovery, Findings::default()));
+        let mut judged = final_results(self.plan, self.directory, summary, end, &Scope::live())?;
         judged.results.stopped_by = stopped_by.map(str::to_owned);
         Ok(judged)
     }

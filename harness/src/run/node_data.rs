@@ -11,23 +11,23 @@ use super::run_dir::RunDir;
 
 /// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
 pub const LIMIT: u64 = 64 << 20;
-const BLOCK: usize = 64 << 10;
+const BLOCK_BYTES: usize = 64 << 10;
 
 /// The data directories of a stopped cluster. Dropping this value removes them.
 #[derive(Debug, Default)]
-pub(super) struct NodeData(pub(super) Vec<(Node, PathBuf)>);
+pub(super) struct NodeDataDirs(pub(super) Vec<(Node, PathBuf)>);
 
-impl NodeData {
-    /// Copies the directories to `nodes/n1/data` and so on. Returns a note for the results, unless
-    /// there are no directories.
-    pub(super) fn keep(&self, directory: &RunDir) -> Option<String> {
+impl NodeDataDirs {
+    /// Copies the data directories to `nodes/n1/data` and so on in the run directory. Returns a
+    /// message for the results that says where the data is, or `None` if there are no directories.
+    pub(super) fn save_to_run_dir(&self, directory: &RunDir) -> Option<String> {
         let mut problems = String::new();
         for (node, data) in &self.0 {
             match copy(data, &directory.node(&node.to_string()).join("data")) {
                 Ok(0) => {}
                 Ok(left_out) => {
                     problems += &format!(
-                        "; {left_out} of {node}'s files exceed {} MiB and are left out",
+                        "; {left_out} of {node}'s files were not copied, to stay within {} MiB",
                         LIMIT >> 20
                     );
                 }
@@ -40,9 +40,10 @@ impl NodeData {
     }
 }
 
-impl Drop for NodeData {
+impl Drop for NodeDataDirs {
     fn drop(&mut self) {
-        // Errors are harmless: the directories are in the sandbox's memory and disappear with it.
+        // Errors are harmless: the directories are on the sandbox's in-memory file system, which
+        // disappears with the sandbox.
         self.0.iter().for_each(|(_, data)| _ = fs::remove_dir_all(data));
     }
 }
@@ -53,10 +54,10 @@ impl Drop for NodeData {
 /// # Errors
 /// Fails if a file cannot be read or written.
 pub fn copy(source: &Path, target: &Path) -> io::Result<usize> {
-    copy_within(source, target, LIMIT)
+    copy_within_budget(source, target, LIMIT)
 }
 
-fn copy_within(source: &Path, target: &Path, mut budget: u64) -> io::Result<usize> {
+fn copy_within_budget(source: &Path, target: &Path, mut budget: u64) -> io::Result<usize> {
     let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
     while let Some(directory) = directories.pop() {
         fs::create_dir_all(target.join(&directory))?;
@@ -84,10 +85,11 @@ fn copy_within(source: &Path, target: &Path, mut budget: u64) -> io::Result<usiz
     Ok(left_out)
 }
 
-/// Copies a file, with holes for its blocks of zeros. Returns the bytes written, or `None` if they exceed `budget`.
+/// Copies a file as a sparse file, skipping blocks of zeros. Returns the number of bytes written,
+/// or `None` if it would exceed `budget`.
 fn copy_file(source: &Path, target: &Path, budget: u64) -> io::Result<Option<u64>> {
     let (mut source, mut target) = (File::open(source)?, File::create_new(target)?);
-    let (mut block, zeros, mut written) = (vec![0; BLOCK], vec![0; BLOCK], 0);
+    let (mut block, zeros, mut written) = (vec![0; BLOCK_BYTES], vec![0; BLOCK_BYTES], 0);
     loop {
         match source.read(&mut block)? {
             0 => break,
@@ -110,15 +112,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_kept_whole_or_not_at_all_and_zeros_are_free() {
+    fn copy_skips_files_over_the_budget_and_does_not_count_zero_blocks() {
         let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let preallocated = [vec![1; 10], vec![0; 5 * BLOCK]].concat();
+        let preallocated = [vec![1; 10], vec![0; 5 * BLOCK_BYTES]].concat();
         fs::create_dir(source.path().join("wal")).unwrap();
         fs::write(source.path().join("wal/1"), &preallocated).unwrap();
         fs::write(source.path().join("small"), "x").unwrap();
-        fs::write(source.path().join("large"), vec![1; 3 * BLOCK]).unwrap();
+        fs::write(source.path().join("large"), vec![1; 3 * BLOCK_BYTES]).unwrap();
         std::os::unix::fs::symlink("/etc/passwd", source.path().join("link")).unwrap();
-        assert_eq!(copy_within(source.path(), target.path(), 2 * BLOCK as u64).unwrap(), 1);
+        assert_eq!(
+            copy_within_budget(source.path(), target.path(), 2 * BLOCK_BYTES as u64).unwrap(),
+            1
+        );
         assert_eq!(fs::read(target.path().join("wal/1")).unwrap(), preallocated);
         let kept = ["small", "large", "link"].map(|name| target.path().join(name).exists());
         assert_eq!(kept, [true, false, false]);

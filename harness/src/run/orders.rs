@@ -1,4 +1,5 @@
-//! Requests to the cluster to add or remove a member or to transfer leadership ("orders").
+//! Requests to the cluster to add or remove a member, or to transfer leadership. The public API
+//! calls such a request an order.
 //!
 //! A request goes to the leader, or to any member in a leaderless system. It is retried for a
 //! bounded time if there is no response or the cluster is busy. Requests are retried independently,
@@ -9,7 +10,7 @@ use std::fmt;
 
 use rashomon_nemesis::{Action, Cluster, Node};
 
-use super::{Alarm, Effect, Outbox, Query};
+use super::{Alarm, Effect, EffectQueue, Query};
 
 const MILLISECOND: u64 = 1_000_000;
 /// Time to wait for a response before retrying.
@@ -18,7 +19,7 @@ const RESPONSE_TIMEOUT: u64 = 1_000 * MILLISECOND;
 /// leader.
 const RETRY_DELAY: u64 = 15 * MILLISECOND;
 /// Time after which a request is abandoned.
-const GIVE_UP_AFTER: u64 = 6_000 * MILLISECOND;
+const REQUEST_TIMEOUT: u64 = 6_000 * MILLISECOND;
 
 /// A membership change or leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +78,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Returns the view for a node that is down and whose data is known to be damaged.
+    /// Returns the placeholder status of a node that is down and whose data is known to be damaged.
     pub fn damaged(node: Node) -> Self {
         let (voters, learners) = (Vec::new(), Vec::new());
         Member { node, leads: Some(false), term: 0, voters, learners, damaged: true }
@@ -99,9 +100,9 @@ pub enum Reply {
     Unknown,
 }
 
-/// A request that has succeeded or been abandoned.
+/// A membership or leadership request that has succeeded or been abandoned.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Concluded {
+pub(super) struct FinishedRequest {
     pub(super) task: Task,
     /// ID of the fault that the request belongs to, if any.
     pub(super) fault: Option<u64>,
@@ -112,7 +113,7 @@ pub(super) struct Concluded {
 }
 
 #[derive(Clone, Debug)]
-struct Order {
+struct PendingRequest {
     number: u64,
     task: Task,
     fault: Option<u64>,
@@ -126,87 +127,97 @@ struct Order {
     age: u64,
 }
 
-/// Sends and retries requests, and tracks their outcomes.
+/// Sends and retries membership and leadership requests, and tracks their outcomes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Orders {
-    orders: Vec<Order>,
+pub(super) struct RequestTracker {
+    orders: Vec<PendingRequest>,
     submitted: u64,
     requests: u64,
 }
 
-impl Orders {
-    /// Submits a request. It is sent immediately and retried until [`GIVE_UP_AFTER`] has passed.
-    pub(super) fn take(&mut self, task: Task, fault: Option<u64>, out: &mut Outbox) {
+impl RequestTracker {
+    /// Submits a request. It is sent immediately and retried until [`REQUEST_TIMEOUT`] has passed.
+    pub(super) fn submit_request(&mut self, task: Task, fault: Option<u64>, out: &mut EffectQueue) {
         self.submitted += 1;
-        let (number, deadline) = (self.submitted, out.now + GIVE_UP_AFTER);
+        let (number, deadline) = (self.submitted, out.now + REQUEST_TIMEOUT);
         let (hint, asked, of_leader, age) = (None, None, false, 0);
-        self.orders.push(Order { number, task, fault, deadline, hint, asked, of_leader, age });
-        out.wake(out.now, Alarm::Order { number, age });
+        self.orders.push(PendingRequest {
+            number,
+            task,
+            fault,
+            deadline,
+            hint,
+            asked,
+            of_leader,
+            age,
+        });
+        out.set_timer(out.now, Alarm::Order { number, age });
     }
 
-    /// Returns whether all requests of `fault` have ended, or all requests at all if it is `None`.
-    pub(super) fn is_done_with(&self, fault: Option<u64>) -> bool {
+    /// Returns whether all requests that belong to `fault` have ended. If `fault` is `None`,
+    /// considers every request.
+    pub(super) fn has_finished_requests_of(&self, fault: Option<u64>) -> bool {
         !self.orders.iter().any(|order| fault.is_none() || order.fault == fault)
     }
 
     /// Abandons all pending requests.
-    pub(super) fn give_up(&mut self) -> Vec<Concluded> {
-        self.orders.drain(..).map(|order| order.concluded(false)).collect()
+    pub(super) fn abandon_all(&mut self) -> Vec<FinishedRequest> {
+        self.orders.drain(..).map(|order| order.into_finished(false)).collect()
     }
 
-    /// Handles a request's timer: abandons the request if it has expired, or else queries the
-    /// members for another attempt.
-    pub(super) fn wake(
+    /// Handles a request's timer. Abandons the request if it has expired, and otherwise starts
+    /// another attempt by querying the cluster's members.
+    pub(super) fn on_timer(
         &mut self,
         (number, age): (u64, u64),
-        out: &mut Outbox,
-    ) -> Option<Concluded> {
+        out: &mut EffectQueue,
+    ) -> Option<FinishedRequest> {
         let index = self.index_of(number, age)?;
         let order = &mut self.orders[index];
         order.asked = None;
         if out.now >= order.deadline {
-            return Some(self.orders.remove(index).concluded(false));
+            return Some(self.orders.remove(index).into_finished(false));
         }
         out.push(Effect::Ask(Query::Members { order: number, age, hint: order.hint }));
         None
     }
 
     /// Handles the result of the membership query by sending the request to a suitable node.
-    pub(super) fn members(
+    pub(super) fn on_members_response(
         &mut self,
         (number, age): (u64, u64),
         members: &[Member],
-        out: &mut Outbox,
-    ) -> Option<Concluded> {
+        out: &mut EffectQueue,
+    ) -> Option<FinishedRequest> {
         let index = self.index_of(number, age)?;
         let order = &mut self.orders[index];
-        let hint = order.hint.take().or_else(|| leader(members));
-        let asked = hint.or_else(|| peer(members, order.number + order.age));
-        // In a leaderless system, reaching the target node does not mean that the transfer
-        // succeeded.
+        let hint = order.hint.take().or_else(|| current_leader(members));
+        let asked = hint.or_else(|| pick_voter(members, order.number + order.age));
+        // A transfer is complete if its target is already the leader. A system that reports no
+        // leaders cannot show that.
         let knows_leaders = members.iter().any(|member| member.leads.is_some());
         if knows_leaders && asked.is_some_and(|asked| order.task == Task::Transfer(asked)) {
-            return Some(self.orders.remove(index).concluded(true));
+            return Some(self.orders.remove(index).into_finished(true));
         }
-        let Some(node) = asked.filter(|node| order.is_safe(*node, members)) else {
-            order.wait(RETRY_DELAY, out);
+        let Some(node) = asked.filter(|node| order.is_safe_to_send(*node, members)) else {
+            order.set_timer(RETRY_DELAY, out);
             return None;
         };
         self.requests += 1;
         order.asked = Some(self.requests);
         order.of_leader = matches!(order.task, Task::Remove(it) | Task::Retire(it) if it == node);
         out.push(Effect::Order { request: self.requests, node, task: order.task });
-        order.wait(RESPONSE_TIMEOUT, out);
+        order.set_timer(RESPONSE_TIMEOUT, out);
         None
     }
 
     /// Handles a node's response to the attempt `request`.
-    pub(super) fn answered(
+    pub(super) fn on_reply(
         &mut self,
         request: u64,
         reply: Reply,
-        out: &mut Outbox,
-    ) -> Option<Concluded> {
+        out: &mut EffectQueue,
+    ) -> Option<FinishedRequest> {
         let index = self.orders.iter().position(|order| order.asked == Some(request))?;
         let order = &mut self.orders[index];
         order.asked = None;
@@ -217,15 +228,15 @@ impl Orders {
             Reply::Unfinished if matches!(order.task, Task::Transfer(_)) => false,
             Reply::Elsewhere(leader) => {
                 order.hint = leader;
-                order.wait(RETRY_DELAY, out);
+                order.set_timer(RETRY_DELAY, out);
                 return None;
             }
             Reply::Unfinished | Reply::Unknown => {
-                order.wait(RETRY_DELAY, out);
+                order.set_timer(RETRY_DELAY, out);
                 return None;
             }
         };
-        Some(self.orders.remove(index).concluded(done))
+        Some(self.orders.remove(index).into_finished(done))
     }
 
     fn index_of(&self, number: u64, age: u64) -> Option<usize> {
@@ -233,16 +244,16 @@ impl Orders {
     }
 }
 
-impl Order {
-    fn wait(&mut self, delay: u64, out: &mut Outbox) {
+impl PendingRequest {
+    fn set_timer(&mut self, delay: u64, out: &mut EffectQueue) {
         self.age += 1;
         let alarm = Alarm::Order { number: self.number, age: self.age };
-        out.wake(out.now + delay, alarm);
+        out.set_timer(out.now + delay, alarm);
     }
 
-    /// Returns whether a removal leaves enough voters, and enough undamaged ones, according to the
-    /// node `at`.
-    fn is_safe(&self, at: Node, members: &[Member]) -> bool {
+    /// Returns whether the request is safe to send to the node `at`. A removal is safe if, in that
+    /// node's view, enough voters remain and a majority of them are undamaged.
+    fn is_safe_to_send(&self, at: Node, members: &[Member]) -> bool {
         let (Task::Remove(node) | Task::Retire(node)) = self.task else { return true };
         members.iter().find(|member| member.node == at).is_none_or(
             |Member { voters, learners, .. }| {
@@ -256,13 +267,14 @@ impl Order {
         )
     }
 
-    fn concluded(self, done: bool) -> Concluded {
-        Concluded { task: self.task, fault: self.fault, done, of_leader: self.of_leader }
+    fn into_finished(self, done: bool) -> FinishedRequest {
+        FinishedRequest { task: self.task, fault: self.fault, done, of_leader: self.of_leader }
     }
 }
 
-/// In a leaderless system, picks a node that considers itself a voter, rotating with `turn`.
-fn peer(members: &[Member], turn: u64) -> Option<Node> {
+/// In a leaderless system, picks a node that considers itself a voter. Successive values of `turn`
+/// pick the nodes round-robin.
+fn pick_voter(members: &[Member], turn: u64) -> Option<Node> {
     let is_member = |it: &&Member| it.leads.is_none() && it.voters.contains(&it.node);
     let peers: Vec<Node> = members.iter().filter(is_member).map(|it| it.node).collect();
     let index = turn.checked_rem(peers.len() as u64)?;
@@ -270,7 +282,7 @@ fn peer(members: &[Member], turn: u64) -> Option<Node> {
 }
 
 /// Returns the node that claims leadership with the highest term.
-fn leader(members: &[Member]) -> Option<Node> {
+fn current_leader(members: &[Member]) -> Option<Node> {
     let leaders = members.iter().filter(|member| member.leads == Some(true));
     leaders.max_by_key(|member| member.term).map(|member| member.node)
 }

@@ -15,7 +15,7 @@ use rashomon_checker::history::{Event, EventType, Process, Rotated, Value, jsonl
 use rashomon_checker::verdict::Finding;
 use tokio::sync::Notify;
 
-use super::compressed::{Compressed, PART_BYTES};
+use super::compressed::{CompressedWriter, PART_BYTES};
 use crate::judge::evidence::Evidence;
 use crate::plan::Plan;
 
@@ -70,14 +70,14 @@ pub struct HistoryLost {
 pub struct Recorder {
     path: PathBuf,
     began: Instant,
-    state: Mutex<State>,
+    state: Mutex<RecorderState>,
     /// Notified when a write fails.
     failed: Notify,
 }
 
 #[derive(Debug)]
-struct State {
-    file: Output,
+struct RecorderState {
+    file: HistoryFile,
     next_index: u64,
     line: Vec<u8>,
     failure: Option<Arc<io::Error>>,
@@ -86,35 +86,35 @@ struct State {
 
 /// The output file, plain or compressed.
 #[derive(Debug)]
-enum Output {
+enum HistoryFile {
     Plain(File),
-    Compressed(Compressed),
+    Compressed(CompressedWriter),
 }
 
-impl Output {
+impl HistoryFile {
     /// Creates the file, which is compressed if its name is [`Rotated::FIRST`].
     fn create(path: &Path) -> io::Result<Self> {
         let file = File::create(path)?;
         let is_compressed = path.ends_with(Rotated::FIRST);
         Ok(if is_compressed {
-            Output::Compressed(Compressed::new(file, path, PART_BYTES))
+            HistoryFile::Compressed(CompressedWriter::new(file, path, PART_BYTES))
         } else {
-            Output::Plain(file)
+            HistoryFile::Plain(file)
         })
     }
 
     fn write(&mut self, line: &[u8]) -> io::Result<()> {
         match self {
-            Output::Plain(file) => file.write_all(line),
-            Output::Compressed(compressed) => compressed.write(line),
+            HistoryFile::Plain(file) => file.write_all(line),
+            HistoryFile::Compressed(compressed) => compressed.write(line),
         }
     }
 
     /// Syncs all written data to disk.
     fn finish(&mut self) -> io::Result<()> {
         match self {
-            Output::Plain(file) => file.sync_data(),
-            Output::Compressed(compressed) => compressed.finish(),
+            HistoryFile::Plain(file) => file.sync_data(),
+            HistoryFile::Compressed(compressed) => compressed.finish(),
         }
     }
 }
@@ -127,11 +127,11 @@ impl Recorder {
     /// Fails if the file cannot be created.
     pub fn create(path: &Path) -> Result<Self, HistoryLost> {
         let path = path.to_owned();
-        let file = match Output::create(&path) {
+        let file = match HistoryFile::create(&path) {
             Ok(file) => file,
             Err(error) => return Err(HistoryLost { path, source: Arc::new(error) }),
         };
-        let state = State {
+        let state = RecorderState {
             file,
             next_index: 0,
             line: Vec::with_capacity(256),
@@ -163,19 +163,21 @@ impl Recorder {
         let event = entry.event(state.next_index, time);
         state.next_index += 1;
         state.evidence.add(&event);
-        if !state.append(&event) {
+        if !state.append_event(&event) {
             self.failed.notify_one();
         }
         time
     }
 
-    /// Marks the workload as stopped, so later successes do not count as evidence.
+    /// Marks the workload as stopped. Operations that succeed later do not count towards a VALID
+    /// verdict.
     pub(super) fn end_work(&self) {
         let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
         state.evidence.end_work();
     }
 
-    /// Returns a finding for each thing that the recorded events leave untested.
+    /// Returns a finding for each of reads, writes and faults that the recorded events did not
+    /// exercise.
     pub(super) fn missing_evidence(&self, plan: &Plan) -> Vec<Finding> {
         let state = self.state.lock().expect("the recorder's lock is not poisoned");
         state.evidence.findings(plan)
@@ -207,10 +209,10 @@ impl Recorder {
     }
 }
 
-impl State {
+impl RecorderState {
     /// Writes `event` and returns whether that succeeded. Writes nothing after a failure, because
     /// the file may end in a partial line.
-    fn append(&mut self, event: &Event) -> bool {
+    fn append_event(&mut self, event: &Event) -> bool {
         if self.failure.is_some() {
             return false;
         }

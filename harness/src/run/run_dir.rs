@@ -45,7 +45,7 @@ impl RunDir {
             let directory = format!("{stamp}-{name}{suffix}");
             match fs::create_dir(parent.join(&directory)) {
                 Ok(()) => {
-                    point_latest(parent, &directory);
+                    update_latest_link(parent, &directory);
                     return Ok(RunDir { path: parent.join(directory) });
                 }
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -60,7 +60,8 @@ impl RunDir {
     /// # Errors
     /// See [`Self::create`].
     pub fn create_for(plan: &Plan, parent: &Path) -> io::Result<Self> {
-        // A store may be a path, and its settings may contain whole commands.
+        // Shorten the store string, because it may be a path, and its settings may contain whole
+        // commands.
         let path = plan.store.split(':').next().unwrap_or_default();
         let store = &plan.store[path.rfind('/').map_or(0, |slash| slash + 1)..];
         let store = store.rsplit_once(Plan::NAME_SETTING).map_or(store, |(_, name)| name);
@@ -111,7 +112,8 @@ impl RunDir {
         self.path.join("results.json")
     }
 
-    /// Returns the path of the cluster's optional [`Remarks`](crate::results::Remarks).
+    /// Returns the path of the optional file with the cluster's warnings and measurements
+    /// ([`Remarks`](crate::results::Remarks)).
     pub fn remarks(&self) -> PathBuf {
         self.path.join("remarks.json")
     }
@@ -126,7 +128,7 @@ impl RunDir {
         self.path.join("caveats.json")
     }
 
-    /// Returns the path of the crash points that supervised nodes reached
+    /// Returns the path of the file that lists the crash points that nodes reached
     /// ([`SeenPoint`](rashomon_nemesis::SeenPoint)).
     pub fn crash_points(&self) -> PathBuf {
         self.path.join("crash-points.json")
@@ -137,8 +139,8 @@ impl RunDir {
         self.path.join("report.html")
     }
 
-    /// Returns the path of the journal of machine resources that the run holds
-    /// (`rashomon_nemesis::CleanupJournal`).
+    /// Returns the path of the cleanup journal, which lists the machine resources that the run
+    /// holds (`rashomon_nemesis::CleanupJournal`).
     pub fn leases(&self) -> PathBuf {
         self.path.join("leases.jsonl")
     }
@@ -156,15 +158,16 @@ impl RunDir {
 
 /// Returns the runs under `parent` that may need cleaning up, sorted by name.
 pub fn runs_needing_cleanup(parent: &Path) -> Vec<RunDir> {
-    // A comparison is a directory of runs.
-    let candidates =
-        directories(parent).into_iter().flat_map(|run| [vec![run.clone()], directories(&run)]);
+    // Also search one level deeper, because a comparison's directory contains runs.
+    let candidates = subdirectories(parent)
+        .into_iter()
+        .flat_map(|run| [vec![run.clone()], subdirectories(&run)]);
     let runs = candidates.flatten().map(RunDir::open);
     runs.filter(|directory| directory.leases().exists()).collect()
 }
 
 /// Returns the sorted subdirectories of `parent`, excluding links such as `latest`.
-fn directories(parent: &Path) -> Vec<PathBuf> {
+fn subdirectories(parent: &Path) -> Vec<PathBuf> {
     let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
     let entries = fs::read_dir(parent).into_iter().flatten().filter_map(Result::ok);
     let mut paths: Vec<PathBuf> = entries.filter(is_directory).map(|entry| entry.path()).collect();
@@ -172,9 +175,9 @@ fn directories(parent: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Points `latest` at `directory`, using a rename so that the link always exists. An existing file
-/// of that name, or a link to anything but a run, is left unchanged.
-fn point_latest(parent: &Path, directory: &str) {
+/// Points the symlink `latest` at `directory`, using a rename so that the link always exists. Does
+/// nothing if `latest` is a regular file, or a link to something other than a run.
+fn update_latest_link(parent: &Path, directory: &str) {
     #[cfg(unix)]
     {
         let is_run = |target: PathBuf| {

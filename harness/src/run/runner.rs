@@ -11,16 +11,17 @@ use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::verdict::{FindingKind, Findings, VerdictKind};
 use tokio::sync::{oneshot, watch};
 
-use super::live::{self, Control, Ending, RunError, Tally, Watcher, wait_until_set};
-use super::monitor::{Follower, Summary, conclude};
+use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_until_set};
+use super::monitor::{CheckerThread, LongRunSummary, final_results};
 use super::run_dir::RunDir;
 use super::{Recovery, inputs};
 use crate::judge::{EvaluationError, Judged, Scope};
 use crate::plan::{Plan, PlanFile};
 use crate::system::System;
 
-/// After a stop request, the time allowed for the running check, and then for each search of a
-/// quick check. Together with the driver's limits, this gives a verdict within ten seconds.
+/// After a stop request, the time allowed for the check in progress to finish. If it does not, a
+/// quick check follows, with the same limit for each of its searches. Together with the driver's
+/// timeouts, this gives a verdict within ten seconds.
 const CHECK_GRACE: Duration = Duration::from_secs(1);
 
 /// Value of [`Results::stopped_by`](crate::results::Results::stopped_by) when
@@ -43,10 +44,10 @@ pub struct Runner<'a> {
     plan: &'a Plan,
     watcher: &'a dyn Watcher,
     tally: Arc<Tally>,
-    control: Control,
+    control: RunControl,
 }
 
-/// A run that recorded a history.
+/// The result of a run that got as far as recording a history.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Finished {
@@ -92,7 +93,7 @@ impl RunnerError {
 impl<'a> Runner<'a> {
     /// Prepares to run `plan` on `system`.
     pub fn new(system: &'a dyn System, plan: &'a Plan) -> Self {
-        Runner { system, plan, watcher: &(), tally: Arc::default(), control: Control::default() }
+        Runner { system, plan, watcher: &(), tally: Arc::default(), control: RunControl::default() }
     }
 
     /// Reports progress to `watcher`, and counts operations in `tally`.
@@ -109,7 +110,7 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Sets whether the first certain violation ends the workload.
+    /// Sets whether to stop the workload at the first violation that later events cannot undo.
     #[must_use]
     pub fn until_violation(mut self, until_violation: bool) -> Self {
         self.control.until_violation = until_violation;
@@ -124,8 +125,8 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Excludes missing-evidence findings of these `kinds` from the verdict. The history records
-    /// the waiver.
+    /// Keeps findings of these `kinds`, such as "no fault took effect", from making the verdict
+    /// UNKNOWN. The history records that they were waived.
     #[must_use]
     pub fn waive(mut self, kinds: impl IntoIterator<Item = FindingKind>) -> Self {
         self.control.waived.extend(kinds);
@@ -145,14 +146,15 @@ impl<'a> Runner<'a> {
         saved.and_then(|()| inputs::save(system, directory)).map_err(RunnerError::Save)?;
         let (violation_sender, violation) = watch::channel(None);
         control.violation = violation.clone();
-        let follower =
-            Follower::start(plan, directory, move |found| _ = violation_sender.send(Some(found)));
+        let checker_thread = CheckerThread::start(plan, directory, move |found| {
+            _ = violation_sender.send(Some(found))
+        });
         let stop = control.stop.clone();
-        let ending = live::record(control, system, plan, directory, watcher, tally).await?;
-        let Ending { recovery, failure, findings, is_stopped_by_violation, data } =
+        let ending = live::run_and_record(control, system, plan, directory, watcher, tally).await?;
+        let RecordedRun { recovery, failure, findings, is_stopped_by_violation, data } =
             ending.ok_or(RunnerError::Stopped)?;
         let check = FinalCheck { plan, directory, recovery, findings };
-        let mut judged = match check.within_deadline(follower, stop).await {
+        let mut judged = match check.check_until_stopped(checker_thread, stop).await {
             Ok(judged) => judged,
             Err(error) => return Err(failure.map_or(error.into(), RunnerError::Run)),
         };
@@ -164,7 +166,7 @@ impl<'a> Runner<'a> {
             results.add_finding(proved);
         }
         if results.verdict == VerdictKind::Violation {
-            results.figures.extend(data.keep(directory));
+            results.figures.extend(data.save_to_run_dir(directory));
         }
         results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
         if let Some(timeout) = file.recovery_timeout() {
@@ -181,7 +183,7 @@ impl std::fmt::Debug for Runner<'_> {
     }
 }
 
-/// The final check of a run.
+/// The check of a history after its run has ended.
 struct FinalCheck<'a> {
     plan: &'a Plan,
     directory: &'a RunDir,
@@ -190,15 +192,16 @@ struct FinalCheck<'a> {
 }
 
 impl FinalCheck<'_> {
-    /// Checks the history. Once `stop` turns true, a thorough check is abandoned for a quick one.
-    async fn within_deadline(
+    /// Checks the history. If `stop` turns true, the thorough check is abandoned after
+    /// [`CHECK_GRACE`], and a quick check runs instead.
+    async fn check_until_stopped(
         &self,
-        follower: Follower,
+        checker_thread: CheckerThread,
         mut stop: watch::Receiver<bool>,
     ) -> Result<Judged, EvaluationError> {
-        let is_long = follower.is_summarizing();
-        let thorough = self.start(Scope::live(), move || follower.finish());
-        // Only the follower can check a history that is too long to load.
+        let is_long = checker_thread.is_summarizing();
+        let thorough = self.check_on_thread(Scope::live(), move || checker_thread.finish());
+        // A history that is too long to load has no quick check, so its check is never abandoned.
         let abandon = async {
             wait_until_set(&mut stop).await;
             tokio::time::sleep(CHECK_GRACE).await;
@@ -209,21 +212,21 @@ impl FinalCheck<'_> {
         }
         let limit = Limit::Time(CHECK_GRACE);
         let limits = Options { limit, explanation_limit: limit, ..Options::default() };
-        self.start(Scope { all: false, limits }, || None).await
+        self.check_on_thread(Scope { all: false, limits }, || None).await
     }
 
     /// Runs the check on a separate thread, which is detached if the future is dropped.
-    async fn start(
+    async fn check_on_thread(
         &self,
         scope: Scope,
-        summary: impl FnOnce() -> Option<Summary> + Send + 'static,
+        summary: impl FnOnce() -> Option<LongRunSummary> + Send + 'static,
     ) -> Result<Judged, EvaluationError> {
         let (plan, directory) = (self.plan.clone(), self.directory.clone());
         let (recovery, findings) = (self.recovery.clone(), self.findings.clone());
         let (done, is_done) = oneshot::channel::<()>();
         let thread = thread::spawn(move || {
             let _done = done;
-            conclude(&plan, &directory, summary(), (recovery, findings), &scope)
+            final_results(&plan, &directory, summary(), (recovery, findings), &scope)
         });
         let _ = is_done.await;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -18,17 +18,17 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["get", "append"],
     reads: Reads::Each("get"),
     initial: nil,
-    generator: || Box::new(Append { keys: Keys::new(4, 120), next_element: 1 }),
+    generator: || Box::new(AppendGenerator { keys: Keys::new(4, 120), next_element: 1 }),
 };
 
 /// Generates operations on lists `x0`, `x1`, … with elements `1`, `2`, …
 #[derive(Debug)]
-struct Append {
+struct AppendGenerator {
     keys: Keys,
     next_element: i64,
 }
 
-impl Generator for Append {
+impl Generator for AppendGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let key = self.keys.pick(rng);
         if rng.random_bool(0.5) {

@@ -20,7 +20,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["transfer", "read"],
     reads: Reads::Whole("read"),
     initial: nil,
-    generator: || Box::new(Bank),
+    generator: || Box::new(BankGenerator),
 };
 
 /// The account names. An unused account has a balance of zero.
@@ -28,9 +28,9 @@ pub const ACCOUNTS: [&str; 5] = ["a0", "a1", "a2", "a3", "a4"];
 
 /// Generates reads, and transfers of 1 to 5 units.
 #[derive(Debug)]
-struct Bank;
+struct BankGenerator;
 
-impl Generator for Bank {
+impl Generator for BankGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         if rng.random_bool(0.5) {
             return Operation::keyless("read", Value::Nil);

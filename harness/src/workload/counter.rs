@@ -19,17 +19,18 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["read", "increment"],
     reads: Reads::Each("read"),
     initial: || Value::Int(0),
-    // Sums do not identify operations, so the checker must search. Keep each key's history short.
-    generator: || Box::new(Counter { keys: Keys::new(4, 40) }),
+    // A sum does not show which increments it includes, so the checker must search. Keep each key's
+    // history short to make that cheap.
+    generator: || Box::new(CounterGenerator { keys: Keys::new(4, 40) }),
 };
 
 /// Generates operations on counters `x0`, `x1`, …
 #[derive(Debug)]
-struct Counter {
+struct CounterGenerator {
     keys: Keys,
 }
 
-impl Generator for Counter {
+impl Generator for CounterGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let key = self.keys.pick(rng);
         let by = match rng.random_range(0..10) {

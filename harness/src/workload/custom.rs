@@ -1,4 +1,4 @@
-//! Workloads that a system defines itself, such as those of a store file.
+//! Workloads that a system defines itself, for example in a `store.toml` file.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,7 +11,7 @@ use crate::operation::Operation;
 
 /// Model name that a plan stores if the model is an external program. A plan never contains the
 /// program's command, so checking an untrusted run executes nothing.
-pub(super) const PROGRAM: &str = "program";
+pub(super) const EXTERNAL_MODEL_NAME: &str = "program";
 
 /// The definition of a custom workload. Its operations come from
 /// [`Cluster::generator`](crate::system::Cluster::generator).
@@ -24,11 +24,11 @@ pub struct Custom {
     pub model: String,
     /// The external model program. Always `None` for a workload read from a plan.
     pub program: Option<ModelProgram>,
-    /// The functions that leave the store unchanged.
+    /// Names of the operations that leave the store unchanged.
     pub reads: Vec<String>,
-    /// The functions that may modify the store.
+    /// Names of the operations that may modify the store.
     pub writes: Vec<String>,
-    /// The function used for the final read of each key at each node.
+    /// Name of the operation used for the final read of each key at each node.
     pub final_read: Option<String>,
 }
 
@@ -41,19 +41,19 @@ impl Custom {
 
     /// Defines a workload whose model is `program`.
     pub fn with_program(name: impl Into<String>, program: ModelProgram) -> Self {
-        Custom { program: Some(program), ..Custom::new(name, PROGRAM) }
+        Custom { program: Some(program), ..Custom::new(name, EXTERNAL_MODEL_NAME) }
     }
 
     /// Returns whether the model is an external program.
     pub fn has_program(&self) -> bool {
-        self.model == PROGRAM
+        self.model == EXTERNAL_MODEL_NAME
     }
 
     /// Returns `'static` references to the definition and its [`Workload`], leaking memory once per
     /// distinct definition.
     pub(super) fn intern(self) -> (&'static Custom, &'static Workload) {
-        static KNOWN: Mutex<Vec<(&Custom, &Workload)>> = Mutex::new(Vec::new());
-        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        static INTERNED_WORKLOADS: Mutex<Vec<(&Custom, &Workload)>> = Mutex::new(Vec::new());
+        let mut known = INTERNED_WORKLOADS.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(entry) = known.iter().find(|(custom, _)| **custom == self) {
             return *entry;
         }
@@ -66,7 +66,7 @@ impl Custom {
             functions: functions.collect::<Vec<_>>().leak(),
             reads: Reads::Whole(custom.final_read.as_deref().unwrap_or_default()),
             initial: nil,
-            generator: || Box::new(Missing),
+            generator: || Box::new(PlaceholderGenerator),
         }));
         known.push((custom, workload));
         (custom, workload)
@@ -75,14 +75,14 @@ impl Custom {
 
 /// A placeholder for the generator that the cluster must supply.
 #[derive(Debug)]
-struct Missing;
+struct PlaceholderGenerator;
 
-impl Generator for Missing {
+impl Generator for PlaceholderGenerator {
     fn next(&mut self, _: &mut ChaCha8Rng) -> Operation {
         Operation::keyless("read", Value::Nil)
     }
 
     fn next_for(&mut self, _: usize, _: &mut ChaCha8Rng) -> Result<Option<Operation>, String> {
-        Err("the system supplies no generator for its own workload".into())
+        Err("the system defines a custom workload but no operation generator for it".into())
     }
 }

@@ -9,25 +9,25 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
 use super::keys::Keys;
-use super::register::{self, Register};
+use super::register::{self, RegisterGenerator};
 use super::{Generator, Workload};
 use crate::operation::{Operation, Outcome};
 
 /// The `delete` workload.
 pub(super) const WORKLOAD: Workload = Workload {
     name: "delete",
-    summary: "the same as register, and deletes",
-    generator: || Box::new(Delete { register: Register::new(Keys::new(8, 60)) }),
+    summary: "reads, writes, compare-and-sets and deletes of registers",
+    generator: || Box::new(DeleteGenerator { register: RegisterGenerator::new(Keys::new(8, 60)) }),
     ..register::WORKLOAD
 };
 
 /// Generates register operations, and turns a quarter of them into deletes.
 #[derive(Debug)]
-struct Delete {
-    register: Register,
+struct DeleteGenerator {
+    register: RegisterGenerator,
 }
 
-impl Generator for Delete {
+impl Generator for DeleteGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let operation = self.register.next(rng);
         if rng.random_range(0..100) < 25 {

@@ -22,21 +22,21 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["send", "poll", "commit", "assign", "read"],
     reads: Reads::Each("read"),
     initial: || Value::list([]),
-    generator: || Box::new(Logs::new(KeyOptions::default())),
+    generator: || Box::new(KafkaGenerator::new(KeyOptions::default())),
 };
 
 /// Generates sends and polls, with a commit after each non-empty poll. The proportions match
 /// `jepsen.tests.kafka`.
 #[derive(Debug)]
-pub(super) struct Logs {
+pub(super) struct KafkaGenerator {
     keys: KeyPool,
-    /// The highest offset sent to each log, for logs that no poll has read up to that offset.
+    /// For each log with messages that no poll has returned yet, the highest offset that was sent.
     unseen: BTreeMap<Value, i64>,
 }
 
-impl Logs {
+impl KafkaGenerator {
     pub(super) fn new(options: KeyOptions) -> Self {
-        Logs { keys: KeyPool::new(options), unseen: BTreeMap::new() }
+        KafkaGenerator { keys: KeyPool::new(options), unseen: BTreeMap::new() }
     }
 }
 
@@ -45,10 +45,10 @@ fn offset(pair: &Value) -> Option<i64> {
     pair.as_list()?.first()?.as_int()
 }
 
-impl Generator for Logs {
+impl Generator for KafkaGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         if rng.random_ratio(1, 64) {
-            let mut keys = vec![self.keys.key(rng)];
+            let mut keys = vec![self.keys.random_key(rng)];
             if rng.random_ratio(1, 3) {
                 keys.retain(|key| !self.unseen.contains_key(key));
                 keys.extend(self.unseen.keys().cloned());
@@ -57,7 +57,7 @@ impl Generator for Logs {
         } else if rng.random_bool(0.5) {
             Operation::keyless("poll", Value::Nil)
         } else {
-            let (key, message) = self.keys.write(rng);
+            let (key, message) = self.keys.next_write(rng);
             Operation::new("send", key, message)
         }
     }

@@ -16,25 +16,27 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["grant", "renew", "revoke", "alive"],
     reads: Reads::Each("alive"),
     initial: nil,
-    generator: || Box::<Leases>::default(),
+    generator: || Box::<LeaseGenerator>::default(),
 };
 
-/// Time to live in milliseconds. It is shorter than most faults, and the minimum that etcd grants.
+/// Time to live of a lease, in milliseconds. It is shorter than most faults, and is the minimum
+/// that etcd grants.
 const TTL: i64 = 2_000;
 /// Number of leases in use at a time.
 const ACTIVE_LEASES: usize = 8;
-/// A lease is replaced after this many reads found it gone. The extra reads check that it does not
-/// reappear.
+/// A lease is replaced by a new one after this many reads have found it expired or revoked. The
+/// extra reads check that it does not reappear.
 const GONE_READS_MAX: u32 = 5;
 /// One in this many leases is revoked without a renewal, so that even short runs see leases end.
-const SHORT_EVERY: u64 = 4;
-/// The number of leases that are renewed until they are lost, so that they span faults at any rate.
+const SHORT_LEASE_PERIOD: u64 = 4;
+/// Number of leases that are renewed indefinitely, so that some leases live through faults at any
+/// operation rate.
 const LONG_LIVED_LEASES: usize = 3;
-/// Exclusive upper bound on the renewals of the other leases.
+/// Exclusive upper bound on the number of renewals of an ordinary lease.
 const RENEWALS_MAX: u32 = 60;
 
 #[derive(Debug, Default)]
-struct Leases {
+struct LeaseGenerator {
     in_use: Vec<Lease>,
     granted: u64,
 }
@@ -47,13 +49,13 @@ struct Lease {
     found_gone: u32,
 }
 
-impl Generator for Leases {
+impl Generator for LeaseGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         self.in_use.retain(|lease| lease.found_gone < GONE_READS_MAX);
         if self.in_use.len() < ACTIVE_LEASES {
             let key = Value::text(format!("x{}", self.granted));
             let lasting = self.in_use.iter().filter(|it| it.renewals_left > RENEWALS_MAX).count();
-            let (renewals_left, is_to_be_revoked) = match self.granted % SHORT_EVERY {
+            let (renewals_left, is_to_be_revoked) = match self.granted % SHORT_LEASE_PERIOD {
                 0 => (0, true),
                 _ if lasting < LONG_LIVED_LEASES => (u32::MAX, false),
                 _ => (rng.random_range(0..RENEWALS_MAX), rng.random_bool(0.5)),
@@ -95,7 +97,7 @@ mod tests {
 
     #[test]
     fn some_leases_are_renewed_for_the_whole_run() {
-        let (mut leases, mut rng) = (Leases::default(), ChaCha8Rng::seed_from_u64(1));
+        let (mut leases, mut rng) = (LeaseGenerator::default(), ChaCha8Rng::seed_from_u64(1));
         let late = (0..20_000).map(|_| leases.next(&mut rng)).skip(19_000);
         let renewed = late.filter(|it| &*it.f == "renew").map(|it| it.key);
         assert_eq!(renewed.collect::<std::collections::BTreeSet<_>>().len(), LONG_LIVED_LEASES);
@@ -104,7 +106,8 @@ mod tests {
     #[test]
     fn every_short_run_reads_a_renewed_and_a_revoked_lease() {
         for seed in 0..1_000 {
-            let (mut leases, mut rng) = (Leases::default(), ChaCha8Rng::seed_from_u64(seed));
+            let (mut leases, mut rng) =
+                (LeaseGenerator::default(), ChaCha8Rng::seed_from_u64(seed));
             let operations: Vec<Operation> = (0..200).map(|_| leases.next(&mut rng)).collect();
             for f in ["renew", "revoke"] {
                 let mut rest = operations.iter();

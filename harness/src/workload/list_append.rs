@@ -19,19 +19,21 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["txn"],
     reads: Reads::Transaction,
     initial: nil,
-    generator: || Box::new(ListAppend { keys: Keys::new(3, 100), next_element: 1, length: 4 }),
+    generator: || {
+        Box::new(ListAppendGenerator { keys: Keys::new(3, 100), next_element: 1, length: 4 })
+    },
 };
 
 /// Generates transactions on lists `x0`, `x1`, … with elements `1`, `2`, …
 #[derive(Debug)]
-struct ListAppend {
+struct ListAppendGenerator {
     keys: Keys,
     next_element: i64,
     /// Maximum number of steps in a transaction.
     length: u32,
 }
 
-impl Generator for ListAppend {
+impl Generator for ListAppendGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let steps = rng.random_range(1..=self.length);
         Operation::transaction((0..steps).map(|_| {

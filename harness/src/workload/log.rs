@@ -19,16 +19,16 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["send", "fetch", "read"],
     reads: Reads::Each("read"),
     initial: || Value::list([]),
-    generator: || Box::new(Logs { keys: Keys::new(3, 80), sent: 0 }),
+    generator: || Box::new(LogGenerator { keys: Keys::new(3, 80), sent: 0 }),
 };
 
 #[derive(Debug)]
-struct Logs {
+struct LogGenerator {
     keys: Keys,
     sent: i64,
 }
 
-impl Generator for Logs {
+impl Generator for LogGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let key = self.keys.pick(rng);
         if rng.random_bool(0.5) {

@@ -21,7 +21,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["txn"],
     reads: Reads::Transaction,
     initial: nil,
-    generator: || Box::new(LongFork::default()),
+    generator: || Box::new(LongForkGenerator::default()),
 };
 
 /// Number of registers that are read together.
@@ -32,14 +32,14 @@ const TRANSACTIONS_PER_GROUP: i64 = 4 * GROUP_SIZE;
 
 /// Generates transactions on groups of registers `x0`, `x1`, …, writing each register at most once.
 #[derive(Debug, Default)]
-struct LongFork {
+struct LongForkGenerator {
     /// Number of transactions generated so far.
     count: i64,
     /// The registers of the current group that have not been written yet.
     unwritten: Vec<i64>,
 }
 
-impl Generator for LongFork {
+impl Generator for LongForkGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let first = self.count / TRANSACTIONS_PER_GROUP * GROUP_SIZE;
         if self.count % TRANSACTIONS_PER_GROUP == 0 {

@@ -9,9 +9,9 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::kafka::Logs;
+use super::kafka::KafkaGenerator;
 use super::key_pool::{KeyOptions, KeyPool};
-use super::keys::name;
+use super::keys::key_name;
 use super::{Generator, ONE_OBJECT, Reads, Workload, nil};
 use crate::operation::{Operation, Outcome, Step};
 use crate::plan::Plan;
@@ -23,7 +23,7 @@ pub(super) const ECHO: Workload = Workload {
     functions: &["echo"],
     reads: Reads::Whole("echo"),
     initial: nil,
-    generator: || Box::new(Numbered { f: "echo", reads: 0.0, next: 0 }),
+    generator: || Box::new(SequenceGenerator { f: "echo", reads: 0.0, next: 0 }),
 };
 
 pub(super) const UNIQUE_IDS: Workload = Workload {
@@ -33,7 +33,7 @@ pub(super) const UNIQUE_IDS: Workload = Workload {
     functions: &["generate"],
     reads: Reads::Whole("generate"),
     initial: nil,
-    generator: || Box::new(Identifiers),
+    generator: || Box::new(UniqueIdGenerator),
 };
 
 pub(super) const BROADCAST: Workload = Workload {
@@ -49,7 +49,7 @@ pub(super) const G_SET: Workload = Workload {
     functions: &["read", "add", ONE_OBJECT],
     reads: Reads::Whole("read"),
     initial: || Value::list([]),
-    generator: || Box::new(Numbered { f: "add", reads: 0.5, next: 0 }),
+    generator: || Box::new(SequenceGenerator { f: "add", reads: 0.5, next: 0 }),
 };
 
 pub(super) const G_COUNTER: Workload = Workload {
@@ -59,26 +59,26 @@ pub(super) const G_COUNTER: Workload = Workload {
     functions: &["read", "increment", ONE_OBJECT],
     reads: Reads::Whole("read"),
     initial: || Value::Int(0),
-    generator: || Box::new(Counter { min_delta: 0 }),
+    generator: || Box::new(CounterGenerator { min_delta: 0 }),
 };
 
 pub(super) const PN_COUNTER: Workload = Workload {
     name: "pn-counter",
     summary: "additions to one counter and subtractions from it, and reads of it",
-    generator: || Box::new(Counter { min_delta: -5 }),
+    generator: || Box::new(CounterGenerator { min_delta: -5 }),
     ..G_COUNTER
 };
 
 /// Generates operations with the arguments 0, 1, …, interleaved with reads.
 #[derive(Debug)]
-struct Numbered {
+struct SequenceGenerator {
     f: &'static str,
     /// Fraction of operations that are reads.
     reads: f64,
     next: i64,
 }
 
-impl Generator for Numbered {
+impl Generator for SequenceGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         if rng.random_bool(self.reads) {
             return Operation::keyless("read", Value::Nil);
@@ -89,27 +89,28 @@ impl Generator for Numbered {
 }
 
 #[derive(Debug)]
-struct Identifiers;
+struct UniqueIdGenerator;
 
-impl Generator for Identifiers {
+impl Generator for UniqueIdGenerator {
     fn next(&mut self, _rng: &mut ChaCha8Rng) -> Operation {
         Operation::keyless("generate", Value::Nil)
     }
 }
 
 #[derive(Debug)]
-struct Counter {
+struct CounterGenerator {
     /// Minimum increment. A negative value allows decrements.
     min_delta: i64,
 }
 
-impl Generator for Counter {
+impl Generator for CounterGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         loop {
             if rng.random_bool(0.5) {
                 return Operation::keyless("read", Value::Nil);
             }
-            // Maelstrom discards decrements, so a grow-only counter gets proportionally more reads.
+            // For a grow-only counter, Maelstrom discards the decrements and tries again, which
+            // makes reads more frequent. Do the same.
             let delta = rng.random_range(-5..5);
             if delta >= self.min_delta {
                 return Operation::keyless("increment", Value::Int(delta));
@@ -122,54 +123,55 @@ impl Generator for Counter {
 pub fn generator(plan: &Plan, options: KeyOptions) -> Box<dyn Generator> {
     let transactions = |write| {
         let max_length = options.max_txn_length.max(1);
-        Box::new(Transactions { keys: KeyPool::new(options), max_length, write })
+        Box::new(TransactionGenerator { keys: KeyPool::new(options), max_length, write })
     };
     match plan.workload.name {
-        "register" => Box::new(Registers::new(plan.concurrency / plan.nodes.max(1) / 2)),
+        "register" => Box::new(RegisterGenerator::new(plan.concurrency / plan.nodes.max(1) / 2)),
         "list-append" => transactions(Step::append as fn(Value, i64) -> Step),
         "rw-register" => transactions(Step::write),
-        "kafka" => Box::new(Logs::new(options)),
+        "kafka" => Box::new(KafkaGenerator::new(options)),
         _ => plan.workload.new_generator(),
     }
 }
 
 /// Transactions in which each step is a read or a write with equal probability.
 #[derive(Debug)]
-struct Transactions {
+struct TransactionGenerator {
     keys: KeyPool,
     max_length: u32,
     write: fn(Value, i64) -> Step,
 }
 
-impl Generator for Transactions {
+impl Generator for TransactionGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let steps = (0..rng.random_range(1..=self.max_length)).map(|_| {
             if rng.random_bool(0.5) {
-                return Step::read(self.keys.key(rng));
+                return Step::read(self.keys.random_key(rng));
             }
-            let (key, value) = self.keys.write(rng);
+            let (key, value) = self.keys.next_write(rng);
             (self.write)(key, value)
         });
         Operation::transaction(steps)
     }
 }
 
-/// A register is replaced after this many operations, or this many indeterminate ones. Values repeat, so the cost
-/// of the check grows quickly with both.
+/// A register is replaced by a fresh key after `OPERATIONS_PER_KEY` operations, or after
+/// `INDETERMINATE_PER_KEY` indeterminate ones. Written values are not unique, so the cost of
+/// checking grows quickly with both numbers.
 const OPERATIONS_PER_KEY: u32 = 200;
 const INDETERMINATE_PER_KEY: u32 = 10;
 
 /// Generates reads, writes and compare-and-sets of the values 0 to 4, in the proportions of
 /// `jepsen.tests.linearizable-register`.
 #[derive(Debug)]
-struct Registers {
-    slots: Vec<Register>,
+struct RegisterGenerator {
+    slots: Vec<RegisterState>,
     next_key: u32,
     has_cas_succeeded: bool,
 }
 
 #[derive(Debug)]
-struct Register {
+struct RegisterState {
     key: Value,
     operations: u32,
     indeterminate: u32,
@@ -177,31 +179,31 @@ struct Register {
     written: Option<i64>,
 }
 
-impl Register {
+impl RegisterState {
     fn new(number: u32) -> Self {
-        Register { key: name(number), operations: 0, indeterminate: 0, written: None }
+        RegisterState { key: key_name(number), operations: 0, indeterminate: 0, written: None }
     }
 }
 
-impl Registers {
+impl RegisterGenerator {
     fn new(keys: u16) -> Self {
         let next_key = u32::from(keys.max(1));
-        Registers {
-            slots: (0..next_key).map(Register::new).collect(),
+        RegisterGenerator {
+            slots: (0..next_key).map(RegisterState::new).collect(),
             next_key,
             has_cas_succeeded: false,
         }
     }
 }
 
-impl Generator for Registers {
+impl Generator for RegisterGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let slot = rng.random_range(0..self.slots.len());
         let register = &mut self.slots[slot];
         if register.operations == OPERATIONS_PER_KEY
             || register.indeterminate >= INDETERMINATE_PER_KEY
         {
-            *register = Register::new(self.next_key);
+            *register = RegisterState::new(self.next_key);
             self.next_key = self.next_key.wrapping_add(1);
         }
         register.operations += 1;
@@ -211,7 +213,8 @@ impl Generator for Registers {
             0..3 => Operation::read("read", key),
             3 => Operation::new("write", key, new),
             _ => {
-                // In a short run, random values might never match.
+                // Until a compare-and-set has succeeded, expect the last written value. In a short
+                // run, a random value might never match.
                 let old = register.written.filter(|_| !self.has_cas_succeeded).unwrap_or(old);
                 Operation::new("cas", key, Value::list([old.into(), new.into()]))
             }
@@ -219,7 +222,7 @@ impl Generator for Registers {
     }
 
     fn observe(&mut self, operation: &Operation, outcome: &Outcome) {
-        let has_key = |register: &&mut Register| operation.key.as_ref() == Some(&register.key);
+        let has_key = |register: &&mut RegisterState| operation.key.as_ref() == Some(&register.key);
         let Some(register) = self.slots.iter_mut().find(has_key) else { return };
         match (&*operation.f, outcome) {
             ("write", Outcome::Ok(_)) => register.written = operation.value.as_int(),
@@ -250,22 +253,22 @@ mod tests {
     }
 
     #[test]
-    fn values_have_maelstroms_ranges() {
+    fn generated_values_are_in_the_same_ranges_as_in_maelstrom() {
         for workload in [ECHO, BROADCAST, G_SET] {
             assert_eq!(arguments(&mut *(workload.generator)())[..2], [0, 1]);
         }
         assert_eq!(arguments(&mut *(G_COUNTER.generator)()), [0, 1, 2, 3, 4]);
         assert_eq!(arguments(&mut *(PN_COUNTER.generator)()), (-5..5).collect::<Vec<_>>());
-        assert_eq!(arguments(&mut Registers::new(1)), [0, 1, 2, 3, 4]);
-        let messages = arguments(&mut Logs::new(KeyOptions::default()));
+        assert_eq!(arguments(&mut RegisterGenerator::new(1)), [0, 1, 2, 3, 4]);
+        let messages = arguments(&mut KafkaGenerator::new(KeyOptions::default()));
         assert_eq!(messages, (1..=16).collect::<Vec<_>>());
     }
 
     #[test]
-    fn transactions_follow_the_options() {
+    fn transactions_respect_key_count_and_max_length() {
         let options = KeyOptions { key_count: 3, max_txn_length: 7, max_writes_per_key: u32::MAX };
         let keys = KeyPool::new(options);
-        let all = sample(&mut Transactions { keys, max_length: 7, write: Step::write });
+        let all = sample(&mut TransactionGenerator { keys, max_length: 7, write: Step::write });
         let lengths: BTreeSet<usize> = all.iter().map(|it| it.steps().len()).collect();
         assert_eq!(lengths, (1..=7).collect());
         let mut written: BTreeMap<String, i64> = BTreeMap::new();
@@ -281,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_poll_with_messages_is_followed_by_a_commit() {
-        let mut logs = Logs::new(KeyOptions::default());
+        let mut logs = KafkaGenerator::new(KeyOptions::default());
         let all = sample(&mut logs);
         let count = |f: &str| all.iter().filter(|it| &*it.f == f).count();
         assert!((70..130).contains(&count("assign")) && count("commit") == 0);

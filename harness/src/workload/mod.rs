@@ -60,7 +60,7 @@ pub static ALL: &[Workload] = &[
     lock::WORKLOAD,
     lease::WORKLOAD,
     watch::WORKLOAD,
-    watch::LONG,
+    watch::LONG_WATCH_WORKLOAD,
 ];
 
 /// Capability of systems whose clients can update values under a lock.
@@ -95,9 +95,10 @@ pub struct Workload {
     pub model: &'static str,
     /// The operations and capabilities that a system must support.
     pub functions: &'static [&'static str],
-    /// The way to read keys back.
+    /// How the workload's keys are read in the final reads and by read-only clients.
     pub reads: Reads,
-    /// The value recorded for a read of a key that was never written, for which stores return nil.
+    /// The value to record when a read finds a key that was never written. Stores return nil for
+    /// such a key.
     pub initial: fn() -> Value,
     /// Creates a generator of the workload's operations.
     pub generator: fn() -> Box<dyn Generator>,
@@ -106,11 +107,11 @@ pub struct Workload {
 /// The way a workload's keys are read, in the final reads and by read-only clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// One key at a time, with this function.
+    /// One key at a time, using the operation with this name.
     Each(&'static str),
     /// Many keys in one transaction.
     Transaction,
-    /// All keys at once, with this function.
+    /// All keys at once, using the operation with this name.
     Whole(&'static str),
 }
 
@@ -146,8 +147,8 @@ pub trait Generator: fmt::Debug + Send {
         None
     }
 
-    /// Like [`next`](Self::next), for a generator that distinguishes clients or can fail. `None`
-    /// leaves the client idle until its next turn.
+    /// Like [`next`](Self::next), for a generator that distinguishes clients or can fail. Returning
+    /// `None` leaves the client idle until it is next offered an operation.
     ///
     /// # Errors
     /// Fails if the generator has failed, which ends the run as an infrastructure failure.
@@ -164,12 +165,14 @@ pub trait Generator: fmt::Debug + Send {
         self.observe(operation, outcome);
     }
 
-    /// Sets the number of keys in use at a time, before the first operation. Returns `false` if that is fixed.
+    /// Sets the number of keys in use at a time. Call this before the first operation. Returns
+    /// `false` if the workload does not support this option.
     fn set_key_count(&mut self, _count: u32) -> bool {
         false
     }
 
-    /// Sets the maximum number of steps in a transaction. Returns `false` if that is fixed.
+    /// Sets the maximum number of steps in a transaction. Returns `false` if the workload does not
+    /// support this option.
     fn set_max_txn_length(&mut self, _length: u32) -> bool {
         false
     }
@@ -188,7 +191,7 @@ mod tests {
     use crate::subject::Subject;
 
     #[test]
-    fn operations_of_every_workload_have_a_text_form_and_known_functions() {
+    fn every_workload_generates_declared_operations_that_round_trip_as_text() {
         for workload in ALL.iter().chain(MAELSTROM_ONLY) {
             let mut generator = (workload.generator)();
             let mut rng = ChaCha8Rng::seed_from_u64(1);

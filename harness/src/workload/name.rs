@@ -13,10 +13,12 @@ use crate::operation::Operation;
 
 /// Separates a custom workload's name from its model in a plan.
 const MODEL_SEPARATOR: &str = ":model=";
-/// The name and maximum value of each option.
-const OPTIONS: [(&str, u32); 3] = [("keys", 1_000), ("txn-length", 100), ("value-size", 1 << 20)];
+/// The name and maximum value of each workload option.
+const WORKLOAD_OPTIONS: [(&str, u32); 3] =
+    [("keys", 1_000), ("txn-length", 100), ("value-size", 1 << 20)];
 /// Workloads that treat values as opaque, so the values can be padded.
-const PADDED: [&str; 6] = ["register", "delete", "rw-register", "log", "watch", "long-watch"];
+const PADDABLE_WORKLOADS: [&str; 6] =
+    ["register", "delete", "rw-register", "log", "watch", "long-watch"];
 
 /// A reference to a workload, with its options.
 #[derive(Clone, Copy)]
@@ -24,7 +26,7 @@ const PADDED: [&str; 6] = ["register", "delete", "rw-register", "log", "watch", 
 pub struct WorkloadName {
     workload: &'static Workload,
     custom: Option<&'static Custom>,
-    /// The values of [`OPTIONS`].
+    /// The values of [`WORKLOAD_OPTIONS`].
     options: [Option<u32>; 3],
 }
 
@@ -65,7 +67,7 @@ impl WorkloadName {
             ))
         })?;
         let mut options = options.split(',').filter(|it| !it.is_empty());
-        options.try_fold(found, WorkloadName::with).map_err(UnknownWorkload)
+        options.try_fold(found, WorkloadName::with_option).map_err(UnknownWorkload)
     }
 
     /// Returns the names of the options that this workload supports.
@@ -74,21 +76,26 @@ impl WorkloadName {
         let has = [
             generator.set_key_count(1),
             generator.set_max_txn_length(1),
-            self.custom.is_none() && PADDED.contains(&self.name),
+            self.custom.is_none() && PADDABLE_WORKLOADS.contains(&self.name),
         ];
-        OPTIONS.into_iter().zip(has).filter(|(_, has)| *has).map(|((name, _), _)| name).collect()
+        WORKLOAD_OPTIONS
+            .into_iter()
+            .zip(has)
+            .filter(|(_, has)| *has)
+            .map(|((name, _), _)| name)
+            .collect()
     }
 
     /// Applies an option such as `keys=8`.
-    fn with(mut self, option: &str) -> Result<Self, String> {
+    fn with_option(mut self, option: &str) -> Result<Self, String> {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let known = self.option_names();
-        let index = OPTIONS.iter().position(|it| it.0 == name && known.contains(&name));
+        let index = WORKLOAD_OPTIONS.iter().position(|it| it.0 == name && known.contains(&name));
         let index = index.ok_or_else(|| {
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            format!("the workload {} has no option {name:?}; it has {known}", self.name)
+            format!("the workload {} has no option {name:?}; available: {known}", self.name)
         })?;
-        let max = OPTIONS[index].1;
+        let max = WORKLOAD_OPTIONS[index].1;
         let value = value.parse().ok().filter(|it| (1..=max).contains(it));
         let value = value.ok_or_else(|| format!("{option}: give a number from 1 to {max}"))?;
         self.options[index] = Some(value);
@@ -178,7 +185,7 @@ impl fmt::Debug for WorkloadName {
 
 impl fmt::Display for WorkloadName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let options = OPTIONS.iter().zip(self.options);
+        let options = WORKLOAD_OPTIONS.iter().zip(self.options);
         let options = options.filter_map(|((name, _), value)| Some(format!("{name}={}", value?)));
         match options.collect::<Vec<_>>().join(",") {
             options if options.is_empty() => f.pad(self.name),
@@ -261,8 +268,8 @@ mod tests {
     #[test]
     fn errors_list_the_valid_choices() {
         for (text, words) in [
-            ("bank:keys=3", "it has none"),
-            ("set:txn-length=3", "it has keys"),
+            ("bank:keys=3", "available: none"),
+            ("set:txn-length=3", "available: keys"),
             ("register:keys=0", "from 1 to 1000"),
             ("register:keys", "from 1 to 1000"),
             ("lock:model=mutex", "no option \"model\""),

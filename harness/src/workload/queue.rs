@@ -20,7 +20,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["enqueue", "dequeue", "drain"],
     reads: Reads::Whole("drain"),
     initial: nil,
-    generator: || Box::new(Queue { length: 0, next_message: 1 }),
+    generator: || Box::new(QueueGenerator { length: 0, next_message: 1 }),
 };
 
 /// Target number of messages in the queue.
@@ -28,13 +28,13 @@ const TARGET_LENGTH: i64 = 30;
 
 /// Generates dequeues, and enqueues of the messages `1`, `2`, …
 #[derive(Debug)]
-struct Queue {
+struct QueueGenerator {
     /// Queue length, estimated from the outcomes so far.
     length: i64,
     next_message: i64,
 }
 
-impl Generator for Queue {
+impl Generator for QueueGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let dequeues = if self.length > TARGET_LENGTH { 0.7 } else { 0.3 };
         if rng.random_bool(dequeues) {

@@ -21,25 +21,25 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["read", "write", "cas"],
     reads: Reads::Each("read"),
     initial: nil,
-    generator: || Box::new(Register::new(Keys::new(4, 150).cycling(KEYS))),
+    generator: || Box::new(RegisterGenerator::new(Keys::new(4, 150).with_key_limit(TOTAL_KEYS))),
 };
 
 /// Total number of keys. A long run reuses them, which bounds the size of the store, the checker's
 /// state and the final reads, and rereads values long after they were written.
-const KEYS: u32 = 1_000;
+const TOTAL_KEYS: u32 = 1_000;
 
 /// Generates operations on keys `x0`, `x1`, … with values `1`, `2`, …
 #[derive(Debug)]
-pub(super) struct Register {
+pub(super) struct RegisterGenerator {
     keys: Keys,
     next_value: i64,
     /// The last known value of each key, used as the expected value of a compare-and-set.
     seen: FxHashMap<Value, i64>,
 }
 
-impl Register {
+impl RegisterGenerator {
     pub(super) fn new(keys: Keys) -> Self {
-        Register { keys, next_value: 1, seen: FxHashMap::default() }
+        RegisterGenerator { keys, next_value: 1, seen: FxHashMap::default() }
     }
 
     fn fresh_value(&mut self) -> i64 {
@@ -49,7 +49,7 @@ impl Register {
     }
 }
 
-impl Generator for Register {
+impl Generator for RegisterGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let key = self.keys.pick(rng);
         let seen = self.seen.get(&key).copied();
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_long_run_reuses_its_keys() {
         let keys: BTreeSet<_> = operations(160_000).into_iter().map(|it| it.key).collect();
-        assert_eq!(keys.len(), KEYS as usize);
+        assert_eq!(keys.len(), TOTAL_KEYS as usize);
     }
 
     #[test]

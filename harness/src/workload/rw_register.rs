@@ -18,12 +18,14 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["txn"],
     reads: Reads::Transaction,
     initial: nil,
-    generator: || Box::new(RwRegister { keys: Keys::new(4, 100), next_value: 1, length: None }),
+    generator: || {
+        Box::new(RwRegisterGenerator { keys: Keys::new(4, 100), next_value: 1, length: None })
+    },
 };
 
 /// Generates transactions on registers `x0`, `x1`, … with values `1`, `2`, …
 #[derive(Debug)]
-struct RwRegister {
+struct RwRegisterGenerator {
     keys: Keys,
     next_value: i64,
     /// Maximum number of steps in a transaction. By default, a transaction touches up to three keys
@@ -31,7 +33,7 @@ struct RwRegister {
     length: Option<u32>,
 }
 
-impl Generator for RwRegister {
+impl Generator for RwRegisterGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let mut steps = Vec::new();
         for _ in 0..rng.random_range(1..=self.length.unwrap_or(3)) {

@@ -19,17 +19,17 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["read", "add"],
     reads: Reads::Each("read"),
     initial: || Value::list([]),
-    generator: || Box::new(Set { keys: Keys::new(3, 120), next_element: 1 }),
+    generator: || Box::new(SetGenerator { keys: Keys::new(3, 120), next_element: 1 }),
 };
 
 /// Generates operations on sets `x0`, `x1`, … with elements `1`, `2`, …
 #[derive(Debug)]
-struct Set {
+struct SetGenerator {
     keys: Keys,
     next_element: i64,
 }
 
-impl Generator for Set {
+impl Generator for SetGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let key = self.keys.pick(rng);
         if rng.random_bool(0.5) {

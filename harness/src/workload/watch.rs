@@ -23,25 +23,25 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["put", "watch"],
     reads: Reads::Whole("watch"),
     initial: || Value::list([]),
-    generator: || Box::new(Watches { keys: Keys::new(4, 150), written: 0, revision: 0 }),
+    generator: || Box::new(WatchGenerator { keys: Keys::new(4, 150), written: 0, revision: 0 }),
 };
 
 /// The `long-watch` workload.
-pub(super) const LONG: Workload = Workload {
+pub(super) const LONG_WATCH_WORKLOAD: Workload = Workload {
     name: "long-watch",
     summary: "writes and deletes, and watches that stay open across faults",
     functions: &["put", "watch", LONG_WATCHES],
-    generator: || Box::new(LongWatches { keys: Keys::new(4, 150), written: 0 }),
+    generator: || Box::new(LongWatchGenerator { keys: Keys::new(4, 150), written: 0 }),
     ..WORKLOAD
 };
 
 #[derive(Debug)]
-struct LongWatches {
+struct LongWatchGenerator {
     keys: Keys,
     written: i64,
 }
 
-impl Generator for LongWatches {
+impl Generator for LongWatchGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         if rng.random_bool(0.15) {
             return Operation::keyless("watch", Value::Int(0));
@@ -57,14 +57,14 @@ impl Generator for LongWatches {
 }
 
 #[derive(Debug)]
-struct Watches {
+struct WatchGenerator {
     keys: Keys,
     written: i64,
     /// The highest revision returned by a write.
     revision: i64,
 }
 
-impl Generator for Watches {
+impl Generator for WatchGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         if rng.random_bool(0.08) {
             let from = self.revision + 1 - rng.random_range(0..30);
@@ -79,8 +79,8 @@ impl Generator for Watches {
         match answer.as_list() {
             Some([Value::Int(revision), _]) => self.revision = self.revision.max(*revision),
             Some(_) => {}
-            // Scripted operations are generated before the run and have no revision, so estimate
-            // it.
+            // When a script is generated before the run, there are no real responses. Estimate the
+            // revision from the number of writes.
             None => self.revision = self.written,
         }
     }

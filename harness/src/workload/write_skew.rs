@@ -20,7 +20,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["txn"],
     reads: Reads::Transaction,
     initial: nil,
-    generator: || Box::new(WriteSkew::default()),
+    generator: || Box::new(WriteSkewGenerator::default()),
 };
 
 /// Number of transactions per pair of registers.
@@ -28,11 +28,11 @@ const TRANSACTIONS_PER_PAIR: i64 = 8;
 
 /// Generates transactions on the pairs `x0` and `y0`, `x1` and `y1`, … with values `1`, `2`, …
 #[derive(Debug, Default)]
-struct WriteSkew {
+struct WriteSkewGenerator {
     count: i64,
 }
 
-impl Generator for WriteSkew {
+impl Generator for WriteSkewGenerator {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let pair = self.count / TRANSACTIONS_PER_PAIR;
         self.count += 1;

@@ -4,42 +4,48 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 
-use super::{Faults, Request};
-use crate::run::{Alarm, Outbox, fault_log, nanoseconds};
+use super::{DirectiveRequest, FaultScheduler};
+use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
 
 /// Fault kind for custom faults in the history.
-const CUSTOM: &str = "custom";
+const CUSTOM_FAULT_KIND: &str = "custom";
 
 /// A custom fault on one node, from its injection until it is healed.
 #[derive(Clone, Debug)]
-pub(super) struct Custom {
+pub(super) struct CustomFault {
     step: usize,
     name: String,
     node: Node,
     /// Time to heal the fault, in nanoseconds since the start of the run.
     end: u64,
-    stage: Stage,
+    stage: CustomFaultStage,
     /// The injection error, if any. The fault is healed anyway, because it may have partly taken
     /// effect.
     error: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum CustomFaultStage {
     Injecting,
     Active,
     Healing,
 }
 
-impl Faults {
-    pub(super) fn inject_custom(
+impl FaultScheduler {
+    pub(super) fn inject_custom_fault(
         &mut self,
         (step, name): (usize, &str),
         node: Node,
         lasts: Option<Duration>,
-        out: &mut Outbox,
+        out: &mut EffectQueue,
     ) {
-        let fault = self.record(CUSTOM, step, Some(node), &format!("{name} on {node}"), out);
+        let fault = self.record_directive_fault(
+            CUSTOM_FAULT_KIND,
+            step,
+            Some(node),
+            &format!("{name} on {node}"),
+            out,
+        );
         let is_active = self.custom.values().any(|it| it.name == name && it.node == node);
         if is_active || !self.is_live {
             let why =
@@ -47,54 +53,64 @@ impl Faults {
             return out.record(fault_log::healed(fault, false, why));
         }
         let end = lasts.map_or(u64::MAX, |lasts| out.now.saturating_add(nanoseconds(lasts)));
-        lasts.into_iter().for_each(|_| out.wake(end, Alarm::Triggered(step)));
-        let (name, stage) = (name.to_owned(), Stage::Injecting);
-        out.requests.push_back(Request::Custom {
+        lasts.into_iter().for_each(|_| out.set_timer(end, Alarm::Triggered(step)));
+        let (name, stage) = (name.to_owned(), CustomFaultStage::Injecting);
+        out.requests.push_back(DirectiveRequest::Custom {
             fault,
             name: name.clone(),
             node,
             is_active: true,
         });
-        self.custom.insert(fault, Custom { step, name, node, end, stage, error: None });
+        self.custom.insert(fault, CustomFault { step, name, node, end, stage, error: None });
     }
 
     /// Returns whether any custom fault has not been healed yet.
-    pub(in crate::run) fn has_custom(&self) -> bool {
+    pub(in crate::run) fn has_custom_faults(&self) -> bool {
         !self.custom.is_empty()
     }
 
     /// Starts healing the custom faults that have expired, or all of them once the workload has
     /// ended.
-    pub(super) fn heal_custom(&mut self, out: &mut Outbox) {
+    pub(super) fn heal_due_custom_faults(&mut self, out: &mut EffectQueue) {
         for (&fault, custom) in &mut self.custom {
-            if custom.stage == Stage::Active
+            if custom.stage == CustomFaultStage::Active
                 && (custom.end <= out.now || self.is_over || custom.error.is_some())
             {
-                custom.stage = Stage::Healing;
+                custom.stage = CustomFaultStage::Healing;
                 let (name, node) = (custom.name.clone(), custom.node);
-                out.requests.push_back(Request::Custom { fault, name, node, is_active: false });
+                out.requests.push_back(DirectiveRequest::Custom {
+                    fault,
+                    name,
+                    node,
+                    is_active: false,
+                });
             }
         }
     }
 
-    /// Handles the result of an injection or a heal.
-    pub(super) fn custom_done(&mut self, fault: u64, result: Result<(), String>, out: &mut Outbox) {
+    /// Handles the result of injecting or healing a custom fault.
+    pub(super) fn on_custom_fault_result(
+        &mut self,
+        fault: u64,
+        result: Result<(), String>,
+        out: &mut EffectQueue,
+    ) {
         let Some(custom) = self.custom.get_mut(&fault) else { return };
-        if custom.stage == Stage::Injecting {
+        if custom.stage == CustomFaultStage::Injecting {
             if result.is_ok() {
                 out.record(fault_log::took_effect(fault));
             }
-            (custom.stage, custom.error) = (Stage::Active, result.err());
-            return self.heal_custom(out);
+            (custom.stage, custom.error) = (CustomFaultStage::Active, result.err());
+            return self.heal_due_custom_faults(out);
         }
-        let Some(Custom { name, node, error, step, .. }) = self.custom.remove(&fault) else {
+        let Some(CustomFault { name, node, error, step, .. }) = self.custom.remove(&fault) else {
             return;
         };
         let observed = match (&error, result) {
             (Some(error), _) => format!("failed: {error}"),
             (None, Ok(())) => "healed".to_owned(),
-            // Fail the test: with the fault still active, a failure to recover would not be the
-            // store's bug.
+            // Abort the run. If the fault stays active and the store does not recover, that would
+            // wrongly be reported as the store's bug.
             (None, Err(error)) => {
                 let step = self.plan.step_text(step).unwrap_or_default();
                 out.failure = Some(format!("cannot heal {name} on {node} after `{step}`: {error}"));
@@ -102,6 +118,6 @@ impl Faults {
             }
         };
         out.record(fault_log::healed(fault, error.is_none(), &observed));
-        out.say(|| format!("{name} on {node}: {observed}"));
+        out.print_progress(|| format!("{name} on {node}: {observed}"));
     }
 }

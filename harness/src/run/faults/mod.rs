@@ -5,6 +5,7 @@
 
 mod custom;
 mod directives;
+mod membership;
 mod spacing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,25 +13,25 @@ use std::iter::Peekable;
 use std::time::Duration;
 
 use rashomon_nemesis::{
-    Action, Cluster, Fault, FaultKind, FaultPlan, FileFault, KeptFaults, Node, NodeSet, Part,
-    Resolved, Scope, Step, Steps, Trigger,
+    Action, Cluster, Fault, FaultPlan, FileFault, KeptFaults, Node, NodeSet, Part, Resolved, Scope,
+    Step, Steps, Trigger,
 };
 
-use super::active::ActiveFaults;
-use super::orders::{Concluded, Member, Orders, Reply, Task};
-use super::{Alarm, Effect, Outbox, Query, fault_log, nanoseconds};
+use super::active_faults::ActiveFaults;
+use super::orders::{RequestTracker, Task};
+use super::{Alarm, Effect, EffectQueue, Query, fault_log, nanoseconds};
 use crate::plan::Plan;
-use crate::system::{Applied, Leader, Membership, Profile};
+use crate::system::{Applied, Leader, Profile};
 use directives::Directives;
-pub(super) use directives::{Report, Request};
-use spacing::Turn;
+pub(super) use directives::{DirectiveReport, DirectiveRequest};
+use spacing::SpacingState;
 
-/// Time span for which steps are generated in advance.
-const HORIZON: Duration = Duration::from_secs(3_600);
+/// How far ahead the steps of the fault schedule are generated.
+const GENERATION_HORIZON: Duration = Duration::from_secs(3_600);
 
-/// The faults of one run.
+/// The state of fault injection in one run.
 #[derive(Clone, Debug)]
-pub(super) struct Faults {
+pub(super) struct FaultScheduler {
     plan: FaultPlan,
     steps: Peekable<Steps>,
     /// Steps that have been generated but not yet injected.
@@ -44,60 +45,63 @@ pub(super) struct Faults {
     awaiting_leader: Vec<(usize, u64)>,
     /// Steps waiting for a number of completed operations, each with that number.
     awaiting_count: Vec<(usize, u64)>,
-    open: Vec<Open>,
+    open: Vec<OpenFault>,
     active: ActiveFaults,
-    /// The faults that the current action must leave active.
+    /// The node faults that must stay active when the current healing action is applied.
     pub(super) kept: KeptFaults,
     /// Number of faults so far, which is also the latest fault ID.
     fault_count: u64,
     /// The executed steps, with their actual times and resolved nodes.
     executed: Vec<Step>,
     /// Commands waiting to run, in order.
-    commands: VecDeque<Command>,
-    current: Option<Current>,
+    commands: VecDeque<FaultCommand>,
+    current: Option<CurrentCommand>,
     is_starting: bool,
     /// Whether fault injection has ended.
     is_over: bool,
-    orders: Orders,
-    counts: Counts,
-    /// Whether a request of the last membership restoration was abandoned.
+    orders: RequestTracker,
+    counts: RequestCounts,
+    /// Whether a request was abandoned during the last attempt to restore the cluster's membership.
     restore_failed: bool,
     /// Whether the run is transferring leadership to each node for the final reads.
     is_rotating: bool,
-    /// Whether to record a random substitute for `leader` even in a leaderless system.
-    pub(super) records_stand_ins: bool,
-    /// Whether the driver supports [`Request`]s.
+    /// Whether to record that a fault aimed at `leader` hit a random node instead, even if the
+    /// system has no leader.
+    pub(super) records_leader_substitutes: bool,
+    /// Whether this is a live run, whose driver supports crash points, admin actions and custom
+    /// faults.
     pub(super) is_live: bool,
     directives: Directives,
     /// The active custom faults, by ID.
-    custom: BTreeMap<u64, custom::Custom>,
-    turn: Turn,
-    /// Number of [`Query::Strike`] responses to ignore because their steps were postponed.
+    custom: BTreeMap<u64, custom::CustomFault>,
+    spacing_state: SpacingState,
+    /// Number of responses to leader queries ([`Query::Strike`]) to ignore, because the steps that
+    /// made them were postponed.
     stale_answers: usize,
 }
 
 /// A fault that has not been healed yet.
 #[derive(Clone, Debug)]
-struct Open {
+struct OpenFault {
     id: u64,
     action: Action,
-    /// Whether its effect has been recorded.
+    /// Whether the history already records that the fault took effect.
     took_effect: bool,
-    /// Number of its membership or leadership requests that succeeded.
+    /// Number of the fault's membership or leadership requests that succeeded.
     done: usize,
 }
 
 #[derive(Clone, Debug)]
-enum Command {
+enum FaultCommand {
     Inject(usize),
-    /// Injects the fault of a step whose thread is held, without querying the leader.
+    /// Injects a step's fault at its crash point, without querying the leader first.
     Fire(usize),
-    Undo(Undo),
+    Heal(HealAction),
 }
 
 /// An action that heals faults.
 #[derive(Clone, Debug)]
-enum Undo {
+enum HealAction {
     Heal,
     /// Restarts every node that is down.
     Restart,
@@ -106,10 +110,11 @@ enum Undo {
 
 /// The command in progress.
 #[derive(Clone, Debug)]
-enum Current {
+enum CurrentCommand {
     /// Querying the leader before injecting this step.
     QueryingLeader(usize),
-    /// This step's fault is ready for immediate injection by [`Faults::fire`].
+    /// This step's crash point was reached, and [`FaultScheduler::fire_crash_point_faults`] will
+    /// inject its fault.
     Fire(usize),
     /// Arming this step's crash point.
     Arming(usize),
@@ -144,8 +149,8 @@ impl HealStep {
 
 /// Outcome counts of membership and leadership requests.
 #[derive(Clone, Debug, Default)]
-struct Counts {
-    /// All successful requests, including those not made by a fault.
+struct RequestCounts {
+    /// Number of successful requests, including those made during recovery.
     done: u64,
     added: u64,
     removed: u64,
@@ -156,9 +161,9 @@ struct Counts {
     not_handed_over: u64,
 }
 
-impl Faults {
+impl FaultScheduler {
     pub(super) fn new(plan: &Plan) -> Self {
-        Faults {
+        FaultScheduler {
             steps: plan.faults.steps().peekable(),
             plan: plan.faults.clone(),
             pending_steps: BTreeMap::new(),
@@ -176,23 +181,23 @@ impl Faults {
             current: None,
             is_starting: false,
             is_over: false,
-            orders: Orders::default(),
-            counts: Counts::default(),
+            orders: RequestTracker::default(),
+            counts: RequestCounts::default(),
             restore_failed: false,
             is_rotating: false,
-            records_stand_ins: false,
+            records_leader_substitutes: false,
             is_live: false,
             stale_answers: 0,
             directives: Directives::default(),
             custom: BTreeMap::new(),
-            turn: Turn::Open,
+            spacing_state: SpacingState::Open,
         }
     }
 
-    /// Returns a copy that continues with the steps of `plan`.
-    pub(super) fn replanned(&self, plan: &Plan, out: &mut Outbox) -> Self {
+    /// Returns a copy that takes its remaining fault steps from `plan`.
+    pub(super) fn with_new_plan(&self, plan: &Plan, out: &mut EffectQueue) -> Self {
         let now = Duration::from_nanos(out.now);
-        let mut faults = Faults {
+        let mut faults = FaultScheduler {
             steps: plan.faults.steps().peekable(),
             plan: plan.faults.clone(),
             ..self.clone()
@@ -204,19 +209,20 @@ impl Faults {
     }
 
     /// Generates only the next hour's steps, so that even a very long run starts at once.
-    pub(super) fn generate_steps(&mut self, out: &mut Outbox) {
-        let horizon = Duration::from_nanos(out.now) + HORIZON;
+    pub(super) fn generate_steps(&mut self, out: &mut EffectQueue) {
+        let horizon = Duration::from_nanos(out.now) + GENERATION_HORIZON;
         while let Some((number, step)) = self.steps.next_if(|(_, step)| step.at <= horizon) {
-            out.wake(nanoseconds(step.at), Alarm::Step(number));
+            out.set_timer(nanoseconds(step.at), Alarm::Step(number));
             self.pending_steps.insert(number, step);
         }
         if self.steps.peek().is_some() {
-            out.wake(nanoseconds(horizon), Alarm::Schedule);
+            out.set_timer(nanoseconds(horizon), Alarm::Schedule);
         }
     }
 
-    /// Handles a step that is due. A step with a trigger keeps waiting for it.
-    pub(super) fn due(&mut self, number: usize, ended: u64, out: &mut Outbox) {
+    /// Handles a step whose time has come. A step with a trigger, such as a leader change, then
+    /// waits for that trigger.
+    pub(super) fn on_step_due(&mut self, number: usize, ended: u64, out: &mut EffectQueue) {
         match self.pending_steps.get(&number).and_then(|step| step.trigger) {
             Some(Trigger::LeaderChange(delay)) => {
                 self.awaiting_leader.push((number, nanoseconds(delay)));
@@ -224,34 +230,35 @@ impl Faults {
             Some(Trigger::Operations(count)) if count > ended => {
                 self.awaiting_count.push((number, count));
             }
-            _ if self.begin_spaced(number, out) => {}
-            _ => self.request(number, out),
+            _ if self.begin_directive_if_spaced(number, out) => {}
+            _ => self.queue_step(number, out),
         }
     }
 
-    /// Wakes the steps that were waiting for at most `ended` completed operations.
-    pub(super) fn count(&mut self, ended: u64, out: &mut Outbox) {
+    /// Triggers the steps that wait for an operation count, now that `ended` operations have
+    /// completed.
+    pub(super) fn on_operations_completed(&mut self, ended: u64, out: &mut EffectQueue) {
         for (number, _) in self.awaiting_count.extract_if(.., |(_, count)| *count <= ended) {
-            out.wake(out.now, Alarm::Triggered(number));
+            out.set_timer(out.now, Alarm::Triggered(number));
         }
     }
 
-    /// Handles the event or the timer that a step waited for.
-    pub(super) fn triggered(&mut self, number: usize, out: &mut Outbox) {
+    /// Handles the trigger or timer that a step was waiting for.
+    pub(super) fn on_step_triggered(&mut self, number: usize, out: &mut EffectQueue) {
         match self.plan.directive(number) {
-            Some(_) => self.wake_directive(number, out),
-            None => self.request(number, out),
+            Some(_) => self.on_directive_timer(number, out),
+            None => self.queue_step(number, out),
         }
     }
 
     /// Queues a step for injection.
-    fn request(&mut self, number: usize, out: &mut Outbox) {
+    fn queue_step(&mut self, number: usize, out: &mut EffectQueue) {
         self.is_starting |= self
             .pending_steps
             .get(&number)
             .is_some_and(|step| step.at.is_zero() && step.trigger.is_none());
-        self.commands.push_back(Command::Inject(number));
-        self.next(out);
+        self.commands.push_back(FaultCommand::Inject(number));
+        self.start_next_command(out);
     }
 
     pub(super) fn awaits_leader(&self) -> bool {
@@ -262,23 +269,23 @@ impl Faults {
         self.current.is_none() && self.commands.is_empty()
     }
 
-    /// Returns whether steps at time zero are still being injected.
+    /// Returns whether the faults scheduled for time zero are still being injected.
     pub(super) fn is_starting(&self) -> bool {
         self.is_starting
     }
 
     pub(super) fn unobserved_link_faults(&self) -> impl Iterator<Item = u64> {
-        let links = |fault: &&Open| !fault.took_effect && matches!(fault.action, Action::Link(..));
+        let links =
+            |fault: &&OpenFault| !fault.took_effect && matches!(fault.action, Action::Link(..));
         self.open.iter().filter(links).map(|fault| fault.id)
     }
 
     pub(super) fn is_resource_shortage(&self, fault: u64) -> bool {
-        let is_resource_shortage =
-            |open: &Open| matches!(&open.action, Action::Node(it, _) if it.exhausts_resource());
+        let is_resource_shortage = |open: &OpenFault| matches!(&open.action, Action::Node(it, _) if it.exhausts_resource());
         self.open.iter().any(|open| open.id == fault && is_resource_shortage(open))
     }
 
-    pub(super) fn executed(&self) -> &[Step] {
+    pub(super) fn executed_steps(&self) -> &[Step] {
         &self.executed
     }
 
@@ -295,14 +302,14 @@ impl Faults {
     }
 
     /// Records leader changes, and link faults that have taken effect.
-    pub(super) fn observe(
+    pub(super) fn on_leader_status(
         &mut self,
         leader: Option<Leader>,
         took_effect: &[u64],
-        out: &mut Outbox,
+        out: &mut EffectQueue,
     ) {
         let is_newly_effective =
-            |fault: &&mut Open| !fault.took_effect && took_effect.contains(&fault.id);
+            |fault: &&mut OpenFault| !fault.took_effect && took_effect.contains(&fault.id);
         for fault in self.open.iter_mut().filter(is_newly_effective) {
             fault.took_effect = true;
             out.record(fault_log::took_effect(fault.id));
@@ -313,12 +320,12 @@ impl Faults {
         if self.last_leader.is_none_or(|known| leader.term > known.term) {
             self.last_leader = Some(leader);
             for (number, delay) in self.awaiting_leader.drain(..) {
-                out.wake(out.now.saturating_add(delay), Alarm::Triggered(number));
+                out.set_timer(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
             let Leader { node, term } = leader;
             out.record(fault_log::new_leader(&node.to_string(), term));
             let message = || format!("{node} leads, term {term}");
-            if self.is_rotating { out.detail(message) } else { out.say(message) }
+            if self.is_rotating { out.print_detail(message) } else { out.print_progress(message) }
         }
     }
 
@@ -328,7 +335,7 @@ impl Faults {
         kind: &'static str,
         node: Node,
         sentence: &str,
-        out: &mut Outbox,
+        out: &mut EffectQueue,
     ) -> u64 {
         self.fault_count += 1;
         out.record(fault_log::random_fault(self.fault_count, kind, node, sentence));
@@ -337,138 +344,147 @@ impl Faults {
 
     /// Stops injecting faults and heals all active ones: restores links, restarts stopped nodes,
     /// and clears node faults.
-    pub(super) fn heal_all(&mut self, out: &mut Outbox) {
+    pub(super) fn heal_all(&mut self, out: &mut EffectQueue) {
         self.is_over = true;
         self.commands.clear();
         self.end_directives(out);
-        self.commands.extend([Command::Undo(Undo::Heal), Command::Undo(Undo::Restart)]);
-        self.commands.extend(Part::ALL.map(|part| Command::Undo(Undo::Cure(part))));
-        self.next(out);
+        self.commands.extend([
+            FaultCommand::Heal(HealAction::Heal),
+            FaultCommand::Heal(HealAction::Restart),
+        ]);
+        self.commands.extend(Part::ALL.map(|part| FaultCommand::Heal(HealAction::Cure(part))));
+        self.start_next_command(out);
     }
 
-    /// Sends an empty restart, on which a live cluster restarts nodes that exited by design.
-    pub(super) fn restart_exited(&mut self, out: &mut Outbox) {
+    /// Sends a restart action that names no nodes. A live cluster responds by restarting the nodes
+    /// that exited on purpose.
+    pub(super) fn restart_exited(&mut self, out: &mut EffectQueue) {
         if self.is_live && self.is_idle() {
-            self.undo(Action::Restart(BTreeSet::new()), None, out);
+            self.start_healing(Action::Restart(BTreeSet::new()), None, out);
         }
     }
 
-    /// Abandons pending cluster requests, and stops random environment faults.
-    pub(super) fn stop_random_faults(&mut self, out: &mut Outbox) {
-        for given_up in self.orders.give_up() {
-            self.conclude(given_up, out);
+    /// Abandons pending membership and leadership requests, and stops the simulator's random
+    /// faults.
+    pub(super) fn stop_random_faults(&mut self, out: &mut EffectQueue) {
+        for given_up in self.orders.abandon_all() {
+            self.on_request_finished(given_up, out);
         }
-        self.current = Some(Current::Calming);
+        self.current = Some(CurrentCommand::Calming);
         out.push(Effect::Calm);
     }
 
     /// Starts the next command, unless one is in progress.
-    fn next(&mut self, out: &mut Outbox) {
+    fn start_next_command(&mut self, out: &mut EffectQueue) {
         if self.current.is_some() {
             return;
         }
-        self.end_firing(out);
+        self.finish_crash_point_fault(out);
         match self.commands.pop_front() {
-            Some(Command::Fire(number)) => self.current = Some(Current::Fire(number)),
-            Some(Command::Inject(number)) => {
-                self.current = Some(Current::QueryingLeader(number));
+            Some(FaultCommand::Fire(number)) => self.current = Some(CurrentCommand::Fire(number)),
+            Some(FaultCommand::Inject(number)) => {
+                self.current = Some(CurrentCommand::QueryingLeader(number));
                 out.push(Effect::Ask(Query::Strike));
             }
-            Some(Command::Undo(Undo::Heal)) => self.undo(Action::Heal, None, out),
-            Some(Command::Undo(Undo::Restart)) => {
-                self.undo(Action::Restart(self.cluster.down.clone()), None, out);
+            Some(FaultCommand::Heal(HealAction::Heal)) => {
+                self.start_healing(Action::Heal, None, out)
             }
-            Some(Command::Undo(Undo::Cure(part))) => {
-                self.active.end(part, |_| true);
-                self.undo(Action::Cure(part), None, out);
+            Some(FaultCommand::Heal(HealAction::Restart)) => {
+                self.start_healing(Action::Restart(self.cluster.down.clone()), None, out);
+            }
+            Some(FaultCommand::Heal(HealAction::Cure(part))) => {
+                self.active.remove_faults(part, |_| true);
+                self.start_healing(Action::Cure(part), None, out);
             }
             None => self.is_starting = false,
         }
     }
 
-    /// Injects the step that was waiting for the leader query.
-    pub(super) fn inject_waiting_step(&mut self, profile: &Profile, out: &mut Outbox) {
+    /// Injects the fault of the step that was waiting for a leader query to return.
+    pub(super) fn inject_waiting_step(&mut self, profile: &Profile, out: &mut EffectQueue) {
         if self.stale_answers > 0 {
             self.stale_answers -= 1;
             return;
         }
-        let Some(Current::QueryingLeader(number)) = self.current.take() else { return };
+        let Some(CurrentCommand::QueryingLeader(number)) = self.current.take() else { return };
         if let Some(step) = self.pending_steps.remove(&number).filter(|_| !self.is_over)
             && !self.begin_directive(number, &step, out)
         {
-            self.inject(number, &step, profile, out);
+            self.run_step(number, &step, profile, out);
         }
-        self.next(out);
+        self.start_next_command(out);
     }
 
-    /// Injects the faults of steps whose threads have been held long enough.
+    /// Injects the faults of the crash point steps whose threads have been suspended long enough.
     #[inline]
-    pub(super) fn fire(&mut self, profile: &Profile, out: &mut Outbox) {
-        while let Some(Current::Fire(number)) = self.current {
+    pub(super) fn fire_crash_point_faults(&mut self, profile: &Profile, out: &mut EffectQueue) {
+        while let Some(CurrentCommand::Fire(number)) = self.current {
             self.current = None;
-            self.begin_firing(number, out.now);
+            self.begin_crash_point_fault(number, out.now);
             if let Some(step) = self.pending_steps.remove(&number) {
-                self.inject(number, &step, profile, out);
+                self.run_step(number, &step, profile, out);
             }
-            self.next(out);
+            self.start_next_command(out);
         }
     }
 
-    /// Returns whether the current action is the fault of a step whose thread is held.
+    /// Returns whether a fault is being injected while a thread is suspended at a crash point.
     pub(super) fn is_firing(&self) -> bool {
         self.directives.is_firing()
     }
 
-    /// Returns the scope of step `number`. A fault at a crash point is healed under the number of
-    /// the step that injected it.
-    fn scope(&self, number: usize) -> Option<Scope> {
-        if self.directives.is_ending(number) {
+    /// Returns the limit, if any, on which faults the step `number` heals. A crash point step heals
+    /// only the fault that it injected itself.
+    fn heal_scope(&self, number: usize) -> Option<Scope> {
+        if self.directives.is_healing_own_fault(number) {
             return Some(Scope::Step(number));
         }
         self.plan.scope(number).cloned()
     }
 
     /// Starts injecting or healing the fault of a step.
-    fn inject(&mut self, number: usize, step: &Step, profile: &Profile, out: &mut Outbox) {
-        if let Some(resolved) = self.resolve(number, step, profile, out) {
+    fn run_step(&mut self, number: usize, step: &Step, profile: &Profile, out: &mut EffectQueue) {
+        if let Some(resolved) = self.resolve_step(number, step, profile, out) {
             let at = Duration::from_nanos(out.now);
             self.executed.push(Step::at(at, resolved.action.fault()));
             if resolved.asked.is_injection() {
-                out.say(|| describe_step(&resolved));
-                self.execute(number, resolved, out);
+                out.print_progress(|| describe_step(&resolved));
+                self.start_injection(number, resolved, out);
             } else {
                 let only = match resolved.action {
-                    Action::Cure(part) => self.cure(number, part),
+                    Action::Cure(part) => self.end_node_faults(number, part),
                     _ => None,
                 };
-                self.undo(resolved.action.clone(), Some(HealStep { resolved, only }), out);
+                self.start_healing(resolved.action.clone(), Some(HealStep { resolved, only }), out);
             }
         }
     }
 
-    /// Marks the faults of `part` in the scope of step `number` as ended. Returns their nodes if other faults of
-    /// `part` stay active.
-    fn cure(&mut self, number: usize, part: Part) -> Option<BTreeSet<Node>> {
-        let nodes = match &self.scope(number) {
-            Some(Scope::Step(step)) => self.active.end(part, |it| it.step == *step),
+    /// Marks as ended the faults that step `number` heals in the node component `part`. Returns the
+    /// healed nodes if other faults of `part` stay active.
+    fn end_node_faults(&mut self, number: usize, part: Part) -> Option<BTreeSet<Node>> {
+        let nodes = match &self.heal_scope(number) {
+            Some(Scope::Step(step)) => self.active.remove_faults(part, |it| it.step == *step),
             Some(Scope::Nodes(set)) => {
-                let faulty = self.active.of(part).iter().map(|(node, _)| node).collect();
+                let faulty =
+                    self.active.faults_affecting(part).iter().map(|(node, _)| node).collect();
                 let nodes = set.resolve_among(faulty, &self.cluster, &mut self.plan.rng(number));
-                self.active.end(part, |it| nodes.contains(&it.node))
+                self.active.remove_faults(part, |it| nodes.contains(&it.node))
             }
-            _ => self.active.end(part, |_| true),
+            _ => self.active.remove_faults(part, |_| true),
         };
-        self.kept = self.active.of(part);
+        self.kept = self.active.faults_affecting(part);
         (!self.kept.is_empty()).then_some(nodes)
     }
 
-    /// Resolves a step against the current cluster. Returns `None` if there is nothing to do.
-    fn resolve(
+    /// Resolves a step's selectors, such as `leader`, to nodes. Returns `None` if there is nothing
+    /// to do.
+    fn resolve_step(
         &self,
         number: usize,
         step: &Step,
         profile: &Profile,
-        out: &mut Outbox,
+        out: &mut EffectQueue,
     ) -> Option<Resolved> {
         let fault = &step.fault;
         let is_supported = match fault {
@@ -476,37 +492,40 @@ impl Faults {
             fault => !fault.is_reconfiguration() || profile.changes_members,
         };
         if !is_supported {
-            out.say(|| format!("skipped, {} cannot do that: {fault}", profile.name));
+            out.print_progress(|| {
+                format!("skipped, {} does not support this fault: {fault}", profile.name)
+            });
             return None;
         }
         match fault.resolve(&self.cluster, &mut self.plan.rng(number)) {
             Ok(mut resolved) => {
-                let is_recorded = profile.has_leader || self.records_stand_ins;
+                let is_recorded = profile.has_leader || self.records_leader_substitutes;
                 resolved.stand_in = resolved.stand_in.filter(|_| is_recorded);
                 if let (Action::Restart(nodes), Some(Scope::Step(step))) =
-                    (&mut resolved.action, self.scope(number))
+                    (&mut resolved.action, self.heal_scope(number))
                 {
-                    nodes.retain(|node| self.active.has_stopped(step, *node));
+                    nodes.retain(|node| self.active.was_stopped_by(step, *node));
                 }
                 Some(resolved).filter(|resolved| !resolved.action.is_empty())
             }
             // The step names a node that was never added because the cluster was full.
             Err(error) => {
-                out.say(|| format!("skipped, {error}: {fault}"));
+                out.print_progress(|| format!("skipped, {error}: {fault}"));
                 None
             }
         }
     }
 
-    fn execute(&mut self, step: usize, resolved: Resolved, out: &mut Outbox) {
+    fn start_injection(&mut self, step: usize, resolved: Resolved, out: &mut EffectQueue) {
         self.fault_count += 1;
         let action = resolved.action.clone();
-        self.active.begin(step, self.fault_count, &action);
-        self.current = Some(Current::Injecting(self.fault_count, resolved));
+        self.active.record_injection(step, self.fault_count, &action);
+        self.current = Some(CurrentCommand::Injecting(self.fault_count, resolved));
         match action {
-            // These are requests to the cluster, so the driver has nothing to inject.
+            // Membership changes and transfers are requests to the nodes, so the driver has nothing
+            // to inject.
             Action::Remove(_) | Action::Retire(_) | Action::Transfer(_) => {
-                self.finish(Applied::default(), out);
+                self.finish_command(Applied::default(), out);
             }
             action => {
                 out.push(Effect::Apply { action, fault: Some(self.fault_count), ends: Vec::new() });
@@ -514,46 +533,52 @@ impl Faults {
         }
     }
 
-    fn undo(&mut self, action: Action, asked: Option<HealStep>, out: &mut Outbox) {
+    fn start_healing(&mut self, action: Action, asked: Option<HealStep>, out: &mut EffectQueue) {
         if let Action::Restart(nodes) = &action {
             self.cluster.down.retain(|node| !nodes.contains(node));
         }
-        let ended = self.open.iter().filter(|fault| undoes(&action, &fault.action));
+        let ended = self.open.iter().filter(|fault| heals_fault(&action, &fault.action));
         let ends = ended.map(|fault| fault.id).filter(|id| !self.active.contains(*id)).collect();
-        self.current = Some(Current::Undoing(asked));
+        self.current = Some(CurrentCommand::Undoing(asked));
         out.push(Effect::Apply { action, fault: None, ends });
     }
 
     /// Handles the completion of the current command.
-    pub(super) fn applied(&mut self, applied: Applied, out: &mut Outbox) {
-        self.finish(applied, out);
-        self.next(out);
+    pub(super) fn on_action_applied(&mut self, applied: Applied, out: &mut EffectQueue) {
+        self.finish_command(applied, out);
+        self.start_next_command(out);
     }
 
-    fn finish(&mut self, applied: Applied, out: &mut Outbox) {
+    fn finish_command(&mut self, applied: Applied, out: &mut EffectQueue) {
         self.kept = KeptFaults::default();
         match self.current.take() {
-            Some(Current::Injecting(id, resolved)) => {
+            Some(CurrentCommand::Injecting(id, resolved)) => {
                 self.on_injected(id, &resolved, &applied, out);
             }
-            Some(Current::Undoing(asked)) => self.on_healed(applied, asked.as_ref(), out),
-            Some(Current::Restoring) => {
+            Some(CurrentCommand::Undoing(asked)) => self.on_healed(applied, asked.as_ref(), out),
+            Some(CurrentCommand::Restoring) => {
                 for node in self.cluster.nodes.clone() {
-                    self.orders.take(Task::Add(node), None, out);
+                    self.orders.submit_request(Task::Add(node), None, out);
                 }
             }
             Some(
-                Current::QueryingLeader(_)
-                | Current::Fire(_)
-                | Current::Arming(_)
-                | Current::Calming,
+                CurrentCommand::QueryingLeader(_)
+                | CurrentCommand::Fire(_)
+                | CurrentCommand::Arming(_)
+                | CurrentCommand::Calming,
             )
             | None => {}
         }
     }
 
     /// Records an injected fault, and updates the cluster state.
-    fn on_injected(&mut self, id: u64, resolved: &Resolved, applied: &Applied, out: &mut Outbox) {
+    fn on_injected(
+        &mut self,
+        id: u64,
+        resolved: &Resolved,
+        applied: &Applied,
+        out: &mut EffectQueue,
+    ) {
         let action = resolved.action.clone();
         let tasks = Task::of(&action);
         for task in &tasks {
@@ -567,7 +592,7 @@ impl Faults {
                 }
                 Task::Transfer(_) => {}
             }
-            self.orders.take(*task, Some(id), out);
+            self.orders.submit_request(*task, Some(id), out);
         }
         out.record(fault_log::injected(id, resolved));
         if let Action::Shutdown(_, nodes) = &action {
@@ -585,20 +610,21 @@ impl Faults {
         let at_once = matches!(action, Action::Shutdown(..) | Action::Node(..));
         let took_effect = at_once && applied.took_effect && !waits;
         if at_once && !applied.took_effect && !applied.observed.is_empty() {
-            out.say(|| applied.observed.clone());
+            out.print_progress(|| applied.observed.clone());
         }
         if took_effect {
             out.record(fault_log::took_effect(id));
         }
-        self.open.push(Open { id, action, took_effect, done: 0 });
+        self.open.push(OpenFault { id, action, took_effect, done: 0 });
     }
 
-    /// Records healed faults. Reports the observed effect, or else the requested action.
-    fn on_healed(&mut self, applied: Applied, asked: Option<&HealStep>, out: &mut Outbox) {
+    /// Records healed faults. Prints their observed effect or, if there is none, the healing
+    /// action.
+    fn on_healed(&mut self, applied: Applied, asked: Option<&HealStep>, out: &mut EffectQueue) {
         if applied.observed.is_empty() {
-            asked.into_iter().for_each(|asked| out.say(|| asked.describe()));
+            asked.into_iter().for_each(|asked| out.print_progress(|| asked.describe()));
         } else if asked.is_some() || !applied.ended.is_empty() {
-            out.say(|| applied.observed);
+            out.print_progress(|| applied.observed);
         }
         for node in applied.lost {
             self.lost.insert(node);
@@ -623,173 +649,11 @@ fn describe_step(resolved: &Resolved) -> String {
 
 /// Returns whether `action` heals `fault`. A kill of several nodes counts as healed as soon as the
 /// first of them restarts.
-fn undoes(action: &Action, fault: &Action) -> bool {
+fn heals_fault(action: &Action, fault: &Action) -> bool {
     match (fault, action) {
         (Action::Link(..), Action::Heal) => true,
         (Action::Shutdown(_, ended), Action::Restart(restarted)) => !ended.is_disjoint(restarted),
         (Action::Node(node_fault, _), Action::Cure(part)) => node_fault.part() == *part,
         _ => false,
-    }
-}
-
-/// Membership changes and leadership transfers.
-impl Faults {
-    /// Starts restoring the cluster to at least `size` members.
-    pub(super) fn restore(&mut self, size: u16, out: &mut Outbox) {
-        // Replace a node that lost its data, because it must not rejoin under its old ID.
-        for node in self.cluster.nodes.intersection(&self.lost).copied().collect::<Vec<_>>() {
-            self.cluster.nodes.remove(&node);
-            self.cluster.gone.insert(node);
-            self.orders.take(Task::Retire(node), None, out);
-        }
-        let mut joining = BTreeSet::new();
-        while self.cluster.nodes.len() < usize::from(size) {
-            let node = self.cluster.next();
-            self.cluster.nodes.insert(node);
-            joining.insert(node);
-        }
-        self.restore_failed = false;
-        self.current = Some(Current::Restoring);
-        if joining.is_empty() {
-            self.finish(Applied::default(), out);
-        } else {
-            let action = Action::Add(joining);
-            out.push(Effect::Apply { action, fault: None, ends: Vec::new() });
-        }
-    }
-
-    /// Starts transferring leadership to `node`.
-    pub(super) fn transfer_leadership(&mut self, node: Node, out: &mut Outbox) {
-        self.is_rotating = true;
-        self.orders.take(Task::Transfer(node), None, out);
-    }
-
-    /// Returns whether the fault plan can change the membership.
-    pub(super) fn changes_members(&self) -> bool {
-        self.plan.changes_members()
-    }
-
-    /// Returns whether no command or cluster request is in progress.
-    pub(super) fn has_no_orders(&self) -> bool {
-        self.is_idle() && self.orders.is_done_with(None)
-    }
-
-    /// Returns whether the last membership restoration completed successfully.
-    pub(super) fn is_restored(&self) -> bool {
-        self.has_no_orders() && !self.restore_failed
-    }
-
-    /// Returns the number of successful cluster requests, which is a measure of progress.
-    pub(super) fn orders_done(&self) -> u64 {
-        self.counts.done
-    }
-
-    pub(super) fn wake_order(&mut self, order: (u64, u64), out: &mut Outbox) {
-        if let Some(concluded) = self.orders.wake(order, out) {
-            self.conclude(concluded, out);
-        }
-    }
-
-    pub(super) fn members(&mut self, order: (u64, u64), members: &[Member], out: &mut Outbox) {
-        if let Some(concluded) = self.orders.members(order, members, out) {
-            self.conclude(concluded, out);
-        }
-    }
-
-    pub(super) fn replied(&mut self, request: u64, reply: Reply, out: &mut Outbox) {
-        if let Some(concluded) = self.orders.answered(request, reply, out) {
-            self.conclude(concluded, out);
-        }
-    }
-
-    /// Handles a cluster request that succeeded or was abandoned.
-    fn conclude(&mut self, concluded: Concluded, out: &mut Outbox) {
-        let Concluded { task, fault, done, of_leader } = concluded;
-        if fault.is_some() {
-            out.say(|| format!("{task}: {}", if done { "done" } else { "given up" }));
-        }
-        self.counts.done += u64::from(done);
-        match fault {
-            Some(_) => self.counts.count(task, done, of_leader),
-            None => self.restore_failed |= !done,
-        }
-        let change = match (task, done) {
-            (Task::Retire(node), true) => {
-                self.on_node_left(node, out);
-                Some(Membership::Retired(node))
-            }
-            (Task::Remove(node), true) => Some(Membership::Left(node)),
-            (Task::Remove(node) | Task::Retire(node), false) => {
-                // The removal is indeterminate, so treat the node as a member that must be
-                // restored.
-                self.cluster.gone.remove(&node);
-                self.cluster.nodes.insert(node);
-                Some(Membership::Stays(node))
-            }
-            _ => None,
-        };
-        if let Some(change) = change {
-            out.push(Effect::Membership(change));
-        }
-        let Some(index) = self.open.iter().position(|open| Some(open.id) == fault) else { return };
-        let open = &mut self.open[index];
-        open.done += usize::from(done);
-        if done && !open.took_effect {
-            open.took_effect = true;
-            out.record(fault_log::took_effect(open.id));
-        }
-        if self.orders.is_done_with(fault) {
-            let Open { id, action, done, .. } = self.open.remove(index);
-            let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
-            out.record(fault_log::healed(id, done > 0, &observed));
-        }
-    }
-
-    /// Handles a node's permanent departure. A fault that stopped the node ends, unless some of its
-    /// other nodes are still down.
-    fn on_node_left(&mut self, node: Node, out: &mut Outbox) {
-        self.cluster.down.remove(&node);
-        let down = &self.cluster.down;
-        let is_over = |open: &mut Open| match &open.action {
-            Action::Shutdown(_, nodes) => nodes.contains(&node) && nodes.is_disjoint(down),
-            _ => false,
-        };
-        for Open { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(id, took_effect, "its nodes are no members any more"));
-        }
-    }
-
-    /// Returns the labelled request counts, or nothing if the plan has no membership faults.
-    pub(super) fn order_counts(&self) -> Vec<(&'static str, u64)> {
-        if !self.plan.kinds().0.contains(&FaultKind::Membership) {
-            return Vec::new();
-        }
-        let counts = &self.counts;
-        vec![
-            ("servers added", counts.added),
-            ("servers removed", counts.removed),
-            ("leaders removed", counts.leaders_removed),
-            ("servers removed and left running", counts.left_running),
-            ("changes of membership given up", counts.given_up),
-            ("leaderships handed over", counts.handed_over),
-            ("leaderships not handed over", counts.not_handed_over),
-        ]
-    }
-}
-
-impl Counts {
-    fn count(&mut self, task: Task, done: bool, of_leader: bool) {
-        let count = match (task, done) {
-            (Task::Transfer(_), true) => &mut self.handed_over,
-            (Task::Transfer(_), false) => &mut self.not_handed_over,
-            (_, false) => &mut self.given_up,
-            (Task::Add(_), true) => &mut self.added,
-            (Task::Remove(_) | Task::Retire(_), true) => {
-                self.leaders_removed += u64::from(of_leader);
-                self.left_running += u64::from(matches!(task, Task::Remove(_)));
-                &mut self.removed
-            }
-        };
-        *count += 1;
     }
 }

@@ -1,31 +1,36 @@
-//! Implements `space crash-points by TIME`: many crash points are armed at once, but fire one at a
-//! time.
+//! Implements the schedule directive `space crash-points by TIME`: many crash points are armed at
+//! once, but fire one at a time.
 //!
-//! When one point is reached, the others are disarmed. They are re-armed once its fault has ended,
-//! an operation has succeeded, and `TIME` has passed. The pace therefore follows the store's
-//! recovery, and a point that is never reached costs no time.
+//! When one crash point is reached, the others are disarmed. They are re-armed once the injected
+//! fault has ended, an operation has succeeded, and `TIME` has passed. The pace therefore follows
+//! the store's recovery, and a crash point that is never reached costs no time.
 
-use super::Faults;
-use crate::run::{Alarm, Outbox, nanoseconds};
+use super::FaultScheduler;
+use crate::run::{Alarm, EffectQueue, nanoseconds};
 
-/// The state of the spacing cycle. `Taken` and `Recovering` hold the index of the step that fired
-/// last.
+/// The state that lets only one crash point fire at a time. `Taken` and `Recovering` hold the index
+/// of the step that fired last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
-    /// The waiting points are armed. This is the only state without spacing.
+pub(super) enum SpacingState {
+    /// The waiting crash points are armed. A schedule without `space crash-points` always stays in
+    /// this state.
     Open,
-    /// The step is holding a thread, or its fault is still active.
+    /// A thread is suspended at this step's crash point, or the step's fault is still active.
     Taken(usize),
     /// The step's fault has ended, but no operation has succeeded since.
     Recovering(usize),
-    /// The points will be re-armed at this time.
+    /// The crash points will be re-armed at this time.
     Resting(u64),
 }
 
-impl Faults {
-    /// Starts a step's directive in a spaced schedule, without waiting for other steps or querying
-    /// the leader. Returns `false` if the step has no directive or the schedule has no spacing.
-    pub(super) fn begin_spaced(&mut self, number: usize, out: &mut Outbox) -> bool {
+impl FaultScheduler {
+    /// If the schedule has `space crash-points`, starts the step's directive at once, without
+    /// waiting for other steps or querying the leader. Returns whether the directive was started.
+    pub(super) fn begin_directive_if_spaced(
+        &mut self,
+        number: usize,
+        out: &mut EffectQueue,
+    ) -> bool {
         if self.plan.spacing().is_none() || self.plan.directive(number).is_none() {
             return false;
         }
@@ -34,49 +39,57 @@ impl Faults {
             .is_some_and(|step| self.begin_directive(number, &step, out))
     }
 
-    /// Returns whether the step, whose point was reached, may fire. If so, disarms the other points.
-    pub(super) fn take_turn(&mut self, number: usize, out: &mut Outbox) -> bool {
-        let is_open = self.turn == Turn::Open;
+    /// Returns whether the step, whose crash point was reached, may inject its fault. If crash
+    /// points fire one at a time, also disarms the others.
+    pub(super) fn try_claim_firing(&mut self, number: usize, out: &mut EffectQueue) -> bool {
+        let is_open = self.spacing_state == SpacingState::Open;
         if is_open && self.plan.spacing().is_some() {
-            self.turn = Turn::Taken(number);
+            self.spacing_state = SpacingState::Taken(number);
             self.disarm_all_but(number, out);
         }
         is_open
     }
 
-    /// Records that a step's thread was released. Its fault is still active if `is_lasting`.
-    pub(super) fn end_turn(&mut self, number: usize, is_lasting: bool, out: &mut Outbox) {
-        if self.turn != Turn::Taken(number) {
+    /// Records that the thread suspended at a step's crash point was resumed. `is_lasting` is
+    /// whether the step's fault is still active.
+    pub(super) fn on_crash_point_finished(
+        &mut self,
+        number: usize,
+        is_lasting: bool,
+        out: &mut EffectQueue,
+    ) {
+        if self.spacing_state != SpacingState::Taken(number) {
             return;
         }
         if self.plan.spacing().is_some_and(|it| it.is_zero()) {
-            self.open_turn(out);
+            self.rearm_crash_points(out);
         } else if !is_lasting {
-            self.turn = Turn::Recovering(number);
+            self.spacing_state = SpacingState::Recovering(number);
         }
     }
 
-    /// Records that an operation has succeeded.
+    /// Handles a successful operation. After a crash, this starts the delay before the crash points
+    /// are re-armed.
     #[inline]
-    pub(in crate::run) fn succeeded(&mut self, out: &mut Outbox) {
-        if let Turn::Recovering(number) = self.turn {
+    pub(in crate::run) fn on_operation_succeeded(&mut self, out: &mut EffectQueue) {
+        if let SpacingState::Recovering(number) = self.spacing_state {
             let end = out.now.saturating_add(nanoseconds(self.plan.spacing().unwrap_or_default()));
-            self.turn = Turn::Resting(end);
-            out.wake(end, Alarm::Triggered(number));
+            self.spacing_state = SpacingState::Resting(end);
+            out.set_timer(end, Alarm::Triggered(number));
         }
     }
 
-    /// Re-arms the waiting points if the spacing time has passed.
-    pub(super) fn end_rest(&mut self, out: &mut Outbox) {
-        if matches!(self.turn, Turn::Resting(end) if end <= out.now) {
-            self.open_turn(out);
+    /// Re-arms the waiting crash points if the delay since the last crash has passed.
+    pub(super) fn rearm_if_due(&mut self, out: &mut EffectQueue) {
+        if matches!(self.spacing_state, SpacingState::Resting(end) if end <= out.now) {
+            self.rearm_crash_points(out);
         }
     }
 
-    fn open_turn(&mut self, out: &mut Outbox) {
-        self.turn = Turn::Open;
+    fn rearm_crash_points(&mut self, out: &mut EffectQueue) {
+        self.spacing_state = SpacingState::Open;
         if !self.is_over {
-            self.arm_all(out);
+            self.arm_all_crash_points(out);
         }
     }
 }

@@ -12,7 +12,7 @@ use rashomon_checker::history::{History, Value};
 #[derive(Default)]
 struct MixedOutcomes(usize);
 
-impl Behaviour for MixedOutcomes {
+impl ClusterBehaviour for MixedOutcomes {
     fn perform(&mut self, _: u64, _: usize, _: &Operation) -> Completion {
         self.0 += 1;
         match self.0 % 7 {
@@ -30,7 +30,7 @@ fn last_event_types(events: &[Event]) -> BTreeMap<u64, EventType> {
 }
 
 #[test]
-fn only_an_indeterminate_outcome_ends_a_process() {
+fn client_gets_a_new_process_id_only_after_an_indeterminate_operation() {
     let run = drive(&plan(""), &profile(), &mut MixedOutcomes::default());
     History::from_events(&run.events)
         .expect("no process continues after an indeterminate operation");
@@ -48,7 +48,7 @@ fn only_an_indeterminate_outcome_ends_a_process() {
 /// Never responds to the first client.
 struct IgnoresFirstClient;
 
-impl Behaviour for IgnoresFirstClient {
+impl ClusterBehaviour for IgnoresFirstClient {
     fn perform(&mut self, _: u64, client: usize, _: &Operation) -> Completion {
         if client == 0 { Completion::Lost } else { Completion::Done(MS) }
     }
@@ -75,9 +75,9 @@ fn a_timed_out_write_is_indeterminate() {
 }
 
 /// Completes no operation during the first second.
-struct Stall;
+struct StallsForOneSecond;
 
-impl Behaviour for Stall {
+impl ClusterBehaviour for StallsForOneSecond {
     fn perform(&mut self, now: u64, _: usize, _: &Operation) -> Completion {
         Completion::Done(MS.max((1_000 * MS).saturating_sub(now)))
     }
@@ -85,7 +85,7 @@ impl Behaviour for Stall {
 
 #[test]
 fn a_stall_is_not_followed_by_a_burst() {
-    let run = drive(&plan(""), &profile(), &mut Stall);
+    let run = drive(&plan(""), &profile(), &mut StallsForOneSecond);
     let invocations = run.events.iter().filter(|event| event.kind == EventType::Invoke);
     let invocations: Vec<u64> = invocations.filter_map(client).map(|(_, time)| time).collect();
     let during =
@@ -102,11 +102,11 @@ fn scripted_operation_is_skipped_while_its_client_is_busy() {
                   at 0.96s client 4 write x0 3\n\
                   at 1.2s client 0 read x0";
     let operations = Some(script.parse().expect("the script is valid"));
-    let run = drive(&Plan { operations, ..plan("") }, &profile(), &mut Stall);
+    let run = drive(&Plan { operations, ..plan("") }, &profile(), &mut StallsForOneSecond);
     assert_eq!(run.invoked, [0, 2, 3]);
-    assert!(
-        run.messages.contains(&"left out, the client is busy: at 0.95s client 0 write x0 2".into())
-    );
+    assert!(run.messages.contains(
+        &"operation skipped because its client is busy: at 0.95s client 0 write x0 2".into()
+    ));
     let read = run.events.iter().find(|event| &*event.f == "read" && event.kind == EventType::Ok);
     assert_eq!(read.map(|read| &read.value), Some(&Value::Int(3)));
 }

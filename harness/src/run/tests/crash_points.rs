@@ -8,14 +8,14 @@ use rashomon_nemesis::{CrashPoint, Hit};
 
 use super::*;
 use crate::operation::Outcome;
-use crate::run::live::{Control, record};
+use crate::run::live::{RunControl, run_and_record};
 use crate::run::run_dir::RunDir;
 use crate::system::*;
 
-/// A cluster whose last armed node immediately reaches every point, except the functions `never`
-/// and `missing`. Leader queries block while a thread is held.
+/// A mock cluster in which the last armed node immediately reaches every crash point, except the
+/// functions `never` and `missing`. Leader queries block while a thread is suspended.
 #[derive(Clone, Default)]
-struct Mock {
+struct MockCluster {
     log: Arc<Mutex<Vec<String>>>,
     is_held: Arc<AtomicBool>,
     lacks_hosts: bool,
@@ -23,21 +23,21 @@ struct Mock {
     restarts_needed: usize,
 }
 
-impl Mock {
+impl MockCluster {
     fn log(&self, line: String) {
         self.log.lock().unwrap().push(line);
     }
 }
 
-struct Disarm(Mock);
+struct DisarmGuard(MockCluster);
 
-impl Drop for Disarm {
+impl Drop for DisarmGuard {
     fn drop(&mut self) {
         self.0.log("disarm".into());
     }
 }
 
-impl System for Mock {
+impl System for MockCluster {
     fn name(&self) -> String {
         "mock".into()
     }
@@ -67,7 +67,7 @@ impl System for Mock {
     }
 }
 
-impl Cluster for Mock {
+impl Cluster for MockCluster {
     fn client(&self, _number: u16, _process: u64) -> Result<Box<dyn Client>, SystemError> {
         Ok(Box::new(self.clone()))
     }
@@ -106,7 +106,7 @@ impl Cluster for Mock {
         match &*point.to_string() {
             "enters missing" => Err(Unsuitable("no such function".into())),
             "enters never" => {
-                let disarm = Disarm(mock);
+                let disarm = DisarmGuard(mock);
                 Ok(Box::pin(async move {
                     let _disarm = disarm;
                     std::future::pending().await
@@ -144,7 +144,7 @@ impl Cluster for Mock {
     }
 }
 
-impl Client for Mock {
+impl Client for MockCluster {
     fn home(&self) -> Node {
         Node(1)
     }
@@ -170,15 +170,15 @@ impl RunRecord {
     }
 }
 
-async fn live(schedule: &str) -> RunRecord {
-    live_on(Mock::default(), schedule).await
+async fn run_live(schedule: &str) -> RunRecord {
+    run_live_on(MockCluster::default(), schedule).await
 }
 
-async fn live_on(mock: Mock, schedule: &str) -> RunRecord {
+async fn run_live_on(mock: MockCluster, schedule: &str) -> RunRecord {
     let plan = plan(schedule);
     let parent = tempfile::tempdir().unwrap();
     let directory = RunDir::create(parent.path(), "mock", SystemTime::now()).unwrap();
-    let run = record(Control::default(), &mock, &plan, &directory, &(), Arc::default());
+    let run = run_and_record(RunControl::default(), &mock, &plan, &directory, &(), Arc::default());
     let ending = tokio::time::timeout(Duration::from_secs(60), run).await.expect("the run ends");
     let ending = ending.unwrap().unwrap();
     assert!(ending.failure.is_none(), "{ending:?}");
@@ -194,16 +194,21 @@ async fn live_on(mock: Mock, schedule: &str) -> RunRecord {
 }
 
 #[tokio::test]
-async fn a_stuck_recovery_lets_the_cluster_restart_nodes() {
-    // The first restart comes from healing all faults.
-    assert!(live_on(Mock { restarts_needed: 2, ..Mock::default() }, "").await.has_recovered);
+async fn exited_nodes_are_restarted_while_recovery_is_blocked() {
+    // The first restart happens when all faults are healed, so the second must come from the
+    // blocked recovery.
+    assert!(
+        run_live_on(MockCluster { restarts_needed: 2, ..MockCluster::default() }, "")
+            .await
+            .has_recovered
+    );
 }
 
 #[tokio::test]
-async fn spaced_points_fire_one_at_a_time_and_each_once() {
+async fn spaced_crash_points_fire_once_each_and_one_at_a_time() {
     let step = |name| format!("when n2 enters {name} hold 5ms then kill n2 for 10ms");
     let steps = ["a", "never", "b", "missing", "c"].map(step).join("; ");
-    let recorded = live(&format!("space crash-points by 10ms; {steps}")).await;
+    let recorded = run_live(&format!("space crash-points by 10ms; {steps}")).await;
     let actions = recorded.log.iter().filter(|line| line.ends_with("n2"));
     assert_eq!(Vec::from_iter(actions), ["kill n2", "restart n2"].repeat(3));
     let fired = BTreeSet::from_iter(recorded.hits.iter().map(|hit| hit.point.to_string()));
@@ -216,7 +221,7 @@ async fn spaced_points_fire_one_at_a_time_and_each_once() {
 
 #[tokio::test]
 async fn the_node_that_reached_the_point_is_killed_before_its_thread_is_released() {
-    let recorded = live(
+    let recorded = run_live(
         "at 0s kill n1
          when everyone calls fsync on wal/* hold 250ms then kill everyone for 100ms",
     )
@@ -235,7 +240,7 @@ async fn the_node_that_reached_the_point_is_killed_before_its_thread_is_released
 
 #[tokio::test]
 async fn a_step_that_waits_for_the_leader_does_not_delay_a_crash() {
-    let recorded = live("when n3 enters f hold 500ms kill n3; at 250ms kill leader").await;
+    let recorded = run_live("when n3 enters f hold 500ms kill n3; at 250ms kill leader").await;
     let mut log = recorded.log;
     log.sort();
     assert_eq!(log, ["kill n1", "kill n3", "release None", "restart n1, n3"]);
@@ -243,14 +248,15 @@ async fn a_step_that_waits_for_the_leader_does_not_delay_a_crash() {
 
 #[tokio::test]
 async fn fail_step_injects_a_disk_error() {
-    let recorded = live("when leader calls write on * then fail ENOSPC").await;
+    let recorded = run_live("when leader calls write on * then fail ENOSPC").await;
     assert_eq!(recorded.log, ["release Some(NoSpace)"]);
     assert_eq!(recorded.effects(), [("crash-point n1", true), ("disk-error n1", true)]);
 }
 
 #[tokio::test]
 async fn end_of_workload_releases_threads_and_disarms_points() {
-    let mut recorded = live("when n1 enters never kill n1; when n2 enters f hold 1h kill n2").await;
+    let mut recorded =
+        run_live("when n1 enters never kill n1; when n2 enters f hold 1h kill n2").await;
     recorded.log.sort();
     assert_eq!(recorded.log, ["disarm", "release None"]);
     assert_eq!(recorded.effects(), [("crash-point n2", true), ("crash-point", false)]);
@@ -258,9 +264,9 @@ async fn end_of_workload_releases_threads_and_disarms_points() {
 }
 
 #[tokio::test]
-async fn points_that_do_not_fire_have_no_effect() {
+async fn unreached_crash_points_have_no_effect() {
     let recorded =
-        live("when n1 enters missing kill n1; at 0s until 100ms when n1 enters never kill n1")
+        run_live("when n1 enters missing kill n1; at 0s until 100ms when n1 enters never kill n1")
             .await;
     assert_eq!(recorded.log, ["disarm"]);
     let observed: Vec<&str> = recorded.faults.iter().map(|fault| &*fault.observed).collect();
@@ -271,7 +277,7 @@ async fn points_that_do_not_fire_have_no_effect() {
 #[tokio::test]
 async fn admin_actions_do_not_block_faults() {
     let steps = ["admin endless on n2", "admin broken on n3", "admin compact on leader", "kill n2"];
-    let recorded = live(&steps.map(|step| format!("at 0s {step};")).concat()).await;
+    let recorded = run_live(&steps.map(|step| format!("at 0s {step};")).concat()).await;
     let expected =
         [("admin n2", false), ("admin n3", false), ("admin n1", true), ("kill n2", true)];
     assert_eq!(recorded.effects(), expected);
@@ -281,19 +287,19 @@ async fn admin_actions_do_not_block_faults() {
 }
 
 #[test]
-fn other_drivers_record_directives_without_effect() {
+fn crash_points_and_admin_actions_have_no_effect_outside_live_runs() {
     let plan = plan("when n1 enters f kill n1; at 1s admin compact on n1");
-    let faults = drive(&plan, &profile(), &mut Healthy).faults();
+    let faults = drive(&plan, &profile(), &mut HealthyCluster).faults();
     assert_eq!(faults.iter().map(|fault| fault.took_effect).collect::<Vec<_>>(), [false, false]);
 }
 
 #[test]
 fn plan_with_unsupported_directives_is_rejected() {
-    let mock = Mock { lacks_hosts: true, ..Mock::default() };
+    let mock = MockCluster { lacks_hosts: true, ..MockCluster::default() };
     let error = |schedule| plan(schedule).validate(&mock).unwrap_err().0;
     assert_eq!(
         error("at 1s admin defrag on n1"),
-        "--schedule: mock has no admin action `defrag`; it has compact, broken, endless"
+        "--schedule: mock has no admin action `defrag`; available: compact, broken, endless"
     );
     assert!(error("list crash-points").contains("crash points need"));
     assert!(error("at 9s admin compact on n1").contains("`at 9s admin compact on n1` is after"));

@@ -32,13 +32,13 @@ pub(super) enum Completion {
 }
 
 /// The behaviour of the fake cluster. By default, everything succeeds.
-pub(super) trait Behaviour {
+pub(super) trait ClusterBehaviour {
     fn perform(&mut self, _now: u64, _client: usize, _operation: &Operation) -> Completion {
         Completion::Done(MS)
     }
 
-    /// Returns the latency and the response for a cluster request, or `None` if the response is
-    /// lost.
+    /// Returns the latency and the response for a membership or leadership request, or `None` if
+    /// the response is lost.
     fn order(&mut self, _now: u64, _node: Node, _task: Task) -> Option<(u64, Reply)> {
         Some((MS, Reply::Done))
     }
@@ -51,7 +51,7 @@ pub(super) trait Behaviour {
         Ok(())
     }
 
-    /// Returns whether `node` fails to restart permanently.
+    /// Returns whether `node` is permanently unable to restart.
     fn is_lost(&mut self, _node: Node) -> bool {
         false
     }
@@ -64,7 +64,7 @@ pub(super) trait Behaviour {
 
 /// Everything observed during a run.
 #[derive(Debug, PartialEq)]
-pub(super) struct Recorded {
+pub(super) struct RecordedTestRun {
     pub(super) events: Vec<Event>,
     /// The actions applied to the nodes, with their times.
     pub(super) done: Vec<(u64, String)>,
@@ -79,7 +79,7 @@ pub(super) struct Recorded {
 }
 
 /// The state of the in-memory nodes, including active faults.
-struct Nodes {
+struct FakeNodes {
     members: BTreeSet<Node>,
     down: BTreeSet<Node>,
     lost: BTreeSet<Node>,
@@ -88,7 +88,7 @@ struct Nodes {
     values: BTreeMap<Option<Value>, Value>,
 }
 
-struct Client {
+struct FakeClient {
     worker: Worker,
     node: Node,
     operation: Option<Operation>,
@@ -100,23 +100,27 @@ enum QueuedEvent {
     Answer(usize, Outcome),
 }
 
-struct Driver<'a> {
+struct TestDriver<'a> {
     plan: &'a Plan,
-    behaviour: &'a mut dyn Behaviour,
+    behaviour: &'a mut dyn ClusterBehaviour,
     run: Run,
     now: u64,
     queue: BTreeMap<(u64, u64), QueuedEvent>,
     queued: u64,
-    clients: Vec<Client>,
-    nodes: Nodes,
+    clients: Vec<FakeClient>,
+    nodes: FakeNodes,
     /// Whether an action is in progress. Only one may be at a time.
     is_acting: bool,
-    recorded: Recorded,
+    recorded: RecordedTestRun,
     is_over: bool,
 }
 
 /// Drives a run to completion.
-pub(super) fn drive(plan: &Plan, profile: &Profile, behaviour: &mut dyn Behaviour) -> Recorded {
+pub(super) fn drive(
+    plan: &Plan,
+    profile: &Profile,
+    behaviour: &mut dyn ClusterBehaviour,
+) -> RecordedTestRun {
     drive_until(u64::MAX, plan, profile, behaviour)
 }
 
@@ -125,25 +129,25 @@ pub(super) fn drive_until(
     stop: u64,
     plan: &Plan,
     profile: &Profile,
-    behaviour: &mut dyn Behaviour,
-) -> Recorded {
+    behaviour: &mut dyn ClusterBehaviour,
+) -> RecordedTestRun {
     let mut run = Run::new(plan, profile);
     run.set_verbosity(Verbosity::Everything);
-    let mut driver = Driver {
-        clients: (0..run.clients()).map(|number| Client::new(plan, number, &run)).collect(),
+    let mut driver = TestDriver {
+        clients: (0..run.clients()).map(|number| FakeClient::new(plan, number, &run)).collect(),
         plan,
         behaviour,
         run,
         now: 0,
         queue: BTreeMap::new(),
         queued: 0,
-        nodes: Nodes::new(plan.nodes),
+        nodes: FakeNodes::new(plan.nodes),
         is_acting: false,
-        recorded: Recorded::new(),
+        recorded: RecordedTestRun::new(),
         is_over: false,
     };
-    driver.enqueue(stop, QueuedEvent::Input(Input::Stop));
-    driver.deliver(Input::Begin);
+    driver.enqueue_event(stop, QueuedEvent::Input(Input::Stop));
+    driver.deliver_input(Input::Begin);
     driver.run_to_completion();
     driver.recorded.over = driver.now;
     driver.recorded.counts = driver.run.orders();
@@ -151,12 +155,13 @@ pub(super) fn drive_until(
     driver.recorded
 }
 
-impl Driver<'_> {
+impl TestDriver<'_> {
     fn run_to_completion(&mut self) {
         let mut events_at_instant = 0;
         while !self.is_over {
             let before = self.now;
-            // Events due exactly at the end of a pause come after `PauseOver`.
+            // An event that is due at the same time as the run's phase deadline comes after
+            // `PauseOver`.
             let next = self.queue.first_entry().filter(|due| due.key().0 < self.run.pause());
             self.now = self.now.max(next.as_ref().map_or(self.run.pause(), |due| due.key().0));
             let due = next.map_or(QueuedEvent::Input(Input::PauseOver), |due| due.remove());
@@ -167,56 +172,56 @@ impl Driver<'_> {
                 self.run
             );
             match due {
-                QueuedEvent::Input(input) => self.deliver(input),
-                QueuedEvent::Answer(client, outcome) => self.answer(client, outcome),
+                QueuedEvent::Input(input) => self.deliver_input(input),
+                QueuedEvent::Answer(client, outcome) => self.complete_operation(client, outcome),
             }
         }
     }
 
-    fn enqueue(&mut self, at: u64, due: QueuedEvent) {
+    fn enqueue_event(&mut self, at: u64, due: QueuedEvent) {
         self.queued += 1;
         self.queue.insert((at, self.queued), due);
     }
 
-    fn reply(&mut self, input: Input) {
+    fn reply_after_latency(&mut self, input: Input) {
         let at = self.now + self.behaviour.action_latency();
-        self.enqueue(at, QueuedEvent::Input(input));
+        self.enqueue_event(at, QueuedEvent::Input(input));
     }
 
-    fn deliver(&mut self, input: Input) {
+    fn deliver_input(&mut self, input: Input) {
         if matches!(input, Input::Applied(_)) {
             self.is_acting = false;
         }
         self.run.step(self.now, input);
         while let Some(effect) = self.run.next_effect() {
             assert!(!self.is_over, "{effect:?} after the end");
-            self.execute(effect);
+            self.execute_effect(effect);
         }
     }
 
-    fn execute(&mut self, effect: Effect) {
+    fn execute_effect(&mut self, effect: Effect) {
         match effect {
             Effect::Record(entry) => self.record(entry),
             Effect::Wake { at, alarm } => {
                 assert!(at >= self.now || !matches!(alarm, Alarm::Order { .. }), "{alarm:?}");
-                self.enqueue(at, QueuedEvent::Input(Input::Alarm(alarm)));
+                self.enqueue_event(at, QueuedEvent::Input(Input::Alarm(alarm)));
             }
-            Effect::Invoke { client, operation } => self.begin(client, operation),
+            Effect::Invoke { client, operation } => self.invoke_operation(client, operation),
             Effect::Reader(node) => {
                 let worker = Worker::reader(node, self.plan.workload);
-                self.clients.push(Client { worker, node, operation: None });
+                self.clients.push(FakeClient { worker, node, operation: None });
             }
-            Effect::Ask(query) => self.ask(query),
-            Effect::Apply { action, ends, .. } => self.apply(&action, &ends),
+            Effect::Ask(query) => self.respond_to_query(query),
+            Effect::Apply { action, ends, .. } => self.apply_action(&action, &ends),
             Effect::Calm => {
                 assert!(!std::mem::replace(&mut self.is_acting, true), "two actions overlap");
-                self.reply(Input::Applied(Applied::default()));
+                self.reply_after_latency(Input::Applied(Applied::default()));
             }
             Effect::Order { request, node, task } => {
                 self.recorded.orders.push((self.now, node, task));
                 if let Some((latency, reply)) = self.behaviour.order(self.now, node, task) {
                     self.nodes.apply_task(task, reply);
-                    self.enqueue(
+                    self.enqueue_event(
                         self.now + latency,
                         QueuedEvent::Input(Input::Replied { request, reply }),
                     );
@@ -245,7 +250,7 @@ impl Driver<'_> {
         self.recorded.events.push(entry.event(self.recorded.events.len() as u64, self.now));
     }
 
-    fn begin(&mut self, number: usize, operation: Operation) {
+    fn invoke_operation(&mut self, number: usize, operation: Operation) {
         let completion = self.behaviour.perform(self.now, number, &operation);
         let client = &mut self.clients[number];
         assert_eq!(client.operation, None, "client {number} has two operations");
@@ -260,10 +265,10 @@ impl Driver<'_> {
         };
         client.operation = Some(operation);
         self.record(entry);
-        self.enqueue(self.now + latency, QueuedEvent::Answer(number, outcome));
+        self.enqueue_event(self.now + latency, QueuedEvent::Answer(number, outcome));
     }
 
-    fn answer(&mut self, number: usize, mut outcome: Outcome) {
+    fn complete_operation(&mut self, number: usize, mut outcome: Outcome) {
         let client = &mut self.clients[number];
         let operation = client.operation.take().expect("the client has a pending operation");
         if let Outcome::Ok(value) = &mut outcome {
@@ -272,10 +277,10 @@ impl Driver<'_> {
         let (mut answer, name) = (Answer { outcome, node: client.node }, client.name());
         let entry = client.worker.ends(&operation, &mut answer, name);
         self.record(entry);
-        self.deliver(Input::Ended { client: number, answer });
+        self.deliver_input(Input::Ended { client: number, answer });
     }
 
-    fn ask(&mut self, query: Query) {
+    fn respond_to_query(&mut self, query: Query) {
         let answer = match query {
             Query::Watch | Query::Strike => {
                 let took_effect = self.run.unobserved_link_faults().collect();
@@ -287,10 +292,10 @@ impl Driver<'_> {
             }
             Query::Settled { .. } => Input::Settled(self.behaviour.settled(self.now)),
         };
-        self.reply(answer);
+        self.reply_after_latency(answer);
     }
 
-    fn apply(&mut self, action: &Action, ends: &[u64]) {
+    fn apply_action(&mut self, action: &Action, ends: &[u64]) {
         assert!(!std::mem::replace(&mut self.is_acting, true), "two actions overlap");
         self.recorded.done.push((self.now, action.to_string()));
         let lost = match action {
@@ -299,10 +304,10 @@ impl Driver<'_> {
             }
             _ => Vec::new(),
         };
-        self.nodes.apply(action, &lost);
+        self.nodes.apply_action(action, &lost);
         let ended = |fault: &u64| Ended { fault: *fault, took_effect: true, observed: "".into() };
         let ended = ends.iter().map(ended).collect();
-        self.reply(Input::Applied(Applied {
+        self.reply_after_latency(Input::Applied(Applied {
             took_effect: true,
             observed: String::new(),
             ended,
@@ -311,9 +316,9 @@ impl Driver<'_> {
     }
 }
 
-impl Recorded {
+impl RecordedTestRun {
     fn new() -> Self {
-        Recorded {
+        RecordedTestRun {
             events: Vec::new(),
             done: Vec::new(),
             orders: Vec::new(),
@@ -326,10 +331,14 @@ impl Recorded {
     }
 }
 
-impl Client {
+impl FakeClient {
     fn new(plan: &Plan, number: u64, run: &Run) -> Self {
         let node = Node((number % u64::from(plan.nodes)) as u16 + 1);
-        Client { worker: Worker::new(number, run.clients(), plan.workload), node, operation: None }
+        FakeClient {
+            worker: Worker::new(number, run.clients(), plan.workload),
+            node,
+            operation: None,
+        }
     }
 
     fn name(&self) -> Arc<str> {
@@ -346,9 +355,9 @@ impl Client {
     }
 }
 
-impl Nodes {
+impl FakeNodes {
     fn new(count: u16) -> Self {
-        Nodes {
+        FakeNodes {
             members: Node::first(count).collect(),
             down: BTreeSet::new(),
             lost: BTreeSet::new(),
@@ -362,7 +371,7 @@ impl Nodes {
         self.down.is_empty() && !self.links_are_broken && self.faulty_parts.is_empty()
     }
 
-    fn apply(&mut self, action: &Action, lost: &[Node]) {
+    fn apply_action(&mut self, action: &Action, lost: &[Node]) {
         match action {
             Action::Link(..) => self.links_are_broken = true,
             Action::Heal => self.links_are_broken = false,
@@ -384,7 +393,8 @@ impl Nodes {
         }
     }
 
-    /// Returns the membership views of the running and the lost nodes.
+    /// Returns the membership view of each running node, and a placeholder for each node that
+    /// cannot restart.
     fn members(&self, leader: Option<Leader>) -> Vec<Member> {
         let voters: Vec<Node> = self.members.iter().copied().collect();
         let (leads, term) = (leader.map(|it| it.node), leader.map_or(0, |it| it.term));

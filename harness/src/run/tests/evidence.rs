@@ -8,22 +8,22 @@ use super::*;
 use crate::judge::evidence::Evidence;
 use crate::judge::{Scope, judge_events};
 
-/// Completes no operation before this time.
+/// A cluster that completes no operation before the given time.
 struct DownUntil(u64);
 
-impl Behaviour for DownUntil {
+impl ClusterBehaviour for DownUntil {
     fn perform(&mut self, now: u64, _client: usize, _operation: &Operation) -> Completion {
         Completion::Done(self.0.saturating_sub(now) + MS)
     }
 }
 
-fn record(schedule: &str, down_until: u64) -> (Plan, Recorded) {
+fn run_with_outage(schedule: &str, down_until: u64) -> (Plan, RecordedTestRun) {
     let plan = Plan { concurrency: 12, operation_timeout_ms: 5_000, ..plan(schedule) };
     let run = drive(&plan, &profile(), &mut DownUntil(down_until));
     (plan, run)
 }
 
-fn kinds(findings: impl IntoIterator<Item = Finding>) -> Vec<FindingKind> {
+fn finding_kinds(findings: impl IntoIterator<Item = Finding>) -> Vec<FindingKind> {
     findings.into_iter().map(|finding| finding.kind).collect()
 }
 
@@ -33,13 +33,13 @@ fn operations_that_succeed_after_the_final_heal_do_not_count() {
     for (schedule, down_until, verdict, missing) in [
         ("at 0s kill n1", 1_000 * MS, VerdictKind::Valid, &[][..]),
         ("at 0s kill n1", 2_200 * MS, VerdictKind::Unknown, &neither),
-        // The store is only slow.
+        // Without a fault the store is merely slow, so its late successes count.
         ("", 2_200 * MS, VerdictKind::Valid, &[]),
     ] {
-        let (plan, run) = record(schedule, down_until);
+        let (plan, run) = run_with_outage(schedule, down_until);
         let mut evidence = Evidence::default();
         run.events.iter().for_each(|event| evidence.add(event));
-        assert_eq!(kinds(evidence.findings(&plan)), missing);
+        assert_eq!(finding_kinds(evidence.findings(&plan)), missing);
         let judged = judge_events(&plan, &run.events, run.recovery, &Scope::live()).unwrap();
         assert_eq!(judged.results.verdict, verdict);
     }
@@ -47,12 +47,15 @@ fn operations_that_succeed_after_the_final_heal_do_not_count() {
 
 #[test]
 fn operations_that_succeed_after_a_stop_do_not_count() {
-    let (plan, run) = record("", 1_000 * MS);
+    let (plan, run) = run_with_outage("", 1_000 * MS);
     let (before, after) =
         run.events.split_at(run.events.partition_point(|event| event.time < Some(500 * MS)));
     let mut evidence = Evidence::default();
     before.iter().for_each(|event| evidence.add(event));
     evidence.end_work();
     after.iter().for_each(|event| evidence.add(event));
-    assert_eq!(kinds(evidence.findings(&plan)), [FindingKind::NoReads, FindingKind::NoWrites]);
+    assert_eq!(
+        finding_kinds(evidence.findings(&plan)),
+        [FindingKind::NoReads, FindingKind::NoWrites]
+    );
 }

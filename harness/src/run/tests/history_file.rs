@@ -18,9 +18,9 @@ use crate::run::run_dir::RunDir;
 use crate::system::{BoxFuture, Client, Cluster, System, SystemError};
 
 /// A system that never responds to an operation, so its runs never end on their own.
-struct Silent;
+struct UnresponsiveSystem;
 
-impl System for Silent {
+impl System for UnresponsiveSystem {
     fn name(&self) -> String {
         "silent".into()
     }
@@ -38,13 +38,13 @@ impl System for Silent {
         _: &'a Plan,
         _: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(async { Ok(Box::new(Silent) as Box<dyn Cluster>) })
+        Box::pin(async { Ok(Box::new(UnresponsiveSystem) as Box<dyn Cluster>) })
     }
 }
 
-impl Cluster for Silent {
+impl Cluster for UnresponsiveSystem {
     fn client(&self, _: u16, _: u64) -> Result<Box<dyn Client>, SystemError> {
-        Ok(Box::new(Silent))
+        Ok(Box::new(UnresponsiveSystem))
     }
 
     fn apply<'a>(
@@ -69,7 +69,7 @@ impl Cluster for Silent {
     }
 }
 
-impl Client for Silent {
+impl Client for UnresponsiveSystem {
     fn home(&self) -> Node {
         Node(1)
     }
@@ -81,7 +81,7 @@ impl Client for Silent {
     }
 }
 
-impl Watcher for Silent {
+impl Watcher for UnresponsiveSystem {
     fn say(&self, _: Duration, _: &str) {}
 }
 
@@ -99,7 +99,8 @@ async fn a_run_ends_when_the_disk_is_full() {
     std::os::unix::fs::symlink("/dev/full", directory.history()).expect("a link");
     let (_stop, stopped) = tokio::sync::watch::channel(false);
     let (plan, tally) = (plan(""), Arc::new(Tally::default()));
-    let run = live::run(&Silent, &plan, &directory, &Silent, tally, stopped);
+    let run =
+        live::run(&UnresponsiveSystem, &plan, &directory, &UnresponsiveSystem, tally, stopped);
     // The timeout expires only if the run hangs.
     let ended = tokio::time::timeout(Duration::from_secs(60), run).await.expect("the run ends");
     let message = error_chain(&ended.expect_err("nothing can be written"));
@@ -109,7 +110,7 @@ async fn a_run_ends_when_the_disk_is_full() {
 }
 
 #[test]
-fn write_error_is_returned_by_every_finish() {
+fn every_call_to_finish_returns_the_write_error() {
     let recorder = Recorder::create(Path::new("/dev/full")).expect("/dev/full exists");
     recorder.record(fault_log::final_reads());
     for _ in 0..2 {
@@ -119,7 +120,7 @@ fn write_error_is_returned_by_every_finish() {
 }
 
 #[test]
-fn a_file_that_cannot_be_created_is_named() {
+fn error_names_the_history_file_that_cannot_be_created() {
     let lost = Recorder::create(Path::new("/nowhere/history.jsonl"))
         .expect_err("the directory does not exist");
     assert_eq!(lost.to_string(), "cannot write the history /nowhere/history.jsonl");

@@ -7,11 +7,11 @@ mod driver;
 mod evidence;
 #[cfg(target_os = "linux")]
 mod history_file;
-mod orders;
-mod random;
+mod hung_calls;
+mod membership_requests;
+mod properties;
 mod recovery;
-mod silence;
-mod steps;
+mod schedule_steps;
 
 use rashomon_checker::history::{Event, EventType, Process};
 use rashomon_nemesis::{FaultKinds, FaultPlan};
@@ -20,15 +20,15 @@ use super::fault_log::{self, FaultSpan};
 use super::*;
 use crate::guarantees::Guarantees;
 use crate::workload::WorkloadName;
-use driver::{Behaviour, Recorded, drive};
+use driver::{ClusterBehaviour, RecordedTestRun, drive};
 
 /// Nanoseconds in a millisecond.
 const MS: u64 = 1_000_000;
 
 /// A cluster in which everything succeeds.
-struct Healthy;
+struct HealthyCluster;
 
-impl Behaviour for Healthy {}
+impl ClusterBehaviour for HealthyCluster {}
 
 /// Returns a two-second plan with three clients and three linearizable nodes.
 fn plan(schedule: &str) -> Plan {
@@ -70,7 +70,7 @@ fn profile() -> Profile {
     }
 }
 
-impl Recorded {
+impl RecordedTestRun {
     /// Returns the faults recorded in the history.
     fn faults(&self) -> Vec<FaultSpan> {
         fault_log::faults(&self.events)
@@ -98,7 +98,7 @@ fn client(event: &Event) -> Option<(u64, u64)> {
 }
 
 /// Returns the completion times of all operations.
-fn ends(events: &[Event]) -> Vec<u64> {
+fn completion_times(events: &[Event]) -> Vec<u64> {
     let ended = events.iter().filter(|event| event.kind != EventType::Invoke);
     ended.filter_map(client).map(|(_, time)| time).collect()
 }

@@ -10,17 +10,17 @@ use driver::{Completion, drive_until};
 use rashomon_nemesis::Node;
 
 /// End time of the workload.
-const END: u64 = 2_000 * MS;
+const WORKLOAD_END: u64 = 2_000 * MS;
 
-fn eventual(schedule: &str) -> Plan {
+fn eventual_store_plan(schedule: &str) -> Plan {
     Plan { guarantees: Guarantees::eventual(), ..plan(schedule) }
 }
 
-/// Nodes that converge at the first time given. Until then, their state changes with the period
-/// given second.
-struct AgreeFrom(u64, u64);
+/// A cluster whose nodes converge at the time in the first field. Until then, their state changes
+/// periodically, with the second field as the period.
+struct ConvergesAt(u64, u64);
 
-impl Behaviour for AgreeFrom {
+impl ClusterBehaviour for ConvergesAt {
     fn settled(&mut self, now: u64) -> Result<(), Unsettled> {
         if now >= self.0 {
             return Ok(());
@@ -31,9 +31,9 @@ impl Behaviour for AgreeFrom {
 
 #[test]
 fn every_key_is_read_at_every_node_when_all_have_recovered() {
-    let plan = eventual("at 1s kill n2; at 1.5s cut n1 | rest");
-    let run = drive(&plan, &profile(), &mut AgreeFrom(END + 5_000 * MS, u64::MAX));
-    assert!(run.final_reads() >= END + 5_000 * MS);
+    let plan = eventual_store_plan("at 1s kill n2; at 1.5s cut n1 | rest");
+    let run = drive(&plan, &profile(), &mut ConvergesAt(WORKLOAD_END + 5_000 * MS, u64::MAX));
+    assert!(run.final_reads() >= WORKLOAD_END + 5_000 * MS);
     assert_eq!(run.recovery.missing, None);
     assert!(run.recovery.took_ms.is_some_and(|took| (5_000..5_500).contains(&took)));
 
@@ -50,26 +50,38 @@ fn every_key_is_read_at_every_node_when_all_have_recovered() {
 
 #[test]
 fn recovery_without_progress_fails_after_30_seconds() {
-    let run = drive(&eventual("at 1s kill n2"), &profile(), &mut AgreeFrom(u64::MAX, u64::MAX));
+    let run = drive(
+        &eventual_store_plan("at 1s kill n2"),
+        &profile(),
+        &mut ConvergesAt(u64::MAX, u64::MAX),
+    );
     let missing = Some("n2 does not answer".to_owned());
     assert_eq!(run.recovery, Recovery { took_ms: None, missing });
-    assert!((END + 30_000 * MS..END + 32_000 * MS).contains(&run.over), "{}", run.over);
+    assert!(
+        (WORKLOAD_END + 30_000 * MS..WORKLOAD_END + 32_000 * MS).contains(&run.over),
+        "{}",
+        run.over
+    );
     assert!(run.final_reads() > 0, "the final reads still happen");
 }
 
 #[test]
 fn recovery_that_never_converges_fails_after_ten_minutes() {
-    let run = drive(&eventual(""), &profile(), &mut AgreeFrom(u64::MAX, 1_000 * MS));
+    let run = drive(&eventual_store_plan(""), &profile(), &mut ConvergesAt(u64::MAX, 1_000 * MS));
     assert_eq!(run.recovery.missing.as_deref(), Some("n2 does not answer"));
-    assert!((END + 600_000 * MS..END + 602_000 * MS).contains(&run.over), "{}", run.over);
+    assert!(
+        (WORKLOAD_END + 600_000 * MS..WORKLOAD_END + 602_000 * MS).contains(&run.over),
+        "{}",
+        run.over
+    );
 }
 
 /// A cluster in which n2 never responds to the final reads.
 struct UnresponsiveNode;
 
-impl Behaviour for UnresponsiveNode {
+impl ClusterBehaviour for UnresponsiveNode {
     fn perform(&mut self, now: u64, client: usize, _: &Operation) -> Completion {
-        if now > END && client == 4 { Completion::Lost } else { Completion::Done(MS) }
+        if now > WORKLOAD_END && client == 4 { Completion::Lost } else { Completion::Done(MS) }
     }
 }
 
@@ -77,7 +89,11 @@ impl Behaviour for UnresponsiveNode {
 fn a_node_that_does_not_serve_again_is_reported() {
     let run = drive(&plan(""), &profile(), &mut UnresponsiveNode);
     assert_eq!(run.recovery.missing.as_deref(), Some("read x0 fails at n2: timeout"));
-    assert!((END + 30_000 * MS..END + 35_000 * MS).contains(&run.over), "{}", run.over);
+    assert!(
+        (WORKLOAD_END + 30_000 * MS..WORKLOAD_END + 35_000 * MS).contains(&run.over),
+        "{}",
+        run.over
+    );
     let mut by_third = run.events.iter().filter(|event| event.node.as_deref() == Some("n3"));
     assert!(
         by_third.next_back().is_some_and(|event| event.kind == EventType::Ok),
@@ -88,7 +104,7 @@ fn a_node_that_does_not_serve_again_is_reported() {
 /// A cluster that rejects every membership request immediately.
 struct RejectsRequests;
 
-impl Behaviour for RejectsRequests {
+impl ClusterBehaviour for RejectsRequests {
     fn order(&mut self, _: u64, _: Node, _: Task) -> Option<(u64, Reply)> {
         Some((0, Reply::Impossible))
     }
@@ -103,23 +119,27 @@ fn members_that_cannot_be_restored_are_reported() {
     let run = drive(&plan("at 1s add"), &profile(), &mut RejectsRequests);
     let missing = "the cluster's membership could not be restored";
     assert_eq!(run.recovery.missing.as_deref(), Some(missing));
-    assert!((END + 30_000 * MS..END + 32_000 * MS).contains(&run.over), "{}", run.over);
+    assert!(
+        (WORKLOAD_END + 30_000 * MS..WORKLOAD_END + 32_000 * MS).contains(&run.over),
+        "{}",
+        run.over
+    );
     assert!(run.orders.len() < 3_000, "{} orders in half a minute", run.orders.len());
 }
 
 /// A cluster in which n2 never restarts.
-struct Damaged;
+struct NodeNeverRestarts;
 
-impl Behaviour for Damaged {
+impl ClusterBehaviour for NodeNeverRestarts {
     fn is_lost(&mut self, node: Node) -> bool {
         node == Node(2)
     }
 }
 
 #[test]
-fn a_node_that_is_lost_is_replaced() {
+fn node_that_cannot_restart_is_replaced() {
     let plan = Plan { nodes: 5, ..plan("at 0.5s kill n2; at 1s add; at 1.5s restart") };
-    let run = drive(&plan, &profile(), &mut Damaged);
+    let run = drive(&plan, &profile(), &mut NodeNeverRestarts);
     assert_eq!(run.recovery.missing, None);
     let late = run.events.iter().filter(|event| event.time >= Some(run.final_reads()));
     let read: BTreeSet<&str> = late.filter_map(|event| event.node.as_deref()).collect();
@@ -129,10 +149,10 @@ fn a_node_that_is_lost_is_replaced() {
 }
 
 #[test]
-fn a_stopped_run_still_heals_and_reads() {
+fn stopped_run_still_heals_faults_and_makes_final_reads() {
     let (schedule, stop) = (plan("at 0.5s kill n2; at 1.5s kill n3"), 1_000 * MS);
-    let run = drive_until(stop, &schedule, &profile(), &mut Healthy);
+    let run = drive_until(stop, &schedule, &profile(), &mut HealthyCluster);
     assert_eq!(run.faults().len(), 1);
     assert_eq!(run.recovery.missing, None);
-    assert!(run.over < END && run.final_reads() > stop);
+    assert!(run.over < WORKLOAD_END && run.final_reads() > stop);
 }

@@ -1,4 +1,5 @@
-//! The live driver's tasks for crash points, admin actions and custom faults.
+//! Background tasks of a live run that wait for crash points, run admin actions and inject custom
+//! faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,46 +9,55 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-use super::driver::Shared;
-use super::faults::{Report, Request};
+use super::driver::SharedCluster;
+use super::faults::{DirectiveReport, DirectiveRequest};
 
-/// Tracks armed crash points and the threads held at them. Dropping it releases every held thread.
-pub(super) struct Armed {
-    cluster: Shared,
+/// Runs the tasks for crash points, admin actions and custom faults. Also owns the node threads
+/// that are suspended at crash points; dropping this value resumes them.
+pub(super) struct DirectiveTasks {
+    cluster: SharedCluster,
     /// Timeout for an admin action or a custom fault.
     limit: Duration,
-    /// The tasks that wait for crash points, by step index.
+    /// The tasks that wait for a node to reach a crash point, by schedule step index.
     waiting: BTreeMap<usize, AbortHandle>,
     held: BTreeMap<usize, Hit>,
-    sender: mpsc::UnboundedSender<(Report, Option<Hit>)>,
-    reports: mpsc::UnboundedReceiver<(Report, Option<Hit>)>,
+    sender: mpsc::UnboundedSender<(DirectiveReport, Option<Hit>)>,
+    reports: mpsc::UnboundedReceiver<(DirectiveReport, Option<Hit>)>,
 }
 
-impl Armed {
-    pub(super) fn new(cluster: Shared, limit: Duration) -> Self {
+impl DirectiveTasks {
+    pub(super) fn new(cluster: SharedCluster, limit: Duration) -> Self {
         let (sender, reports) = mpsc::unbounded_channel();
-        Armed { cluster, limit, waiting: BTreeMap::new(), held: BTreeMap::new(), sender, reports }
+        DirectiveTasks {
+            cluster,
+            limit,
+            waiting: BTreeMap::new(),
+            held: BTreeMap::new(),
+            sender,
+            reports,
+        }
     }
 
-    /// Executes `request`. Its task holds no lock while it waits, so faults can be injected in the
-    /// meantime.
-    pub(super) fn execute(&mut self, request: Request, tasks: &mut JoinSet<()>) {
+    /// Executes `request`. A task spawned for it does not hold the cluster lock while it waits, so
+    /// faults can be injected in the meantime.
+    pub(super) fn execute_request(&mut self, request: DirectiveRequest, tasks: &mut JoinSet<()>) {
         let (cluster, sender, limit) = (self.cluster.clone(), self.sender.clone(), self.limit);
         match request {
-            Request::Arm { step, nodes, point } => {
+            DirectiveRequest::Arm { step, nodes, point } => {
                 let task = tasks.spawn(async move {
                     let armed = cluster.read().await.arm(&nodes, &point);
                     let result = armed.as_ref().map(|_| ()).map_err(ToString::to_string);
-                    let _ = sender.send((Report::Armed { step, result }, None));
+                    let _ = sender.send((DirectiveReport::Armed { step, result }, None));
                     if let Ok(reached) = armed {
                         let hit = reached.await;
                         let (node, stack) = (hit.node, hit.stack.clone());
-                        let _ = sender.send((Report::Reached { step, node, stack }, Some(hit)));
+                        let _ = sender
+                            .send((DirectiveReport::Reached { step, node, stack }, Some(hit)));
                     }
                 });
                 self.waiting.insert(step, task);
             }
-            Request::Release { step, error } => {
+            DirectiveRequest::Release { step, error } => {
                 if let Some(task) = self.waiting.remove(&step) {
                     task.abort();
                 }
@@ -55,29 +65,29 @@ impl Armed {
                     hit.fail(error);
                 }
             }
-            Request::Admin { fault, action, node } => {
+            DirectiveRequest::Admin { fault, action, node } => {
                 tasks.spawn(async move {
                     let action = cluster.read().await.admin(&action, node);
                     let timed_out = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
                     let result = timeout(limit, action).await.unwrap_or_else(timed_out);
-                    let _ = sender.send((Report::Administered { fault, result }, None));
+                    let _ = sender.send((DirectiveReport::Administered { fault, result }, None));
                 });
             }
-            Request::Custom { fault, name, node, is_active } => {
+            DirectiveRequest::Custom { fault, name, node, is_active } => {
                 tasks.spawn(async move {
                     let change = cluster.read().await.custom_fault(&name, node, is_active);
                     let timed_out = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
                     let result = timeout(limit, change).await.unwrap_or_else(timed_out);
-                    let _ = sender.send((Report::Custom { fault, result }, None));
+                    let _ = sender.send((DirectiveReport::Custom { fault, result }, None));
                 });
             }
         }
     }
 
-    /// Waits for the next report. Cancel safe.
-    pub(super) async fn next_report(&mut self) -> Option<Report> {
+    /// Waits for the next result from one of the tasks. Cancel safe.
+    pub(super) async fn next_report(&mut self) -> Option<DirectiveReport> {
         let (report, hit) = self.reports.recv().await?;
-        if let (Report::Reached { step, .. }, Some(hit)) = (&report, hit) {
+        if let (DirectiveReport::Reached { step, .. }, Some(hit)) = (&report, hit) {
             self.held.insert(*step, hit);
         }
         Some(report)

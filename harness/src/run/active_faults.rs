@@ -1,5 +1,5 @@
-//! Tracks which step caused each node fault, so that a step with a `Scope` ends only its own
-//! faults.
+//! Tracks which schedule step injected each node fault, so that a healing step can end some faults
+//! and leave the others active.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,14 @@ pub(super) struct ActiveFault {
 /// The node faults that have not been healed yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ActiveFaults {
-    /// The step that last stopped each node.
+    /// For each node, the index of the schedule step that last stopped it.
     stopped_by: BTreeMap<Node, usize>,
     faults: Vec<ActiveFault>,
 }
 
 impl ActiveFaults {
-    /// Records that `step` injects the fault `id`.
-    pub(super) fn begin(&mut self, step: usize, id: u64, action: &Action) {
+    /// Records that the schedule step at index `step` injects the fault `id`.
+    pub(super) fn record_injection(&mut self, step: usize, id: u64, action: &Action) {
         match action {
             Action::Shutdown(_, nodes) => {
                 self.stopped_by.extend(nodes.iter().map(|node| (*node, step)));
@@ -45,13 +45,14 @@ impl ActiveFaults {
         }
     }
 
-    /// Returns whether `step` was the last to stop `node`.
-    pub(super) fn has_stopped(&self, step: usize, node: Node) -> bool {
+    /// Returns whether the schedule step at index `step` was the last to stop `node`.
+    pub(super) fn was_stopped_by(&self, step: usize, node: Node) -> bool {
         self.stopped_by.get(&node) == Some(&step)
     }
 
-    /// Ends the selected faults that affect `part`, and returns their nodes.
-    pub(super) fn end(
+    /// Removes the faults that match `is_selected` and affect the node component `part`, such as
+    /// the clock or disk. Returns their nodes.
+    pub(super) fn remove_faults(
         &mut self,
         part: Part,
         is_selected: impl Fn(&ActiveFault) -> bool,
@@ -60,8 +61,8 @@ impl ActiveFaults {
         ended.map(|it| it.node).collect()
     }
 
-    /// Returns the active faults that affect `part`.
-    pub(super) fn of(&self, part: Part) -> KeptFaults {
+    /// Returns the active faults that affect the node component `part`, such as the clock or disk.
+    pub(super) fn faults_affecting(&self, part: Part) -> KeptFaults {
         let of_part = self.faults.iter().filter(|it| it.fault.part() == part);
         of_part.map(|it| (it.node, it.fault)).collect()
     }

@@ -5,7 +5,7 @@ use crate::system::Leader;
 use rashomon_nemesis::Node;
 
 /// End time of the workload.
-const END: u64 = 2_000 * MS;
+const WORKLOAD_END: u64 = 2_000 * MS;
 
 #[test]
 fn a_step_can_wait_for_an_operation_count() {
@@ -13,18 +13,21 @@ fn a_step_can_wait_for_an_operation_count() {
         "at 0.1s after 50 operations kill n2; at 0.2s after 100000 operations kill n3\n\
          at 1.5s after 10 operations heal",
     );
-    let run = drive(&plan, &profile(), &mut Healthy);
+    let run = drive(&plan, &profile(), &mut HealthyCluster);
     // The leader query before the injection takes a millisecond.
-    let fiftieth = ends(&run.events)[49] + MS;
+    let fiftieth = completion_times(&run.events)[49] + MS;
     assert!(fiftieth > 200 * MS, "the step had to wait for the operations");
-    assert_eq!(run.actions_before(END), [(fiftieth, "kill n2"), (1_501 * MS, "heal")]);
+    assert_eq!(run.actions_before(WORKLOAD_END), [(fiftieth, "kill n2"), (1_501 * MS, "heal")]);
 }
 
 #[test]
-fn clients_wait_for_the_steps_at_time_zero() {
+fn clients_wait_for_faults_scheduled_at_time_zero() {
     let first_operation = |schedule| {
-        let run = drive(&plan(schedule), &profile(), &mut Healthy);
-        (run.events.iter().find_map(client).expect("clients work").1, run.actions_before(END).len())
+        let run = drive(&plan(schedule), &profile(), &mut HealthyCluster);
+        (
+            run.events.iter().find_map(client).expect("clients work").1,
+            run.actions_before(WORKLOAD_END).len(),
+        )
     };
     // Each step takes one millisecond for the leader query and one to apply.
     assert_eq!(first_operation("at 0s kill n1; at 0s cut n2 | n3"), (4 * MS, 2));
@@ -45,8 +48,8 @@ fn a_fault_with_a_duration_restarts_only_the_nodes_that_it_stopped() {
         // The leader has changed by the time of the restart.
         ("at 0.5s kill leader for 1s; at 1.3s kill leader", vec!["restart n1"]),
     ] {
-        let run = drive(&plan(schedule), &profile(), &mut Leaders(&[(0, 1), (1_000, 2)]));
-        let done = run.actions_before(END).into_iter().map(|(_, action)| action);
+        let run = drive(&plan(schedule), &profile(), &mut LeaderSequence(&[(0, 1), (1_000, 2)]));
+        let done = run.actions_before(WORKLOAD_END).into_iter().map(|(_, action)| action);
         let done: Vec<&str> = done.filter(|action| action.starts_with("restart")).collect();
         assert_eq!(done, restarts, "{schedule}");
     }
@@ -58,15 +61,15 @@ fn overlapping_faults_end_one_by_one_in_the_history() {
         "at 0.1s pause n1, n2; at 0.2s pause n3 for 1s; at 0.3s slow-cpu n3 at 10% for 0.1s\n\
          at 0.5s resume n1; at 0.7s resume n2",
     );
-    let run = drive(&plan, &profile(), &mut Healthy);
+    let run = drive(&plan, &profile(), &mut HealthyCluster);
     let tenths: Vec<_> = run.faults().iter().map(|it| it.to_ns.map(|ns| ns / (100 * MS))).collect();
     assert_eq!(tenths, [Some(7), Some(12), Some(4)]);
 }
 
 /// A sequence of leaders, each with its start time in milliseconds.
-struct Leaders(&'static [(u64, u16)]);
+struct LeaderSequence(&'static [(u64, u16)]);
 
-impl Behaviour for Leaders {
+impl ClusterBehaviour for LeaderSequence {
     fn leader(&mut self, now: u64) -> Option<Leader> {
         let term = self.0.iter().take_while(|(from, _)| from * MS <= now).count();
         let (_, node) = self.0.get(term.checked_sub(1)?)?;
@@ -82,7 +85,7 @@ fn a_step_may_wait_for_the_next_change_of_leader() {
          at 0.3s kill n3\n\
          at 1.5s when leader changes kill leader",
     );
-    let run = drive(&plan, &profile(), &mut Leaders(&[(0, 1), (1_000, 2)]));
+    let run = drive(&plan, &profile(), &mut LeaderSequence(&[(0, 1), (1_000, 2)]));
     let changes = fault_log::leader_changes(&run.events);
     let [(_, 1), (change, 2)] =
         changes.iter().map(|it| (it.time_ns, it.term)).collect::<Vec<_>>()[..]
@@ -92,21 +95,21 @@ fn a_step_may_wait_for_the_next_change_of_leader() {
     assert!((1_000 * MS..1_000 * MS + 2 * nanoseconds(WATCH_INTERVAL)).contains(&change));
     let done =
         [(301 * MS, "kill n3"), (change + MS, "heal"), (change + 101 * MS, "cut n2 | n1, n3")];
-    assert_eq!(run.actions_before(END), done, "there is no leader change after n2");
+    assert_eq!(run.actions_before(WORKLOAD_END), done, "there is no leader change after n2");
 }
 
 #[test]
-fn another_term_of_the_same_leader_is_a_change() {
+fn re_election_of_the_same_node_counts_as_a_leader_change() {
     let plan = plan("at 0.5s when leader changes kill leader");
-    let run = drive(&plan, &profile(), &mut Leaders(&[(0, 3), (1_000, 3)]));
-    let [(at, "kill n3")] = run.actions_before(END)[..] else { panic!("{:?}", run.done) };
+    let run = drive(&plan, &profile(), &mut LeaderSequence(&[(0, 3), (1_000, 3)]));
+    let [(at, "kill n3")] = run.actions_before(WORKLOAD_END)[..] else { panic!("{:?}", run.done) };
     assert!(at > 1_000 * MS);
 }
 
 /// A cluster in which every action and query takes 150 ms.
-struct Slow;
+struct SlowCluster;
 
-impl Behaviour for Slow {
+impl ClusterBehaviour for SlowCluster {
     fn action_latency(&mut self) -> u64 {
         150 * MS
     }
@@ -115,7 +118,7 @@ impl Behaviour for Slow {
 #[test]
 fn steps_are_injected_sequentially_in_time_order() {
     let plan = plan("at 0.6s kill n2; at 0.1s cut n1 | rest; at 0.5s pause n1; at 0.6s kill n3");
-    let run = drive(&plan, &profile(), &mut Slow);
+    let run = drive(&plan, &profile(), &mut SlowCluster);
     let done = [
         (250 * MS, "cut n1 | n2, n3"),
         (650 * MS, "pause n1"),
@@ -123,7 +126,7 @@ fn steps_are_injected_sequentially_in_time_order() {
         (950 * MS, "kill n2"),
         (1_250 * MS, "kill n3"),
     ];
-    assert_eq!(run.actions_before(END), done);
+    assert_eq!(run.actions_before(WORKLOAD_END), done);
 }
 
 #[test]
@@ -132,7 +135,7 @@ fn faults_end_when_healed_or_after_the_workload() {
         "at 0.2s cut n1 | rest; at 0.3s slow n2 | n3 by 30ms; at 0.4s kill n2; at 0.5s pause n3\n\
          at 1s heal; at 1.2s restart n2",
     );
-    let run = drive(&plan, &profile(), &mut Healthy);
+    let run = drive(&plan, &profile(), &mut HealthyCluster);
     let faults = run.faults();
     let ended: Vec<(&str, Option<u64>)> =
         faults.iter().map(|fault| (&*fault.kind, fault.to_ns.map(|to| to / (100 * MS)))).collect();
@@ -147,7 +150,7 @@ fn faults_end_when_healed_or_after_the_workload() {
 #[test]
 fn a_kill_ends_when_its_nodes_leave_the_cluster() {
     let plan = Plan { nodes: 5, ..plan("at 0.5s kill n2, n3; at 1s retire n2; at 1.5s retire n3") };
-    let run = drive(&plan, &profile(), &mut Healthy);
+    let run = drive(&plan, &profile(), &mut HealthyCluster);
     let [kill, first, second] = &run.faults()[..] else { panic!("{:?}", run.faults()) };
     assert!(first.to_ns < second.to_ns && kill.to_ns == second.to_ns, "{kill:?}");
 }
@@ -155,7 +158,7 @@ fn a_kill_ends_when_its_nodes_leave_the_cluster() {
 #[test]
 fn no_fault_is_injected_after_the_workload() {
     let plan = plan("at 1.999s kill n2; at 2s kill n1; at 3s kill n3");
-    let run = drive(&plan, &profile(), &mut Slow);
+    let run = drive(&plan, &profile(), &mut SlowCluster);
     assert_eq!(run.faults(), [], "the workload ended during the leader query");
-    assert_eq!(drive(&plan, &profile(), &mut Healthy).faults(), []);
+    assert_eq!(drive(&plan, &profile(), &mut HealthyCluster).faults(), []);
 }

@@ -3,10 +3,11 @@
 use super::*;
 use rashomon_nemesis::Node;
 
-/// Responds to requests with these replies in order, repeating the last one.
+/// A cluster that responds to membership requests with these replies in order, repeating the last
+/// one.
 struct ScriptedReplies(Vec<Option<Reply>>);
 
-impl Behaviour for ScriptedReplies {
+impl ClusterBehaviour for ScriptedReplies {
     fn order(&mut self, _: u64, _: Node, _: Task) -> Option<(u64, Reply)> {
         let reply = if self.0.len() > 1 { self.0.remove(0) } else { self.0[0] };
         reply.map(|reply| (MS, reply))
@@ -40,10 +41,11 @@ fn a_request_is_retried_until_it_succeeds() {
     assert_eq!(run.counts[0], ("servers added", 1));
 }
 
-/// Gives this reply to every request until the workload ends, and then accepts them.
+/// A cluster that gives this reply to every membership or leadership request until the workload
+/// ends, and accepts them afterwards.
 struct RejectsDuringWorkload(Option<Reply>);
 
-impl Behaviour for RejectsDuringWorkload {
+impl ClusterBehaviour for RejectsDuringWorkload {
     fn order(&mut self, now: u64, _: Node, _: Task) -> Option<(u64, Reply)> {
         let reply = if now < 10_000 * MS { self.0 } else { Some(Reply::Done) };
         reply.map(|reply| (MS, reply))
@@ -78,7 +80,7 @@ fn requests_are_abandoned_when_the_workload_ends() {
 }
 
 #[test]
-fn an_impossible_request_is_not_retried() {
+fn permanently_rejected_request_is_not_retried() {
     let profile = Profile { hands_over: true, ..profile() };
     for (reply, schedule) in [
         (Reply::Impossible, "at 1s remove n2"),
@@ -96,10 +98,10 @@ fn an_impossible_request_is_not_retried() {
 #[test]
 fn unsupported_requests_are_skipped() {
     let profile = Profile { changes_members: false, ..profile() };
-    let run = drive(&plan("at 1s add; at 1.1s transfer to n2"), &profile, &mut Healthy);
+    let run = drive(&plan("at 1s add; at 1.1s transfer to n2"), &profile, &mut HealthyCluster);
     assert_eq!((&run.orders[..], run.faults()), (&[][..], vec![]));
     assert!(
-        run.messages.contains(&"skipped, memory cannot do that: add".into()),
+        run.messages.contains(&"skipped, memory does not support this fault: add".into()),
         "{:?}",
         run.messages
     );

@@ -8,27 +8,27 @@ use tokio::time::timeout;
 
 use crate::system::{BoxFuture, SystemError};
 
-/// The timeout for each kind of call.
+/// The timeout for each kind of call into the system under test.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
+pub(super) struct CallTimeouts {
     /// Timeout for starting the cluster, until all nodes serve requests.
     pub(super) start: Duration,
-    /// Time allowed for an operation beyond the plan's operation timeout.
+    /// Extra time allowed for a client to return, beyond the plan's operation timeout.
     pub(super) operation: Duration,
     /// Timeout for a status query, membership change or leadership transfer.
-    pub(super) question: Duration,
+    pub(super) query: Duration,
     /// Timeout for injecting or healing a fault, which may include restarting a node.
     pub(super) action: Duration,
     /// Timeout for stopping all processes.
     pub(super) stop: Duration,
 }
 
-impl Default for Limits {
+impl Default for CallTimeouts {
     fn default() -> Self {
-        Limits {
+        CallTimeouts {
             start: Duration::from_secs(900),
             operation: Duration::from_secs(30),
-            question: Duration::from_secs(30),
+            query: Duration::from_secs(30),
             action: Duration::from_secs(300),
             stop: Duration::from_secs(60),
         }
@@ -36,7 +36,7 @@ impl Default for Limits {
 }
 
 /// Awaits `call`, and fails with [`SystemError::TooLate`] if it takes longer than `limit`.
-pub(super) async fn within<T>(
+pub(super) async fn with_timeout<T>(
     limit: Duration,
     what: impl FnOnce() -> String,
     call: BoxFuture<'_, Result<T, SystemError>>,

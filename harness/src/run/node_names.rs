@@ -9,7 +9,7 @@ use rashomon_checker::history::{History, Process, Value};
 use rashomon_nemesis::Node;
 
 use super::recorder::Entry;
-use super::{FINAL_READERS, name_readers};
+use super::{FINAL_READERS, name_final_readers_with};
 
 /// The cluster's own names for n1, n2 and so on. Empty if it uses the default names.
 #[derive(Clone, Debug, Default)]
@@ -34,26 +34,26 @@ impl NodeNames {
         NodeNames::new(names)
     }
 
-    pub(super) fn of(&self, node: Node) -> String {
+    pub(super) fn name_of(&self, node: Node) -> String {
         let name = usize::from(node.0).checked_sub(1).and_then(|index| self.0.get(index));
         name.cloned().unwrap_or_else(|| node.to_string())
     }
 
     /// Like [`name_final_readers`](super::name_final_readers), with these names.
     pub(crate) fn name_final_readers(&self, sentence: &str) -> String {
-        name_readers(sentence, &self.0)
+        name_final_readers_with(sentence, &self.0)
     }
 
     /// Renames the nodes in a description of a fault.
-    pub(super) fn in_text(&self, text: &str) -> String {
+    pub(super) fn rename_in_text(&self, text: &str) -> String {
         if self.0.is_empty() {
             return text.to_owned();
         }
-        replace_words(text, |word| word.parse().ok().map(|node| self.of(node)))
+        replace_words(text, |word| word.parse().ok().map(|node| self.name_of(node)))
     }
 
-    /// Renames the nodes in a nemesis entry. Other entries are returned unchanged.
-    pub(super) fn in_entry(&self, mut entry: Entry) -> Entry {
+    /// Renames the nodes in a fault's history entry. Other entries are returned unchanged.
+    pub(super) fn rename_in_entry(&self, mut entry: Entry) -> Entry {
         if let (Process::Named(process), Value::Map(fields)) = (&entry.process, &entry.value)
             && &**process == "nemesis"
             && !self.0.is_empty()
@@ -61,7 +61,7 @@ impl NodeNames {
             let renamed = |value: &Value| {
                 value
                     .as_text()
-                    .map_or_else(|| value.clone(), |text| Value::text(self.in_text(text)))
+                    .map_or_else(|| value.clone(), |text| Value::text(self.rename_in_text(text)))
             };
             entry.value =
                 Value::map(fields.iter().map(|(name, value)| (name.clone(), renamed(value))));
@@ -87,9 +87,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_node_is_renamed_once() {
+    fn swapped_node_names_are_replaced_only_once() {
         let names = NodeNames::new(["n2", "n1", "n0"].map(str::to_owned).into());
-        assert_eq!(names.in_text("cut n1, n3 | n2; n10 in3"), "cut n2, n0 | n1; n10 in3");
+        assert_eq!(names.rename_in_text("cut n1, n3 | n2; n10 in3"), "cut n2, n0 | n1; n10 in3");
         let sentence = format!("process 3 and process {} read n3", FINAL_READERS + 2);
         let named = "process 3 and the final reader at n0 read n3";
         assert_eq!(names.name_final_readers(&sentence), named);

@@ -11,24 +11,26 @@ use crate::plan::profile;
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::WorkloadName;
 
-/// Cluster sizes to try if the store allows them, each with its weight.
-const SIZES: [(u16, u32); 3] = [(1, 1), (3, 4), (5, 1)];
-/// The admin action that makes a node use the second binary at its next start.
+/// Cluster sizes to try if the store allows them, each with its weight for random selection.
+const CLUSTER_SIZE_WEIGHTS: [(u16, u32); 3] = [(1, 1), (3, 4), (5, 1)];
+/// The admin action that makes a node use the upgraded binary at its next start.
 pub(super) const UPGRADE: &str = "upgrade";
 /// The admin action that discards old log entries, so that a lagging node needs a snapshot.
 pub(super) const COMPACT_LOG: &str = "compact-log";
-/// The admin action that makes its node the leader.
+/// The admin action that transfers leadership to the node it runs on.
 pub(super) const TRANSFER_LEADER: &str = "transfer-leader";
-/// Weight of a store's default cluster size, if that is not in [`SIZES`].
+/// Selection weight of a store's default cluster size, if that size is not in
+/// [`CLUSTER_SIZE_WEIGHTS`].
 const DEFAULT_SIZE_WEIGHT: u32 = 4;
-/// Cap on the election time used to pace faults on a single node, which holds no elections. In
-/// milliseconds.
+/// Upper limit on the election time assumed for a single node, in milliseconds. A single node holds
+/// no elections, so the value only sets the pace of faults.
 const SINGLE_NODE_ELECTION_MAX: u64 = 3_000;
 
-/// Workload weights, as (name, weight with timed faults, weight with faults at crash points).
-/// Unlisted workloads have weight 1. Workloads that send the same requests split their weight, and
-/// those best at detecting lost writes get the most crash point runs.
-const WORKLOADS: [(&str, u32, u32); 9] = [
+/// Selection weights of workloads, as (name, weight in runs with faults at fixed times, weight in
+/// runs with faults at crash points). Unlisted workloads have weight 1. Workloads that send the
+/// same requests share one weight. The workloads that are best at detecting lost writes get the
+/// most crash point runs.
+const WORKLOAD_WEIGHTS: [(&str, u32, u32); 9] = [
     ("list-append", 6, 10),
     ("long-watch", 8, 3),
     ("log", 6, 12),
@@ -40,29 +42,30 @@ const WORKLOADS: [(&str, u32, u32); 9] = [
     ("watch", 1, 3),
 ];
 
-/// Weights of a system's custom workloads.
+/// Selection weights of a system's custom workloads, as in [`WORKLOAD_WEIGHTS`].
 const CUSTOM_WEIGHTS: (u32, u32) = (6, 10);
 
-/// Returns a workload's weight with timed faults and with faults at crash points.
-pub(super) fn weights(workload: WorkloadName) -> (u32, u32) {
+/// Returns a workload's selection weights: for runs with faults at fixed times, and for runs with
+/// faults at crash points.
+pub(super) fn workload_weights(workload: WorkloadName) -> (u32, u32) {
     if workload.custom().is_some() {
         return CUSTOM_WEIGHTS;
     }
-    let listed = WORKLOADS.iter().find(|(name, ..)| *name == workload.name);
+    let listed = WORKLOAD_WEIGHTS.iter().find(|(name, ..)| *name == workload.name);
     listed.map_or((1, 1), |(_, timed, aimed)| (*timed, *aimed))
 }
 
-/// Returns the name under which `verb` is stored in [`Choices::faults`]: its original spelling,
-/// except for `power-loss`, which hunts have always stored as such.
-pub(super) fn choice_name(verb: &str) -> String {
+/// Returns the name under which the fault `verb` is stored in [`Choices::faults`]. This is the
+/// verb's name in the first release, except that `power-loss` is stored unchanged.
+pub(super) fn stored_fault_name(verb: &str) -> String {
     if verb == POWER_LOSS { verb } else { rashomon_nemesis::verbs::original(verb) }.to_owned()
 }
 
-/// Returns a sequence in which each workload appears as many times as its weight, evenly spread and
-/// starting with the heaviest.
-fn rotation(workloads: &[WorkloadName]) -> Vec<WorkloadName> {
+/// Returns a weighted round-robin order of `workloads`. Each appears as many times as its weight,
+/// evenly spread, and the heaviest comes first.
+fn weighted_rotation(workloads: &[WorkloadName]) -> Vec<WorkloadName> {
     let turns = |workload: &WorkloadName| {
-        let (workload, weight) = (*workload, weights(*workload).0);
+        let (workload, weight) = (*workload, workload_weights(*workload).0);
         (0..weight).map(move |turn| (1_000 * (2 * turn + 1) / weight, workload))
     };
     let mut turns: Vec<_> = workloads.iter().flat_map(turns).collect();
@@ -70,16 +73,16 @@ fn rotation(workloads: &[WorkloadName]) -> Vec<WorkloadName> {
     turns.into_iter().map(|(_, workload)| workload).collect()
 }
 
-/// A store with specific settings and cluster size.
+/// A store configuration to test: the store with specific settings and cluster size.
 #[derive(Clone, Debug)]
-pub(super) struct Target {
+pub(super) struct StoreConfig {
     pub(super) store: String,
     pub(super) nodes: u16,
     pub(super) weight: u32,
     pub(super) profile: Profile,
     /// Admin actions that are safe to repeat often.
     pub(super) admin_actions: Vec<String>,
-    /// The remaining admin actions, except [`UPGRADE`].
+    /// Admin actions that are too disruptive to repeat often, except [`UPGRADE`].
     pub(super) disruptive_actions: Vec<String>,
     pub(super) custom_faults: Vec<String>,
     pub(super) can_upgrade: bool,
@@ -87,21 +90,21 @@ pub(super) struct Target {
     pub(super) resumes_first_start: bool,
     /// Time to allow for an election, in milliseconds.
     pub(super) election_time: u64,
-    /// The store's election time regardless of cluster size, in milliseconds. Also used to estimate
-    /// start-up time, since stores that elect slowly usually start slowly.
-    pub(super) pace: u64,
-    /// Whether the nodes run on separate hosts, which crash points require.
+    /// The store's election time, in milliseconds, without the cap for single nodes. Also used to
+    /// estimate start-up time, since stores that elect slowly usually start slowly.
+    pub(super) uncapped_election_time: u64,
+    /// Whether each node runs in its own network namespace, which crash points require.
     pub(super) has_hosts: bool,
     pub(super) has_client_processes: bool,
 }
 
-impl Target {
-    pub(super) fn can(&self, kind: FaultKind) -> bool {
+impl StoreConfig {
+    pub(super) fn supports_fault(&self, kind: FaultKind) -> bool {
         self.profile.mixed_faults().0.contains(&kind)
     }
 
     pub(super) fn supports_crash_points(&self) -> bool {
-        self.has_hosts && self.can(FaultKind::Kill)
+        self.has_hosts && self.supports_fault(FaultKind::Kill)
     }
 
     /// Returns whether power loss can be injected and the store claims that acknowledged writes are
@@ -111,7 +114,7 @@ impl Target {
         let is_durable = guarantees.linearizable
             || guarantees.isolation.is_some()
             || guarantees.names().contains("no-lost-");
-        is_durable && (self.supports_crash_points() || self.can(FaultKind::Disk))
+        is_durable && (self.supports_crash_points() || self.supports_fault(FaultKind::Disk))
     }
 
     /// Returns whether one node's files can be damaged while a majority keeps the data.
@@ -141,14 +144,15 @@ impl Target {
 /// All configurations in which a hunt can run a store.
 #[derive(Clone, Debug)]
 pub struct Space {
-    pub(super) targets: Vec<Target>,
+    pub(super) targets: Vec<StoreConfig>,
     pub(super) workloads: Vec<WorkloadName>,
-    /// The order in which runs with timed faults use the workloads.
+    /// The order in which the workloads are used by runs with faults at fixed times.
     pub(super) rotation: Vec<WorkloadName>,
 }
 
 impl Space {
-    /// Builds the search space for a store, `systems[0]`, and its stress variants.
+    /// Builds the search space for a store. `systems[0]` has the user's settings, and the others
+    /// are the same store with stress settings.
     ///
     /// # Errors
     /// Fails if there is no usable cluster size or workload.
@@ -163,8 +167,9 @@ impl Space {
     pub fn of_size(systems: &[&dyn System], nodes: Option<u16>) -> Result<Self, Unsuitable> {
         let mut targets = Vec::new();
         for (index, system) in systems.iter().enumerate() {
-            let pace = (system.election_time().as_millis() as u64).max(100);
-            let mut sizes = if nodes.is_some() { Vec::new() } else { SIZES.to_vec() };
+            let uncapped_election_time = (system.election_time().as_millis() as u64).max(100);
+            let mut sizes =
+                if nodes.is_some() { Vec::new() } else { CLUSTER_SIZE_WEIGHTS.to_vec() };
             let usual = profile(*system, nodes)?.0;
             if sizes.iter().all(|(nodes, _)| *nodes != usual) {
                 sizes.push((usual, DEFAULT_SIZE_WEIGHT));
@@ -180,7 +185,7 @@ impl Space {
                     actions.into_iter().partition(|it: &String| system.is_disruptive(it));
                 // Favour the user's own settings and the variant that combines all stress settings.
                 let is_main = index == 0 || index + 1 == systems.len();
-                targets.push(Target {
+                targets.push(StoreConfig {
                     store: system.name(),
                     nodes,
                     weight: if is_main { 3 * weight } else { weight },
@@ -192,11 +197,11 @@ impl Space {
                     can_transfer_leader: system.admin_actions().contains(&TRANSFER_LEADER.into()),
                     resumes_first_start: system.resumes_first_start(),
                     election_time: if nodes == 1 {
-                        pace.min(SINGLE_NODE_ELECTION_MAX)
+                        uncapped_election_time.min(SINGLE_NODE_ELECTION_MAX)
                     } else {
-                        pace
+                        uncapped_election_time
                     },
-                    pace,
+                    uncapped_election_time,
                     has_hosts: system.needs_hosts(),
                     has_client_processes: system.has_client_processes(),
                 });
@@ -213,34 +218,41 @@ impl Space {
         if workloads.is_empty() {
             return Err(Unsuitable("the store supports no workload".into()));
         }
-        Ok(Space { targets, rotation: rotation(&workloads), workloads })
+        Ok(Space { targets, rotation: weighted_rotation(&workloads), workloads })
     }
 
-    /// Returns the names of all choices in this space.
+    /// Returns the names of all settings, workloads, cluster sizes and faults in this search space.
     pub fn choices(&self) -> Choices {
         let targets = || self.targets.iter();
         Choices {
             stores: targets().map(|target| target.store.clone()).collect(),
             workloads: self.workloads.iter().map(ToString::to_string).collect(),
             sizes: targets().map(|target| target.nodes.to_string()).collect(),
-            patterns: targets().flat_map(patterns::names).map(str::to_owned).collect(),
-            faults: targets().flat_map(patterns::verbs).map(|verb| choice_name(&verb)).collect(),
-            admin_actions: targets().flat_map(Target::all_admin_actions).collect(),
+            patterns: targets()
+                .flat_map(patterns::supported_pattern_names)
+                .map(str::to_owned)
+                .collect(),
+            faults: targets()
+                .flat_map(patterns::supported_fault_verbs)
+                .map(|verb| stored_fault_name(&verb))
+                .collect(),
+            admin_actions: targets().flat_map(StoreConfig::all_admin_actions).collect(),
         }
     }
 }
 
-/// Named test choices: either all that a store supports, or those that were tested.
+/// Names of store settings, workloads, cluster sizes and faults: either all that a store supports,
+/// or those that were tested.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Choices {
-    /// The store and its stress variants.
+    /// The store with the user's settings, and with each set of stress settings.
     pub stores: BTreeSet<String>,
     /// Workloads.
     pub workloads: BTreeSet<String>,
     /// Cluster sizes.
     pub sizes: BTreeSet<String>,
-    /// Fault patterns.
+    /// Names of fault patterns, such as `isolated leader`.
     pub patterns: BTreeSet<String>,
     /// Fault verbs, such as `kill`.
     pub faults: BTreeSet<String>,
@@ -249,7 +261,7 @@ pub struct Choices {
 }
 
 impl Choices {
-    /// Returns each list with its title.
+    /// Returns each list of names with its title for reports.
     pub fn lists(&self) -> [(&'static str, &BTreeSet<String>); 6] {
         [
             ("settings", &self.stores),

@@ -17,10 +17,10 @@ use crate::system::{Leader, Unsettled};
 use driver::{Completion, drive_until};
 
 /// Upper bound on the time after the workload: ten minutes of recovery, plus pending operations.
-const RECOVERY: u64 = 700_000 * MS;
+const RECOVERY_TIME_MAX: u64 = 700_000 * MS;
 
 /// A cluster with random responses and delays.
-struct Chaos {
+struct RandomCluster {
     rng: ChaCha8Rng,
     /// Percentage of responses that are lost or unsuccessful.
     failure_percent: u64,
@@ -29,7 +29,7 @@ struct Chaos {
     leader: Leader,
 }
 
-impl Chaos {
+impl RandomCluster {
     fn random_latency(&mut self) -> u64 {
         // Make half of the responses nearly immediate, so that many share a timestamp.
         let max_latency_ms = if self.rng.random() { 2 } else { self.max_latency_ms };
@@ -41,7 +41,7 @@ impl Chaos {
     }
 }
 
-impl Behaviour for Chaos {
+impl ClusterBehaviour for RandomCluster {
     fn perform(&mut self, _: u64, _: usize, _: &Operation) -> Completion {
         let delay = self.random_latency();
         match self.rng.random_range(0..3) {
@@ -115,10 +115,11 @@ fn arbitrary_schedule() -> impl Strategy<Value = FaultPlan> {
     })
 }
 
-/// A plan, a profile, and the cluster's seed, failure percentage and maximum latency.
-type Case = (Plan, Profile, (u64, u64, u64));
+/// A test case: a plan, a system profile, and the fake cluster's seed, failure percentage and
+/// maximum latency.
+type TestCase = (Plan, Profile, (u64, u64, u64));
 
-fn case() -> impl Strategy<Value = Case> {
+fn arbitrary_case() -> impl Strategy<Value = TestCase> {
     let kinds = (subsequence(&FaultKind::ALL[..], 0..=FaultKind::ALL.len()), any::<bool>());
     let faults = (kinds, option::of(arbitrary_schedule()));
     let size = (1_u16..=7, 1_u16..=6, 1_u64..=12);
@@ -149,11 +150,18 @@ fn case() -> impl Strategy<Value = Case> {
     )
 }
 
-fn run((plan, profile, (seed, failure_percent, max_latency_ms)): &Case, stop: u64) -> Recorded {
+fn run_case(
+    (plan, profile, (seed, failure_percent, max_latency_ms)): &TestCase,
+    stop: u64,
+) -> RecordedTestRun {
     let rng = ChaCha8Rng::seed_from_u64(*seed);
     let leader = Leader { node: Node(1), term: 1 };
-    let mut chaos =
-        Chaos { rng, failure_percent: *failure_percent, max_latency_ms: *max_latency_ms, leader };
+    let mut chaos = RandomCluster {
+        rng,
+        failure_percent: *failure_percent,
+        max_latency_ms: *max_latency_ms,
+        leader,
+    };
     drive_until(stop, plan, profile, &mut chaos)
 }
 
@@ -167,20 +175,20 @@ proptest! {
     #![proptest_config(config(200))]
 
     #[test]
-    fn every_run_ends_with_a_well_formed_history(case in case(), stop in 0_u64..40_000) {
-        let recorded = run(&case, stop * MS);
+    fn every_run_ends_with_a_well_formed_history(case in arbitrary_case(), stop in 0_u64..40_000) {
+        let recorded = run_case(&case, stop * MS);
         // Checks that every completion has an invocation, and that each process is sequential.
         let history = History::from_events(&recorded.events);
         prop_assert!(history.is_ok(), "{:?}", history.err());
         prop_assert!(recorded.events.is_sorted_by_key(|event| event.time));
         let work = nanoseconds(case.0.time_limit());
-        prop_assert!(recorded.over < work + RECOVERY, "the run took {} ms", recorded.over / MS);
+        prop_assert!(recorded.over < work + RECOVERY_TIME_MAX, "the run took {} ms", recorded.over / MS);
         let recovery = &recorded.recovery;
         prop_assert!(recovery.took_ms.is_some() != recovery.missing.is_some(), "{recovery:?}");
         let reads = recorded.final_reads();
         for fault in recorded.faults() {
             prop_assert!(fault.to_ns.is_some_and(|to| to <= reads), "{fault:?} was not healed");
         }
-        prop_assert_eq!(run(&case, stop * MS), recorded, "the run is deterministic");
+        prop_assert_eq!(run_case(&case, stop * MS), recorded, "the run is deterministic");
     }
 }

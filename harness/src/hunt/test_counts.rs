@@ -1,6 +1,6 @@
-//! Counts how often each choice has been tested. A hunt has time for only a few runs, and random
-//! selection would repeat some choices and miss others, so it picks the choice least tried relative
-//! to its weight.
+//! Counts how often each fault, fault pattern and admin action has been tested. A hunt has time for
+//! only a few runs, and random selection would repeat some options and miss others. The hunt
+//! therefore picks the option that is least tried relative to its weight.
 
 use std::collections::BTreeMap;
 
@@ -8,31 +8,32 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::patterns::CRASH_POINTS;
-use super::space::weights;
+use super::search_space::workload_weights;
 use super::state::Hunt;
 use crate::campaign::Ending;
 use crate::workload::WorkloadName;
 
-/// Fraction that a test with a different workload counts for, given a workload of weight 1. Rarely
-/// run workloads thus split the patterns between them, while each main workload gets the main
-/// patterns first.
-const OTHER_WORKLOAD: f64 = 0.12;
+/// Credit that a workload of weight 1 gets for a test that ran under a different workload, as a
+/// fraction of a full test. Heavier workloads get less. Rarely run workloads thus divide the fault
+/// patterns among themselves, while each main workload runs the main patterns itself.
+const OTHER_WORKLOAD_CREDIT: f64 = 0.12;
 
-/// Test counts of patterns, faults and admin actions in runs with timed faults, for one workload.
+/// How often each fault pattern, fault and admin action has been tested with one workload, in runs
+/// with faults at fixed times.
 #[derive(Debug, Default)]
 pub(super) struct TestCounts(BTreeMap<String, f64>);
 
 impl TestCounts {
-    /// Counts the tests for `workload`. A run with a violation counts like a run of another
-    /// workload, because one violation can hide another.
+    /// Counts the tests for `workload`. A run with a violation gets only partial credit, like a run
+    /// of another workload, because one violation can hide another.
     pub(super) fn of(hunt: &Hunt, workload: WorkloadName) -> Self {
-        let other = OTHER_WORKLOAD / f64::from(weights(workload).0.pow(2));
+        let other = OTHER_WORKLOAD_CREDIT / f64::from(workload_weights(workload).0.pow(2));
         let mut tried = TestCounts::default();
         for entry in hunt.entries().filter(|it| it.note.trial.pattern != CRASH_POINTS) {
             let trial = &entry.note.trial;
             let is_same =
                 trial.setup.workload == workload.name && entry.record.ending == Ending::Valid;
-            let steps = entry.note.outcome.steps(&trial.timeline);
+            let steps = entry.note.outcome.effective_steps(&trial.timeline);
             let mut choices: Vec<&str> =
                 steps.map(|step| step.admin_action().unwrap_or(&step.action)).collect();
             choices.push(&trial.pattern);
@@ -46,7 +47,7 @@ impl TestCounts {
     }
 
     /// Returns the least-tried of `options`, each of which has a name and a weight.
-    pub(super) fn least<T>(
+    pub(super) fn least_tried<T>(
         &self,
         options: impl IntoIterator<Item = T>,
         describe: impl Fn(&T) -> (&str, u32),

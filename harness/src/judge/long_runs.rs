@@ -1,7 +1,8 @@
-//! Results for long runs whose history does not fit in memory.
+//! Builds the results of long runs whose history does not fit in memory.
 //!
 //! The verdict comes from [`rashomon_checker::online`] or [`ByKey`](super::ByKey). This module
-//! computes the statistics from the event stream, and keeps the latest events for the timeline.
+//! computes the statistics from the event stream, and keeps the latest events for the report's
+//! timeline.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,9 +12,9 @@ use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
 use rashomon_checker::verdict::{Findings, Report};
 
-use super::coverage::{coverage, fault_intervals, overlap};
+use super::coverage::{coverage, fault_intervals, overlaps_any};
 use super::evidence::Evidence;
-use super::{End, EvaluationError, Judged, Scope, StreamResult, conclude};
+use super::{End, EvaluationError, Judged, Scope, StreamResult, assemble_results};
 use crate::figures::count;
 use crate::operation::is_read;
 use crate::plan::Plan;
@@ -26,11 +27,11 @@ pub struct Digest {
     /// Maximum number of client events to keep.
     window: usize,
     latest: VecDeque<Event>,
-    /// Whether the final reads have started. They are not kept, because they would push the
-    /// workload out of the timeline.
+    /// Whether the final reads have started. Their events are not kept, because they would displace
+    /// the workload's events from the report's timeline.
     in_final_reads: bool,
     /// Non-client events: faults, leader changes and memory samples.
-    named: Vec<Event>,
+    non_client_events: Vec<Event>,
     /// Invocation time of each process's pending operation.
     pending: BTreeMap<u64, u64>,
     /// Intervals of completed operations that have not yet been checked for overlap with faults.
@@ -41,17 +42,17 @@ pub struct Digest {
 }
 
 impl Digest {
-    /// Creates a digest that keeps the latest `operations` operations.
+    /// Creates an empty summary that keeps the most recent `operations` operations.
     pub fn new(operations: usize) -> Self {
         Digest { window: 2 * operations, ..Digest::default() }
     }
 
-    /// Adds the next event.
+    /// Adds the next event of the history.
     pub fn add(&mut self, event: &Event) {
         self.evidence.add(event);
         let Process::Client(process) = event.process else {
             self.in_final_reads |= &*event.f == FINAL_READS;
-            return self.named.push(event.clone());
+            return self.non_client_events.push(event.clone());
         };
         if !self.in_final_reads {
             if self.latest.len() >= self.window {
@@ -63,7 +64,7 @@ impl Digest {
         if event.kind == EventType::Invoke {
             self.pending.insert(process, now);
         } else if let Some(invoked) = self.pending.remove(&process) {
-            self.count(event, invoked, now);
+            self.record_completion(event, invoked, now);
         }
     }
 
@@ -72,7 +73,7 @@ impl Digest {
         self.functions.values().map(|(it, _)| it.ok + it.fail + it.info).sum()
     }
 
-    fn count(&mut self, end: &Event, invoked: u64, now: u64) {
+    fn record_completion(&mut self, end: &Event, invoked: u64, now: u64) {
         let fresh = || {
             (
                 FunctionSummary::new(&end.f),
@@ -95,13 +96,13 @@ impl Digest {
     }
 
     fn count_overlaps(&mut self) {
-        let faults = fault_intervals(&fault_log::faults(&self.named));
+        let faults = fault_intervals(&fault_log::faults(&self.non_client_events));
         self.overlapping +=
-            self.spans.drain(..).filter(|(from, to)| overlap(&faults, *from, *to)).count();
+            self.spans.drain(..).filter(|(from, to)| overlaps_any(&faults, *from, *to)).count();
     }
 
-    /// Returns the run's results. A violation is rechecked and explained using the whole history of
-    /// its key.
+    /// Returns the run's results. A violation is checked again and explained using all operations
+    /// on the affected key.
     ///
     /// # Errors
     /// Fails if the events do not form a valid history.
@@ -111,10 +112,10 @@ impl Digest {
         recovery: Recovery,
         found: StreamResult,
     ) -> Result<Judged, EvaluationError> {
-        self.conclude(plan, (recovery, Findings::default()), found)
+        self.build_results(plan, (recovery, Findings::default()), found)
     }
 
-    pub(crate) fn conclude(
+    pub(crate) fn build_results(
         mut self,
         plan: &Plan,
         (recovery, mut findings): End,
@@ -123,20 +124,24 @@ impl Digest {
         self.count_overlaps();
         let (mut events, rows) = match found {
             StreamResult::Violation(events) => (events, None),
-            StreamResult::Rows(rows) => (self.take_latest(), Some(rows)),
+            StreamResult::Rows(rows) => (self.take_latest_events(), Some(rows)),
         };
-        events.append(&mut self.named);
+        events.append(&mut self.non_client_events);
         events.sort_by_key(|event| event.index);
         events.dedup_by_key(|event| event.index);
         let history = History::from_events(&events)?;
         let which = if rows.is_some() {
-            "the last of the workload"
+            "the most recent ones before the final reads"
         } else {
-            "those on the key with the violation"
+            "those on the key where the violation occurred"
         };
-        let shown = format!("the timeline has {} operations: {which}", count(history.len()));
-        // The history of one key cannot show whether weaker guarantees held.
-        let spec = Scope { all: false, ..Scope::live() }.spec(plan)?;
+        let shown = format!(
+            "the timeline has {} operations of this long run: {which}",
+            count(history.len())
+        );
+        // Skip the guarantees that the store does not claim: only part of the history is available,
+        // which cannot show that they held.
+        let spec = Scope { all: false, ..Scope::live() }.checker_spec(plan)?;
         let subject = plan.workload.model.parse()?;
         let report = match rows {
             Some(rows) => {
@@ -147,14 +152,14 @@ impl Digest {
             None => spec.check_as(&subject, &history)?,
         };
         findings.extend(self.evidence.findings(plan));
-        let figures = self.figures(&history);
-        let mut judged = conclude(plan, report, history, (recovery, findings), figures);
+        let figures = self.into_statistics(&history);
+        let mut judged = assemble_results(plan, report, history, (recovery, findings), figures);
         judged.results.figures.push(shown);
         Ok(judged)
     }
 
     /// Takes the latest events, dropping completions whose invocation was not kept.
-    fn take_latest(&mut self) -> Vec<Event> {
+    fn take_latest_events(&mut self) -> Vec<Event> {
         let mut seen = BTreeSet::new();
         let has_invocation = |event: &Event| {
             !seen.insert(event.process.to_string()) || event.kind == EventType::Invoke
@@ -162,7 +167,7 @@ impl Digest {
         self.latest.drain(..).filter(has_invocation).collect()
     }
 
-    fn figures(self, shown: &History) -> (Coverage, Vec<FunctionSummary>) {
+    fn into_statistics(self, shown: &History) -> (Coverage, Vec<FunctionSummary>) {
         let with_latency = |(summary, all): (FunctionSummary, Histogram<u64>)| {
             let [p50_ns, p99_ns, max_ns] =
                 [0.5, 0.99, 1.0].map(|share| all.value_at_quantile(share));

@@ -1,0 +1,186 @@
+//! Requests membership changes and leadership transfers, and records their outcomes.
+
+use std::collections::BTreeSet;
+
+use rashomon_nemesis::{Action, FaultKind, Node};
+
+use super::{CurrentCommand, FaultScheduler, OpenFault, RequestCounts};
+use crate::run::orders::{FinishedRequest, Member, Reply, Task};
+use crate::run::{Effect, EffectQueue, fault_log};
+use crate::system::{Applied, Membership};
+
+impl FaultScheduler {
+    /// Starts restoring the cluster to at least `size` members.
+    pub(in crate::run) fn restore_membership(&mut self, size: u16, out: &mut EffectQueue) {
+        // Replace a node that lost its data, because it must not rejoin under its old ID.
+        for node in self.cluster.nodes.intersection(&self.lost).copied().collect::<Vec<_>>() {
+            self.cluster.nodes.remove(&node);
+            self.cluster.gone.insert(node);
+            self.orders.submit_request(Task::Retire(node), None, out);
+        }
+        let mut joining = BTreeSet::new();
+        while self.cluster.nodes.len() < usize::from(size) {
+            let node = self.cluster.next();
+            self.cluster.nodes.insert(node);
+            joining.insert(node);
+        }
+        self.restore_failed = false;
+        self.current = Some(CurrentCommand::Restoring);
+        if joining.is_empty() {
+            self.finish_command(Applied::default(), out);
+        } else {
+            let action = Action::Add(joining);
+            out.push(Effect::Apply { action, fault: None, ends: Vec::new() });
+        }
+    }
+
+    /// Starts transferring leadership to `node`.
+    pub(in crate::run) fn transfer_leadership(&mut self, node: Node, out: &mut EffectQueue) {
+        self.is_rotating = true;
+        self.orders.submit_request(Task::Transfer(node), None, out);
+    }
+
+    /// Returns whether the fault plan can change the membership.
+    pub(in crate::run) fn changes_members(&self) -> bool {
+        self.plan.changes_members()
+    }
+
+    /// Returns whether no fault command, membership change or leadership transfer is in progress.
+    pub(in crate::run) fn has_no_pending_requests(&self) -> bool {
+        self.is_idle() && self.orders.has_finished_requests_of(None)
+    }
+
+    /// Returns whether the last attempt to restore the cluster's membership succeeded.
+    pub(in crate::run) fn is_restored(&self) -> bool {
+        self.has_no_pending_requests() && !self.restore_failed
+    }
+
+    /// Returns the number of successful membership and leadership requests, a measure of progress.
+    pub(in crate::run) fn successful_requests(&self) -> u64 {
+        self.counts.done
+    }
+
+    pub(in crate::run) fn on_request_timer(&mut self, order: (u64, u64), out: &mut EffectQueue) {
+        if let Some(concluded) = self.orders.on_timer(order, out) {
+            self.on_request_finished(concluded, out);
+        }
+    }
+
+    pub(in crate::run) fn on_members_response(
+        &mut self,
+        order: (u64, u64),
+        members: &[Member],
+        out: &mut EffectQueue,
+    ) {
+        if let Some(concluded) = self.orders.on_members_response(order, members, out) {
+            self.on_request_finished(concluded, out);
+        }
+    }
+
+    pub(in crate::run) fn on_request_reply(
+        &mut self,
+        request: u64,
+        reply: Reply,
+        out: &mut EffectQueue,
+    ) {
+        if let Some(concluded) = self.orders.on_reply(request, reply, out) {
+            self.on_request_finished(concluded, out);
+        }
+    }
+
+    /// Handles a membership or leadership request that succeeded or was abandoned.
+    pub(super) fn on_request_finished(
+        &mut self,
+        concluded: FinishedRequest,
+        out: &mut EffectQueue,
+    ) {
+        let FinishedRequest { task, fault, done, of_leader } = concluded;
+        if fault.is_some() {
+            out.print_progress(|| format!("{task}: {}", if done { "done" } else { "given up" }));
+        }
+        self.counts.done += u64::from(done);
+        match fault {
+            Some(_) => self.counts.count_outcome(task, done, of_leader),
+            None => self.restore_failed |= !done,
+        }
+        let change = match (task, done) {
+            (Task::Retire(node), true) => {
+                self.on_node_left(node, out);
+                Some(Membership::Retired(node))
+            }
+            (Task::Remove(node), true) => Some(Membership::Left(node)),
+            (Task::Remove(node) | Task::Retire(node), false) => {
+                // The removal may or may not have happened. Treat the node as a member, so that
+                // recovery adds it again.
+                self.cluster.gone.remove(&node);
+                self.cluster.nodes.insert(node);
+                Some(Membership::Stays(node))
+            }
+            _ => None,
+        };
+        if let Some(change) = change {
+            out.push(Effect::Membership(change));
+        }
+        let Some(index) = self.open.iter().position(|open| Some(open.id) == fault) else { return };
+        let open = &mut self.open[index];
+        open.done += usize::from(done);
+        if done && !open.took_effect {
+            open.took_effect = true;
+            out.record(fault_log::took_effect(open.id));
+        }
+        if self.orders.has_finished_requests_of(fault) {
+            let OpenFault { id, action, done, .. } = self.open.remove(index);
+            let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
+            out.record(fault_log::healed(id, done > 0, &observed));
+        }
+    }
+
+    /// Handles a node's permanent departure from the cluster. A fault that stopped this node ends,
+    /// unless other nodes that it stopped are still down.
+    fn on_node_left(&mut self, node: Node, out: &mut EffectQueue) {
+        self.cluster.down.remove(&node);
+        let down = &self.cluster.down;
+        let is_over = |open: &mut OpenFault| match &open.action {
+            Action::Shutdown(_, nodes) => nodes.contains(&node) && nodes.is_disjoint(down),
+            _ => false,
+        };
+        for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
+            out.record(fault_log::healed(id, took_effect, "its nodes are no members any more"));
+        }
+    }
+
+    /// Returns labelled outcome counts of membership and leadership requests. Empty if the plan has
+    /// no membership faults.
+    pub(in crate::run) fn request_counts(&self) -> Vec<(&'static str, u64)> {
+        if !self.plan.kinds().0.contains(&FaultKind::Membership) {
+            return Vec::new();
+        }
+        let counts = &self.counts;
+        vec![
+            ("servers added", counts.added),
+            ("servers removed", counts.removed),
+            ("leaders removed", counts.leaders_removed),
+            ("servers removed and left running", counts.left_running),
+            ("changes of membership given up", counts.given_up),
+            ("leaderships handed over", counts.handed_over),
+            ("leaderships not handed over", counts.not_handed_over),
+        ]
+    }
+}
+
+impl RequestCounts {
+    fn count_outcome(&mut self, task: Task, done: bool, of_leader: bool) {
+        let count = match (task, done) {
+            (Task::Transfer(_), true) => &mut self.handed_over,
+            (Task::Transfer(_), false) => &mut self.not_handed_over,
+            (_, false) => &mut self.given_up,
+            (Task::Add(_), true) => &mut self.added,
+            (Task::Remove(_) | Task::Retire(_), true) => {
+                self.leaders_removed += u64::from(of_leader);
+                self.left_running += u64::from(matches!(task, Task::Remove(_)));
+                &mut self.removed
+            }
+        };
+        *count += 1;
+    }
+}
