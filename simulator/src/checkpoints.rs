@@ -1,10 +1,10 @@
-//! Checkpoints of partly finished runs, so that a scenario can skip the prefix that it shares with
-//! an earlier one.
+//! Checkpoints of partly finished runs. A scenario that starts like an earlier one can resume from
+//! a checkpoint instead of simulating that part again.
 //!
-//! Shrinking tries thousands of scenarios that differ from the current best in a few operations or
-//! faults, working from early changes to late ones. Each run therefore saves a checkpoint where it
-//! diverges from the best scenario, and the next run resumes there. Checkpoints do not change what
-//! a run records.
+//! Shrinking tries thousands of scenarios that differ from the smallest failing one in a few
+//! operations or faults, working from early changes to late ones. Each run therefore saves a
+//! checkpoint at the time where it diverges from that scenario, and the next run resumes there.
+//! Checkpoints do not change what a run records.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -21,10 +21,11 @@ const MAX_CHECKPOINTS: usize = 16;
 /// Minimum number of events between checkpoints. Simulating fewer is faster than cloning a run.
 pub(crate) const MIN_CHECKPOINT_EVENTS: u64 = 400;
 
-/// Checkpoints of the runs of one system.
+/// Saved states of partly finished simulated runs of one system, from which similar runs can
+/// resume.
 #[derive(Debug)]
 pub struct Checkpoints {
-    /// The scenario with which later scenarios are expected to share a prefix.
+    /// The reference scenario. Later scenarios are expected to match it up to some point in time.
     pub base: Scenario,
     /// Number of events that did not have to be simulated again.
     pub skipped: u64,
@@ -46,7 +47,7 @@ impl Checkpoints {
     }
 
     /// Returns the latest saved run from which `scenario` can resume.
-    pub(crate) fn latest<Run: Any>(&self, scenario: &Scenario) -> Option<&Run> {
+    pub(crate) fn latest_usable<Run: Any>(&self, scenario: &Scenario) -> Option<&Run> {
         let mut saved: Vec<_> =
             self.saved.iter().filter(|it| it.scenario.seed == scenario.seed).collect();
         saved.sort_by_key(|it| it.at);
@@ -57,8 +58,8 @@ impl Checkpoints {
             .downcast_ref()
     }
 
-    /// Returns the time at which `scenario` diverges from the base, if that is after `now`. The run
-    /// should save a checkpoint then.
+    /// Returns the time at which `scenario` diverges from [`Self::base`], if that is after `now`.
+    /// The run should save a checkpoint then.
     pub(crate) fn next_checkpoint_time(&self, scenario: &Scenario, now: u64) -> Option<u64> {
         Some(common_prefix_end(&self.base, scenario)).filter(|at| *at > now)
     }
@@ -75,7 +76,8 @@ fn common_prefix_end(one: &Scenario, other: &Scenario) -> u64 {
     if initial_conditions(one) != initial_conditions(other) {
         return 0;
     }
-    // The workload must still be running, and a plan may round its time limit.
+    // Stay just before the earlier time limit. A run can resume only while its workload is running,
+    // and converting a scenario to a plan may round the limit.
     let end = one.time_limit.min(other.time_limit).saturating_sub(Duration::from_micros(1));
     let steps = [one, other].map(|it| it.schedule.steps());
     let first_difference = common_prefix_len(steps);
@@ -91,7 +93,8 @@ fn common_prefix_end(one: &Scenario, other: &Scenario) -> u64 {
     let operations = [one, other].map(|it| it.operations.operations());
     let shared = common_prefix_len(operations);
     if operations.iter().any(|all| all.len() > shared) {
-        // The timer for an operation is set when the previous operation is due.
+        // The timer for an operation is set when the previous operation is due, so the runs already
+        // differ from the last shared operation on.
         until = until.min(operations[0][..shared].last().map_or(Duration::ZERO, |last| last.at));
     }
     nanoseconds(until)

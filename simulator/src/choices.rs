@@ -1,9 +1,9 @@
 //! Random test parameters for `--workload any`: store settings, cluster size, workload, clients and
 //! value encoding.
 //!
-//! No fault schedule finds a bug that needs a full table, a multi-byte value or a client without a
-//! session. Seeds therefore vary all of these, and each run enables only a few (Groce et al.,
-//! "Swarm Testing", ISSTA 2012).
+//! Some bugs need a full table, a multi-byte value or a client without a session, and faults alone
+//! cannot find them. Seeds therefore vary all of these, and each run enables only a few (Groce et
+//! al., "Swarm Testing", ISSTA 2012).
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -19,13 +19,13 @@ use rashomon_systems::builtin::parse_store;
 
 use crate::{Scenario, Settings, Values};
 
-/// Parameters that the seed decides. Each seed picks one item from each list, and any workload that
-/// the store supports.
+/// The possible test parameters for `--workload any`. Each seed picks one item from each list, and
+/// any workload that the store supports.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Choices {
     /// The store's name as the user gave it.
     store: String,
-    /// The store's variants, each paired with a cluster size.
+    /// The store's possible settings, each paired with a cluster size.
     systems: Vec<(Profile, u16)>,
     concurrency: Vec<u16>,
     rates: Vec<f64>,
@@ -38,8 +38,8 @@ pub const ANY: &str = "any";
 const DISTINCT_VALUES: i64 = 5;
 
 impl Choices {
-    /// Creates choices for a built-in store, leaving every `None` parameter to the seed. A store
-    /// name that includes settings keeps them.
+    /// Creates the possible parameters for a built-in store. Every parameter that is `None` is
+    /// chosen at random per seed. If `store` includes settings, they stay fixed.
     ///
     /// Returns `None` if the store is unknown or does not support `nodes` nodes.
     pub fn new(
@@ -50,8 +50,10 @@ impl Choices {
     ) -> Option<Self> {
         let parsed = parse_store(store).ok()?;
         let stores = if store.contains(':') { vec![parsed] } else { parsed.variants() };
-        let sizes =
-            given_or(nodes.or(parsed.is_single_node().then_some(1)), &[2, 3, 3, 3, 4, 5, 5, 5, 7]);
+        let sizes = given_or_defaults(
+            nodes.or(parsed.is_single_node().then_some(1)),
+            &[2, 3, 3, 3, 4, 5, 5, 5, 7],
+        );
         let with_sizes = |store: Store| {
             sizes
                 .iter()
@@ -61,21 +63,23 @@ impl Choices {
         (!systems.is_empty()).then(|| Choices {
             store: store.to_owned(),
             systems,
-            concurrency: given_or(concurrency, &[2, 5, 10, 10, 10, 30]),
-            rates: given_or(rate, &[20.0, 50.0, 100.0, 100.0, 100.0, 250.0]),
+            concurrency: given_or_defaults(concurrency, &[2, 5, 10, 10, 10, 30]),
+            rates: given_or_defaults(rate, &[20.0, 50.0, 100.0, 100.0, 100.0, 250.0]),
         })
     }
 
     /// Generates the scenario for `seed`. The faults, planted bug and time limit come from
     /// `settings`.
-    pub(crate) fn scenario(&self, seed: u64, settings: &Settings) -> Scenario {
+    pub(crate) fn generate_scenario(&self, seed: u64, settings: &Settings) -> Scenario {
         let rng = &mut stream(seed, Stream::Choices);
-        let (profile, nodes) = pick(&self.systems, rng);
+        let (profile, nodes) = pick_random(&self.systems, rng);
         let supported: Vec<_> =
             WorkloadName::all().filter(|it| profile.check_workload(*it).is_ok()).collect();
-        let workload = pick(&supported, rng);
-        let (concurrency, rate) = (pick(&self.concurrency, rng), pick(&self.rates, rng));
-        // The weaker guarantees can be checked only if each value identifies a single write.
+        let workload = pick_random(&supported, rng);
+        let (concurrency, rate) =
+            (pick_random(&self.concurrency, rng), pick_random(&self.rates, rng));
+        // Repeat values only for linearizable registers. Weaker guarantees can be checked only if
+        // each value identifies a single write.
         let can_repeat = workload == WorkloadName::default() && profile.guarantees.linearizable;
         let chosen = Settings {
             profile,
@@ -95,8 +99,8 @@ impl Choices {
             Values::Unicode,
             Values::Large,
         ];
-        scenario.values = pick(&encodings, rng);
-        scenario.sessionless = pick(&[0, 0, 0, concurrency / 2, concurrency], rng);
+        scenario.values = pick_random(&encodings, rng);
+        scenario.sessionless = pick_random(&[0, 0, 0, concurrency / 2, concurrency], rng);
         scenario.small_limits = rng.random_bool(0.25);
         if can_repeat && rng.random_bool(0.3) {
             scenario.operations = with_repeated_values(&scenario.operations);
@@ -105,7 +109,7 @@ impl Choices {
     }
 
     /// Returns the command-line options that select these choices.
-    pub(crate) fn options(&self) -> String {
+    pub(crate) fn command_line_options(&self) -> String {
         fn given<T: PartialEq + ToString>(option: &str, all: &[T]) -> String {
             let is_given = all.iter().all(|it| *it == all[0]);
             if is_given { format!(" --{option} {}", all[0].to_string()) } else { String::new() }
@@ -120,11 +124,11 @@ impl Choices {
     }
 }
 
-fn given_or<T: Clone>(given: Option<T>, defaults: &[T]) -> Vec<T> {
+fn given_or_defaults<T: Clone>(given: Option<T>, defaults: &[T]) -> Vec<T> {
     given.map_or_else(|| defaults.to_vec(), |given| vec![given])
 }
 
-fn pick<T: Clone>(all: &[T], rng: &mut ChaCha8Rng) -> T {
+fn pick_random<T: Clone>(all: &[T], rng: &mut ChaCha8Rng) -> T {
     all.choose(rng).expect("no list of choices is empty").clone()
 }
 

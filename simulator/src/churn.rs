@@ -14,7 +14,7 @@ use rashomon_nemesis::{Fault, NodeSet, Partition, Pick, Schedule, Step};
 use super::schedules;
 
 /// A group of related steps, with times relative to the start of the group.
-type Burst = Vec<Step>;
+type StepBurst = Vec<Step>;
 
 /// Returns a step that injects `fault` at `hundredths` * 10 ms into its burst.
 fn step_at(hundredths: u64, fault: Fault) -> Step {
@@ -30,8 +30,8 @@ pub(super) fn with_churn(
     has_partitions: bool,
     rng: &mut ChaCha8Rng,
 ) -> Schedule {
-    // Half of the runs with partitions have no other scheduled faults, and their bursts do not
-    // overlap, so that nothing disturbs a burst's own partitions.
+    // In half of the runs with partitions, drop all other scheduled faults and space the bursts
+    // apart. Nothing then interferes with the partitions that a burst creates.
     let churn_only = has_partitions && rng.random_bool(0.5);
     let mut steps = if churn_only { Vec::new() } else { schedule.steps().to_vec() };
     let latest_start = schedules::latest_start(duration);
@@ -44,8 +44,8 @@ pub(super) fn with_churn(
     for number in 0..changes {
         let sequential = (60 + number * 300).min(latest_start);
         let at = if churn_only { sequential } else { rng.random_range(first..=last) };
-        // Both halves can only become majorities of their own configuration if the initial size is
-        // even.
+        // In an even split, each half can be a majority of a different configuration only if the
+        // initial cluster size is even.
         let split_evenly = churn_only && nodes.is_multiple_of(2) && rng.random_bool(0.6);
         let burst = match rng.random_range(0..16) {
             _ if split_evenly => changes_by_two_leaders(nodes, rng),
@@ -56,11 +56,11 @@ pub(super) fn with_churn(
                 let gap = rng.random_range(0..60);
                 vec![step_at(0, Fault::Add(None)), step_at(gap, Fault::Retire(random_targets(rng)))]
             }
-            8..10 if has_partitions && has_leader => handover_during_partition(rng),
+            8..10 if has_partitions && has_leader => transfer_during_partition(rng),
             10..14 if has_partitions => changes_by_two_leaders(nodes, rng),
             14 if has_partitions => changes_in_minority(nodes, rng),
             15 if has_partitions => remove_and_partition_leader(rng),
-            _ if has_leader => vec![step_at(0, handover())],
+            _ if has_leader => vec![step_at(0, leadership_transfer())],
             // A leaderless store gets two nearly simultaneous changes instead of a transfer.
             _ => vec![
                 step_at(0, Fault::Remove(random_targets(rng))),
@@ -80,24 +80,28 @@ fn random_targets(rng: &mut ChaCha8Rng) -> NodeSet {
     picks[rng.random_range(0..picks.len())].into()
 }
 
-fn handover() -> Fault {
+fn leadership_transfer() -> Fault {
     Fault::Transfer(Pick::Random(1).into())
 }
 
-/// Transfers leadership, usually while the leader receives no messages or its messages to a
-/// minority are held.
-fn handover_during_partition(rng: &mut ChaCha8Rng) -> Burst {
+/// Returns steps that transfer leadership. Usually this happens while the leader receives no
+/// messages, or while its messages to a minority are delayed.
+fn transfer_during_partition(rng: &mut ChaCha8Rng) -> StepBurst {
     let fault = match rng.random_range(0..3) {
-        0 => return vec![step_at(0, handover())],
+        0 => return vec![step_at(0, leadership_transfer())],
         1 => Fault::cut(Partition::one_way(Pick::Rest, Pick::Leader)),
         _ => Fault::hold(Partition::one_way(Pick::Leader, Pick::Minority)),
     };
-    vec![step_at(0, fault), step_at(0, handover()), step_at(rng.random_range(20..150), Fault::Heal)]
+    vec![
+        step_at(0, fault),
+        step_at(0, leadership_transfer()),
+        step_at(rng.random_range(20..150), Fault::Heal),
+    ]
 }
 
-/// Makes an isolated leader start one change and its successor another, then splits the cluster in
-/// half just after the successor is elected.
-fn changes_by_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
+/// Returns steps in which an isolated leader starts one membership change and its successor starts
+/// another. The cluster is split in half just after the successor is elected.
+fn changes_by_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> StepBurst {
     let half = NodeSet(vec![Pick::Leader, Pick::Random((nodes / 2).saturating_sub(1).max(1))]);
     let even_split = match rng.random_bool(0.8) {
         true => Partition::one_way(Pick::Rest, half),
@@ -119,8 +123,8 @@ fn changes_by_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
     ]
 }
 
-/// Requests several changes from a leader that has lost its majority.
-fn changes_in_minority(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
+/// Returns steps that request several membership changes from a leader that has lost its majority.
+fn changes_in_minority(nodes: u16, rng: &mut ChaCha8Rng) -> StepBurst {
     let minority = NodeSet(vec![Pick::Leader, Pick::Random((nodes / 2).saturating_sub(1).max(1))]);
     vec![
         step_at(0, Fault::cut(Partition::both(minority, Pick::Rest))),
@@ -129,9 +133,9 @@ fn changes_in_minority(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
     ]
 }
 
-/// Removes the leader but leaves it running, then partitions it and a few other nodes from the
-/// rest.
-fn remove_and_partition_leader(rng: &mut ChaCha8Rng) -> Burst {
+/// Returns steps that remove the leader but leave it running, and then partition it and a few other
+/// nodes from the rest.
+fn remove_and_partition_leader(rng: &mut ChaCha8Rng) -> StepBurst {
     let group = NodeSet(vec![Pick::Leader, Pick::Random(rng.random_range(1..3))]);
     let cut = rng.random_range(1..30);
     vec![

@@ -27,7 +27,7 @@ pub(super) struct Client {
     pub(super) location: Node,
     /// The node that receives the first attempt of the next operation.
     pub(super) home: Node,
-    /// Tracks the client's process number and creates its history entries.
+    /// Tracks the client's process ID and creates its history entries.
     pub(super) worker: Worker,
     nodes: u16,
     sequence: u64,
@@ -37,7 +37,7 @@ pub(super) struct Client {
     pub(super) operation: Option<PendingOperation>,
     /// The causal context of each key, for stores that return one.
     contexts: BTreeMap<kv::Key, kv::Context>,
-    /// The session's name.
+    /// The client's session ID, which the store uses to deduplicate writes.
     session: Arc<str>,
     options: ClientOptions,
 }
@@ -91,8 +91,7 @@ impl Client {
         }
     }
 
-    /// Resets the client's state for a new process, after the previous one ended with an
-    /// indeterminate operation.
+    /// Resets the client's state when it gets a new process ID after an indeterminate operation.
     pub(super) fn reset_for_new_process(&mut self) {
         if !self.options.keeps_session {
             (self.session, self.sequence) = (self.worker.process().to_string().into(), 0);
@@ -101,7 +100,7 @@ impl Client {
     }
 
     /// Completes the pending operation and returns it.
-    pub(super) fn finish(&mut self) -> Option<PendingOperation> {
+    pub(super) fn finish_operation(&mut self) -> Option<PendingOperation> {
         let operation = self.operation.take()?;
         if self.options.roams {
             self.home = Node(self.home.0 % self.nodes + 1);
@@ -114,7 +113,7 @@ impl Client {
     }
 
     /// Starts an operation that times out at `deadline`.
-    pub(super) fn begin(&mut self, spec: Operation, deadline: u64) {
+    pub(super) fn begin_operation(&mut self, spec: Operation, deadline: u64) {
         self.sequence += 1;
         self.generation += 1;
         let ClientOptions { retries_safe, is_sessionless, values, .. } = self.options;
@@ -173,8 +172,8 @@ impl PendingOperation {
     }
 }
 
-/// Classifies a response in the same way as its HTTP equivalent; see
-/// `rashomon_stores::node::server`.
+/// Classifies a response in the same way as a live client classifies the equivalent HTTP response;
+/// see `rashomon_stores::node::server`.
 fn classify_response(response: Response, spec: &Operation) -> Attempt {
     let elsewhere = |leader, why: &str| Attempt::Elsewhere { leader, why: why.to_owned() };
     match response {
@@ -187,7 +186,7 @@ fn classify_response(response: Response, spec: &Operation) -> Attempt {
             Refusal::Busy => elsewhere(None, "busy"),
             Refusal::NotChosen { proposed: true } => Attempt::Unsure("not-chosen".into()),
             Refusal::NotChosen { proposed: false } => elsewhere(None, "not-chosen"),
-            // Responses to admin requests, which clients do not send.
+            // These errors are responses to admin requests, which clients do not send.
             Refusal::Inapplicable { why } => Attempt::Refused(why),
             Refusal::Unfinished { why } => Attempt::Unsure(why),
             // A read has no side effects, so it is safe to retry on another node.
@@ -257,7 +256,7 @@ mod tests {
     #[test]
     fn timed_out_write_is_indeterminate() {
         let mut client = client();
-        client.begin(parse("write x 5"), 1_000_000_000);
+        client.begin_operation(parse("write x 5"), 1_000_000_000);
         let mut write = client.operation.take().expect("an operation is pending");
         let Next::End(answer) = write.on_timeout() else { panic!("a timeout ends the operation") };
         assert_eq!(answer.outcome, Outcome::Info("timeout".into()));
@@ -268,7 +267,7 @@ mod tests {
         let mut client = client();
         let mut sessions = Vec::new();
         for is_indeterminate in [false, true, false] {
-            client.begin(parse("append x 1"), 1);
+            client.begin_operation(parse("append x 1"), 1);
             let operation = client.operation.take().expect("an operation is pending");
             let StoreRequest::Write(Command { session: Some(session), .. }) = operation.request
             else {

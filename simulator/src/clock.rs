@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rashomon_stores::replica::Time;
 
-/// A node's clock. It read `reading` at virtual time `since`, and from then on runs `ppm` parts per
-/// million faster than virtual time.
+/// A node's clock. At virtual time `since` it showed `reading`. From then on it runs `ppm` parts
+/// per million faster than virtual time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     since: u64,
@@ -24,15 +24,15 @@ impl Clock {
 
     /// Returns the reading at virtual time `time`, which must not precede the clock's last change.
     pub(super) fn read(self, time: u64) -> Time {
-        Duration::from_nanos(self.nanoseconds(time))
+        Duration::from_nanos(self.reading_ns(time))
     }
 
-    fn nanoseconds(self, time: u64) -> u64 {
+    fn reading_ns(self, time: u64) -> u64 {
         let elapsed = time - self.since;
-        // A slow clock never goes backwards, because the rate is above -100 %.
+        // Even a slow clock never goes backwards, because `ppm` is above -1,000,000.
         let gained = match (elapsed as i64).checked_mul(self.ppm) {
             Some(product) => product / MILLION as i64,
-            // The product overflows only after hours.
+            // Fall back to 128-bit arithmetic, which is needed only after hours of virtual time.
             None => (i128::from(elapsed) * i128::from(self.ppm) / MILLION) as i64,
         };
         (self.reading + elapsed).wrapping_add_signed(gained)
@@ -44,10 +44,11 @@ impl Clock {
         let remaining = reading.as_nanos() as i128 - i128::from(self.reading);
         let guess = match u64::try_from(remaining * MILLION) {
             Ok(product) => product / (MILLION as i64 + self.ppm) as u64,
-            // The reading is in the past, or hours away.
+            // The reading is in the past or hours away, so use 128-bit signed arithmetic.
             Err(_) => (remaining * MILLION / (MILLION + i128::from(self.ppm))).max(0) as u64,
         };
-        // Rounding is off by at most one in either direction.
+        // `guess` is off by at most one nanosecond in either direction, so search upwards from just
+        // below it.
         let mut time = self.since + guess.saturating_sub(1);
         while self.read(time) < reading {
             time += 1;
@@ -63,7 +64,7 @@ impl Clock {
 
     /// Makes the clock run `ppm` parts per million fast from time `now` on.
     pub(super) fn change_rate(&mut self, now: u64, ppm: i64) {
-        *self = Clock { since: now, reading: self.nanoseconds(now), ppm };
+        *self = Clock { since: now, reading: self.reading_ns(now), ppm };
     }
 }
 

@@ -13,7 +13,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_stores::catalogue::Store;
 use rashomon_systems::builtin::Builtin;
 
-use crate::environment::{Environment, draw_kinds, scheduled, supported_kinds};
+use crate::environment::{Environment, random_kinds, scheduled_kinds, supported_kinds};
 use crate::random_faults::{RandomFault, RandomFaults};
 use crate::{RecordOptions, Scenario};
 
@@ -28,12 +28,13 @@ pub struct Kinds(pub BTreeSet<FaultKind>);
 pub struct UnsuitableKind(String);
 
 impl Kinds {
-    /// Returns a random subset, which is empty only if `self` is.
+    /// Returns a random subset of the fault kinds, which is empty only if `self` is.
     pub fn draw(&self, rng: &mut ChaCha8Rng) -> Self {
-        Kinds(draw_kinds(&self.into(), rng).0)
+        Kinds(random_kinds(&self.into(), rng).0)
     }
 
-    /// Reduces `all` to the kinds that `store` supports. Any other unsupported kind is an error.
+    /// Checks the fault kinds against `store`. If all kinds were requested, the unsupported ones
+    /// are dropped. Otherwise an unsupported kind is an error.
     pub fn suiting(self, store: Store) -> Result<Self, UnsuitableKind> {
         // The kinds do not depend on the cluster's size, so any valid size will do.
         let system = Builtin(store);
@@ -43,9 +44,10 @@ impl Kinds {
         kinds.map(|kinds| Kinds(kinds.0)).map_err(UnsuitableKind)
     }
 
-    /// Returns the kinds that a schedule injects.
+    /// Returns the fault kinds that are injected by a schedule rather than by the environment:
+    /// partitions and kills.
     pub fn packages(&self) -> FaultKinds {
-        scheduled(&self.into())
+        scheduled_kinds(&self.into())
     }
 }
 

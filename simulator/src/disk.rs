@@ -19,7 +19,7 @@ pub(super) struct Disk<Record> {
     synced: FxHashMap<Slot, Record>,
     /// A backup of the synced records, if one was saved.
     backup: Option<FxHashMap<Slot, Record>>,
-    /// Batches that are written but not synced, oldest first.
+    /// Batches that are written but not synced, each with its write sequence number, oldest first.
     unsynced: VecDeque<(Ticket, Vec<Write<Record>>)>,
     /// Whether an fsync is in progress.
     syncing: bool,
@@ -41,8 +41,8 @@ impl<Record: Clone> Disk<Record> {
         self.unsynced.push_back((ticket, batch));
     }
 
-    /// Starts an fsync of all written batches and returns the last ticket that it covers. Returns
-    /// `None` if there is nothing to sync or an fsync is in progress.
+    /// Starts an fsync of all written batches, and returns the sequence number of the last one.
+    /// Returns `None` if there is nothing to sync or an fsync is in progress.
     pub(super) fn begin_sync(&mut self) -> Option<Ticket> {
         if self.syncing {
             return None;
@@ -52,7 +52,7 @@ impl<Record: Clone> Disk<Record> {
         Some(last)
     }
 
-    /// Completes the fsync, making all batches up to ticket `last` durable.
+    /// Completes the fsync, making all batches up to the sequence number `last` durable.
     pub(super) fn end_sync(&mut self, last: Ticket) {
         while self.unsynced.front().is_some_and(|(ticket, _)| *ticket <= last) {
             self.persist_oldest();
@@ -68,7 +68,7 @@ impl<Record: Clone> Disk<Record> {
         self.syncing = false;
     }
 
-    /// Simulates a power loss, which a random prefix of the unsynced batches survives. Returns the
+    /// Simulates a power loss. Only a random prefix of the unsynced batches survives. Returns the
     /// number of lost batches.
     pub(super) fn crash(&mut self, rng: &mut ChaCha8Rng) -> usize {
         let kept = rng.random_range(0..=self.unsynced.len());
@@ -82,30 +82,30 @@ impl<Record: Clone> Disk<Record> {
     }
 
     /// Saves a backup of the synced records.
-    pub(super) fn save(&mut self) {
+    pub(super) fn save_backup(&mut self) {
         self.backup = Some(self.synced.clone());
     }
 
     /// Replaces the synced records with the backup. Returns `false` if there is no backup.
-    pub(super) fn roll_back(&mut self) -> bool {
+    pub(super) fn restore_backup(&mut self) -> bool {
         self.backup.as_ref().map(|backup| self.synced = backup.clone()).is_some()
     }
 
-    /// Returns the synced records in slot order, as a restarting node reads them.
+    /// Returns the synced records sorted by storage key, as a restarting node reads them.
     pub(super) fn read(&self) -> Vec<(Slot, Record)> {
-        self.slots().map(|slot| (slot.clone(), self.synced[slot].clone())).collect()
+        self.sorted_slots().map(|slot| (slot.clone(), self.synced[slot].clone())).collect()
     }
 
-    /// Returns the slots of the synced records, in order.
-    fn slots(&self) -> impl Iterator<Item = &Slot> {
-        let mut slots: Vec<&Slot> = self.synced.keys().collect();
-        slots.sort_unstable();
-        slots.into_iter()
+    /// Returns the storage keys of the synced records, in order.
+    fn sorted_slots(&self) -> impl Iterator<Item = &Slot> {
+        let mut sorted_slots: Vec<&Slot> = self.synced.keys().collect();
+        sorted_slots.sort_unstable();
+        sorted_slots.into_iter()
     }
 
-    /// Returns the slot of a uniformly random synced record, or `None` if the disk is empty.
+    /// Returns the storage key of a uniformly random synced record, or `None` if the disk is empty.
     pub(super) fn random_slot(&self, rng: &mut ChaCha8Rng) -> Option<&Slot> {
-        self.slots().choose(rng)
+        self.sorted_slots().choose(rng)
     }
 
     /// Returns the synced records, which are certain to survive a crash.

@@ -1,5 +1,5 @@
-//! Resource limits for one run. Without them, a core that sends more and more messages would
-//! exhaust memory long before the run ends.
+//! Resource limits for one simulated run. Without them, a buggy node that sends more and more
+//! messages would exhaust memory long before the run ends.
 //!
 //! The limits count events, not bytes or seconds, so a seed has the same verdict on every machine.
 
@@ -10,19 +10,19 @@ const MAX_QUEUED_EVENTS: usize = 500_000;
 
 /// Maximum number of events that a run may process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Budget(u64);
+pub(crate) struct EventBudget(u64);
 
-impl Budget {
+impl EventBudget {
     /// Returns the budget for `scenario`: about a thousand times what a typical Raft run needs.
     pub(crate) fn of(scenario: &Scenario) -> Self {
         let work =
             scenario.operations.operations().len() as u64 + 100 * scenario.time_limit.as_secs();
-        Budget(20_000_000 + work * u64::from(scenario.nodes) * 1_000)
+        EventBudget(20_000_000 + work * u64::from(scenario.nodes) * 1_000)
     }
 
     /// Returns the reason to abort the run if it has processed or queued too many events.
     #[inline]
-    pub(crate) fn exceeded(self, events: u64, queued: usize) -> Option<String> {
+    pub(crate) fn over_limit_reason(self, events: u64, queued: usize) -> Option<String> {
         if queued > MAX_QUEUED_EVENTS {
             return Some(format!("more than {MAX_QUEUED_EVENTS} messages and timers were waiting"));
         }

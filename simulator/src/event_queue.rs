@@ -5,23 +5,26 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
-/// Events due within this many nanoseconds go into the short sorted list.
+/// Events that are due within this many nanoseconds go into a short sorted list instead of the
+/// heap.
 const NEAR_WINDOW: u64 = 64_000_000;
-/// Maximum length of the sorted list. A heap is faster for more keys.
+/// Maximum length of the sorted list of events that are due soon. A heap is faster for more events.
 const NEAR_CAPACITY: usize = 64;
 
-/// Number of reserved sequence numbers, which is more than any schedule has steps.
-const RESERVED: u64 = 1 << Key::SLOT_BITS;
+/// Number of tie-breaking sequence numbers reserved for the steps of a fault schedule. No schedule
+/// has more steps than this.
+const RESERVED_SEQUENCE_NUMBERS: u64 = 1 << SortKey::SLOT_BITS;
 
-/// A priority queue of future events. Only the small keys are reordered; each event stays in its
-/// slot.
+/// A priority queue of future events. Events are stored in a slab and never move; only their small
+/// sort keys are reordered.
 #[derive(Clone, Debug)]
-pub(super) struct Queue<E> {
-    /// Sorted keys of events that are due soon, with the earliest last. Most events are messages,
-    /// and few are in flight at once, so this list saves sorting them among all timers and faults.
-    near: Vec<Key>,
-    /// All other keys.
-    heap: BinaryHeap<Reverse<Key>>,
+pub(super) struct EventQueue<E> {
+    /// Sort keys of the events that are due soon, with the earliest last. Most events are messages,
+    /// and few are in flight at once. This short list avoids sorting them among all the timers and
+    /// faults in the heap.
+    near: Vec<SortKey>,
+    /// Sort keys of the events that are not in `near`.
+    heap: BinaryHeap<Reverse<SortKey>>,
     /// Time of the most recently popped event.
     now: u64,
     events: Vec<Option<E>>,
@@ -31,43 +34,43 @@ pub(super) struct Queue<E> {
     reserved: Range<u64>,
 }
 
-/// Index of the slot that stores an event. Events are large, so they are moved as rarely as
+/// Index of an event in the queue's slab. Events are large, so they are moved as rarely as
 /// possible.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SlotIndex(u32);
 
-/// An event's sort key: its time in nanoseconds, its sequence number and its slot. They are packed
-/// into one integer, because comparing keys is most of the queue's work.
+/// An event's sort key: its time in nanoseconds, its sequence number and its slab index. They are
+/// packed into one integer, because comparing keys is most of the queue's work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Key(u128);
+struct SortKey(u128);
 
-impl Key {
+impl SortKey {
     const SLOT_BITS: u32 = 28;
-    const NEVER: Key = Key(u128::MAX);
+    const NEVER: SortKey = SortKey(u128::MAX);
 
     /// Packs a key. There is room for 2^28 slots and 2^36 sequence numbers.
     fn new(time: u64, sequence: u64, slot: u32) -> Self {
-        let low = sequence << Key::SLOT_BITS | u64::from(slot);
-        Key(u128::from(time) << 64 | u128::from(low))
+        let low = sequence << SortKey::SLOT_BITS | u64::from(slot);
+        SortKey(u128::from(time) << 64 | u128::from(low))
     }
 
     fn time(self) -> u64 {
         (self.0 >> 64) as u64
     }
 
-    fn position(self) -> u64 {
-        self.0 as u64 >> Key::SLOT_BITS
+    fn sequence(self) -> u64 {
+        self.0 as u64 >> SortKey::SLOT_BITS
     }
 
     fn slot(self) -> usize {
-        self.0 as usize & ((1 << Key::SLOT_BITS) - 1)
+        self.0 as usize & ((1 << SortKey::SLOT_BITS) - 1)
     }
 }
 
-impl<E> Queue<E> {
+impl<E> EventQueue<E> {
     /// Creates an empty queue.
     pub(super) fn new() -> Self {
-        Queue {
+        EventQueue {
             near: Vec::new(),
             now: 0,
             heap: BinaryHeap::new(),
@@ -86,37 +89,38 @@ impl<E> Queue<E> {
     /// Schedules `event` at `time`, after all events already scheduled for that time.
     #[inline(always)]
     pub(super) fn push(&mut self, time: u64, event: E) {
-        let slot = self.schedule(time);
+        let slot = self.insert_key(time);
         self.events[slot].get_or_insert(event);
     }
 
     /// Reserves a range of sequence numbers for [`Self::push_reserved`].
     pub(super) fn reserve(&mut self) {
-        self.reserved = self.sequence..self.sequence + RESERVED;
+        self.reserved = self.sequence..self.sequence + RESERVED_SEQUENCE_NUMBERS;
         self.sequence = self.reserved.end;
     }
 
     /// Schedules `event` at `time`, with the reserved sequence number at offset `position`.
     pub(super) fn push_reserved(&mut self, time: u64, position: u64, event: E) {
-        let slot = self.free_slots.pop().unwrap_or_else(|| self.grow());
+        let slot = self.free_slots.pop().unwrap_or_else(|| self.add_slot());
         self.events[slot as usize] = Some(event);
-        self.heap.push(Reverse(Key::new(time, self.reserved.start + position, slot)));
+        self.heap.push(Reverse(SortKey::new(time, self.reserved.start + position, slot)));
     }
 
     /// Removes all events that have a reserved sequence number.
     pub(super) fn clear_reserved(&mut self) {
         for Reverse(key) in std::mem::take(&mut self.heap) {
-            match self.reserved.contains(&key.position()) {
+            match self.reserved.contains(&key.sequence()) {
                 true => drop(self.take(SlotIndex(key.slot() as u32))),
                 false => self.heap.push(Reverse(key)),
             }
         }
     }
 
-    /// Queues a key for an event at `time` and returns the index of its empty slot.
-    fn schedule(&mut self, time: u64) -> usize {
-        let slot = self.free_slots.pop().unwrap_or_else(|| self.grow());
-        let key = Key::new(time, self.sequence, slot);
+    /// Inserts a sort key for an event at `time`, and returns the index of the empty slab entry for
+    /// the event.
+    fn insert_key(&mut self, time: u64) -> usize {
+        let slot = self.free_slots.pop().unwrap_or_else(|| self.add_slot());
+        let key = SortKey::new(time, self.sequence, slot);
         self.sequence += 1;
         let mut at = self.near.len();
         if time.wrapping_sub(self.now) >= NEAR_WINDOW || at >= NEAR_CAPACITY {
@@ -134,18 +138,18 @@ impl<E> Queue<E> {
     }
 
     #[cold]
-    fn grow(&mut self) -> u32 {
+    fn add_slot(&mut self) -> u32 {
         self.events.push(None);
-        assert!(self.events.len() >> Key::SLOT_BITS == 0, "the event queue is full");
+        assert!(self.events.len() >> SortKey::SLOT_BITS == 0, "the event queue is full");
         self.events.len() as u32 - 1
     }
 
-    /// Pops the next event if it is due before `end`, and returns its slot. The event stays in the
-    /// slot until [`Self::take`] is called.
+    /// Pops the next event if it is due before `end`, and returns its slab index. The event stays
+    /// in the slab until [`Self::take`] is called.
     #[inline(always)]
     pub(super) fn pop_before(&mut self, end: u64) -> Option<SlotIndex> {
-        let near = self.near.last().copied().unwrap_or(Key::NEVER);
-        let later = self.heap.peek().map_or(Key::NEVER, |key| key.0);
+        let near = self.near.last().copied().unwrap_or(SortKey::NEVER);
+        let later = self.heap.peek().map_or(SortKey::NEVER, |key| key.0);
         let next = near.min(later);
         if next.time() >= end {
             return None;
@@ -191,7 +195,7 @@ mod tests {
     fn events_are_ordered_by_time_then_by_insertion() {
         for seed in 0..40 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let (mut queue, mut sorted) = (Queue::new(), BTreeSet::new());
+            let (mut queue, mut sorted) = (EventQueue::new(), BTreeSet::new());
             let push_probability = rng.random_range(0.3..0.8);
             for number in 0..1_000 {
                 // Use few distinct times, so that ties are common in both the list and the heap.

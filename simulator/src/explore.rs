@@ -33,7 +33,7 @@ pub struct Coverage {
     pub unknown: u64,
     /// Number of seeds that tested nothing, because no read succeeded or no fault took effect.
     pub untested: u64,
-    /// Number of seeds that violate each guarantee that the store does not claim.
+    /// For each guarantee that the store does not claim, the number of seeds that violate it.
     pub not_guaranteed: BTreeMap<Cow<'static, str>, u64>,
     /// Total number of operations.
     pub operations: u64,
@@ -51,7 +51,8 @@ pub struct Coverage {
     pub traffic: Traffic,
     /// Statistics on node faults.
     pub hardship: FaultStats,
-    /// Coverage counters: how often each situation of interest occurred.
+    /// Coverage counters: how often each situation of interest, such as a snapshot installation,
+    /// occurred.
     pub sometimes: BTreeMap<Cow<'static, str>, u64>,
     /// Total virtual time, in nanoseconds.
     pub virtual_ns: u64,
@@ -208,7 +209,8 @@ pub fn explore_system(
         let result = run_system_seed(system, settings, seed, RecordOptions::NOTHING).map(|run| {
             let mut partial = Exploration::default();
             partial.add(seed, run);
-            // Results may wait for earlier seeds. Keep a whole run only if it may be the first.
+            // A result may stay in memory until earlier seeds finish. Keep the whole run only if it
+            // may be the violation with the lowest seed.
             partial.first.take_if(|_| lowest_violation.fetch_min(seed, Ordering::Relaxed) < seed);
             partial
         });
@@ -238,10 +240,10 @@ mod tests {
     use crate::system::SimError;
     use crate::{Recorded, Scenario};
 
-    /// The built-in stores, except that seeds from the given one on cannot be simulated.
-    struct FailsFrom(u64);
+    /// The built-in stores, except that simulating fails for the given seed and all higher ones.
+    struct FailsFromSeed(u64);
 
-    impl Simulated for FailsFrom {
+    impl Simulated for FailsFromSeed {
         fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
             Stores.profile(name, nodes)
         }
@@ -288,7 +290,7 @@ mod tests {
             let parallel = |failing, keep_going| {
                 let (stop, done) = (&AtomicBool::new(false), &AtomicU64::new(0));
                 let options = ExploreOptions { jobs, keep_going, stop, done };
-                explore_system(&FailsFrom(failing), &settings, 1..=12, options).map(|found| {
+                explore_system(&FailsFromSeed(failing), &settings, 1..=12, options).map(|found| {
                     (
                         found.coverage,
                         found.violations,

@@ -3,11 +3,11 @@
 //! Their names are keys in JSON output and stored runs, so they cannot change. Use these functions
 //! when printing a name, but never when comparing or storing one.
 
-/// Returns the label of the coverage counter `key`: a plural noun phrase that can follow a count.
-/// A key that needs no label, or belongs to a custom core, is returned unchanged.
+/// Returns the label of the coverage counter `key`: a plural noun phrase that can follow a count. A
+/// key that needs no label, or belongs to a user-defined protocol, is returned unchanged.
 pub fn counter(key: &str) -> &str {
     match key {
-        // Faults.
+        // Counters for injected faults.
         "clocks leapt ahead" => "clock jumps",
         "deadlines leapt over" => "timer deadlines skipped by clock jumps",
         "clocks changed their rate" => "clock rate changes",
@@ -18,20 +18,20 @@ pub fn counter(key: &str) -> &str {
         "changes of membership given up" => "membership changes abandoned",
         "leaderships handed over" => "leadership transfers",
         "leaderships not handed over" => "failed leadership transfers",
-        // Requests and cluster snapshots.
+        // Counters for requests and cluster snapshots.
         "requests given up" => "requests timed out",
         "requests refused as busy" => "requests rejected as busy",
         "snapshots taken" => "cluster snapshots completed",
         "snapshots with messages on their way" => "cluster snapshots with in-flight messages",
         "snapshots void by a crash" => "cluster snapshots invalidated by a crash",
         "snapshots given up" => "cluster snapshots timed out",
-        // Raft.
+        // Counters of the Raft store.
         "elections thought of" => "pre-vote rounds",
         "promises kept over a crash" => "promises that survived a crash",
         "votes kept over a crash in their term" => "current-term votes that survived a crash",
         "learners made voters" => "learners promoted to voters",
         "removed servers that would stand for election" => "pre-vote rounds by non-voters",
-        // CASPaxos.
+        // Counters of the CASPaxos store.
         "proposals at once" => "proposals that skipped the prepare phase",
         "proposals for several requests" => "batched proposals",
         "requests that another node proposed" => "forwarded requests",
@@ -41,7 +41,7 @@ pub fn counter(key: &str) -> &str {
             "stale proposals ignored after tombstone collection"
         }
         "keys proposed again for new members" => "keys re-proposed in membership changes",
-        // The eventual store.
+        // Counters of the eventually consistent store.
         "concurrent values kept" => "conflicts kept as siblings",
         "messages too old to be taken" => "expired messages ignored",
         "reads that repaired" => "read repairs",
@@ -52,8 +52,8 @@ pub fn counter(key: &str) -> &str {
     }
 }
 
-/// Returns the label of the invariant `name`. A name that needs no label, or belongs to a custom
-/// core, is returned unchanged.
+/// Returns the label of the invariant `name`. A name that needs no label, or belongs to a
+/// user-defined protocol, is returned unchanged.
 pub fn invariant(name: &str) -> &str {
     match name {
         "sense" => "valid messages",

@@ -12,7 +12,7 @@
 //! | `run` | drives the harness's [`Run`](rashomon_harness::run::Run) in virtual time |
 //! | `world`, `network`, `disk`, `clock` | simulated nodes, network, disks and clocks |
 //! | [`environment`], [`random_faults`], `churn`, `schedules` | faults generated from a seed |
-//! | [`choices`], `values` | other random parameters: nodes, workload, clients, values |
+//! | [`choices`], `value_encoding` | other random parameters: nodes, workload, clients, values |
 //! | `snapshots` | consistent snapshots during a run |
 //! | [`verdict`], [`explore`] | checks one run, or many in parallel |
 //! | [`replay`] | replays stored runs, which may behave differently in another version |
@@ -24,7 +24,6 @@
 //! A run never depends on the system clock, thread scheduling, the order of addresses or hashes, or
 //! floating-point functions that differ between machines.
 
-mod budget;
 pub mod checkpoints;
 pub mod choices;
 mod churn;
@@ -34,15 +33,17 @@ mod clock;
 pub mod deprecated;
 mod disk;
 pub mod environment;
+mod event_budget;
 mod event_log;
+mod event_queue;
 pub mod explore;
-mod guard;
 pub mod labels;
 #[cfg(any(test, feature = "labs"))]
 pub mod labs;
+mod likely_causes;
 mod network;
+mod panic_guard;
 pub mod pool;
-mod queue;
 pub mod random_faults;
 mod recorded;
 pub mod replay;
@@ -51,11 +52,10 @@ pub mod scenario;
 mod schedules;
 pub mod shrink;
 mod snapshots;
-mod suspects;
 pub mod system;
 #[cfg(test)]
 mod tests;
-mod values;
+mod value_encoding;
 pub mod verdict;
 mod world;
 
@@ -72,7 +72,7 @@ pub use recorded::{RecordOptions, Recorded};
 pub use scenario::Scenario;
 pub use snapshots::Snapshots;
 pub use system::{Simulated, Stores, Subject};
-pub use values::Values;
+pub use value_encoding::Values;
 pub use world::{FaultStats, TimeRange};
 
 pub use crate::deprecated::root::*;
@@ -91,8 +91,8 @@ pub struct Settings {
     /// A fixed fault schedule to use instead of a generated one. Steps after the time limit are
     /// dropped.
     pub schedule: Option<Schedule>,
-    /// Whether each seed generates its schedule from a random
-    /// [`Mixture`](rashomon_nemesis::Mixture), as live runs do.
+    /// Whether each seed generates its fault schedule from a random weighting of fault kinds (a
+    /// [`Mixture`](rashomon_nemesis::Mixture)), as live runs do.
     pub swarm: bool,
     /// Number of nodes.
     pub nodes: u16,
@@ -113,7 +113,7 @@ impl Settings {
         let Settings { profile, workload, nodes, concurrency, rate, .. } = self;
         let faults = if self.swarm { "swarm".to_owned() } else { self.nemesis.to_string() };
         let options = match &self.choices {
-            Some(choices) => format!("{} --nemesis {faults}", choices.options()),
+            Some(choices) => format!("{} --nemesis {faults}", choices.command_line_options()),
             None => format!(
                 "--store {} --workload {workload} --nemesis {faults} --nodes {nodes} \
                  --concurrency {concurrency} --rate {rate}",

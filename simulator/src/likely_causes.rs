@@ -2,8 +2,8 @@
 
 use rashomon_stores::witness::{InvariantViolation, Occasion};
 
-/// Returns the mechanisms that may have caused `violation`, most likely first, by their names in
-/// [`suspects`](rashomon_harness::cause::suspects).
+/// Returns the kinds of bug that may have caused `violation`, most likely first. The names are
+/// those in [`suspects`](rashomon_harness::cause::suspects).
 pub(crate) fn likely_causes(violation: &InvariantViolation) -> &'static [&'static str] {
     match violation.invariant {
         _ if violation.occasion() == Some(Occasion::Restart) => &["amnesia", "unsynced"],
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suspects_depend_on_the_occasion_and_not_on_the_wording() {
+    fn likely_causes_depend_on_the_triggering_event_not_the_message() {
         let violation = || InvariantViolation::new("durable promises", "the vote of n1 comes back");
         assert_eq!(likely_causes(&violation())[0], "unsynced");
         assert_eq!(likely_causes(&violation().at(Occasion::Restart))[0], "amnesia");

@@ -1,11 +1,11 @@
-//! Catches panics and hangs in protocol cores.
+//! Catches panics and hangs in the code under test: the nodes' protocol state machines ("cores").
 //!
 //! A panic in a core is a finding of the run, so its message is captured for the verdict instead of
 //! being printed. Any other panic is a bug in the simulator and goes to the previous panic hook.
 //!
-//! A call that never returns can only be stopped by ending the process. A watchdog checks all
-//! guarded calls every second. If one hangs, it exits with a message that names the seed. It has no
-//! effect on runs that do not hang.
+//! A call that never returns can only be stopped by ending the process. A watchdog checks all calls
+//! into cores every second. If one hangs, the watchdog exits the process with a message that names
+//! the seed. It has no effect on runs that do not hang.
 
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -19,9 +19,9 @@ use std::time::Duration;
 use rashomon_stores::replica::NodeId;
 
 thread_local! {
-    /// Whether this thread is in a guarded call.
+    /// Whether this thread is inside a call to [`guarded`].
     static GUARDED: Cell<bool> = const { Cell::new(false) };
-    /// The message of the last panic in a guarded call on this thread.
+    /// The message of the last panic that [`guarded`] caught on this thread.
     static PANIC_MESSAGE: RefCell<String> = const { RefCell::new(String::new()) };
     /// This thread's state, shared with the watchdog.
     static THREAD_STATE: Arc<ThreadState> = ThreadState::new();
@@ -32,22 +32,22 @@ thread_local! {
 struct ThreadState {
     /// The seed that the thread is running.
     seed: AtomicU64,
-    /// The node whose core was called last.
+    /// The node whose state machine was called last.
     node: AtomicU64,
-    /// Incremented on entering and on leaving a guarded call, so it is odd during a call.
+    /// Incremented on entering and on leaving [`guarded`], so it is odd during a call.
     transitions: AtomicU64,
 }
 
-/// The threads that have made guarded calls.
+/// The threads that the watchdog monitors: those that have called [`guarded`].
 static THREADS: Mutex<Vec<Weak<ThreadState>>> = Mutex::new(Vec::new());
 
 /// Interval between watchdog checks, in milliseconds.
 static CHECK_INTERVAL_MS: AtomicU64 = AtomicU64::new(1_000);
-/// Number of consecutive checks after which a call counts as hung. The watchdog counts checks
-/// instead of time, because a suspended or overloaded machine delays it too.
+/// Number of consecutive watchdog checks after which a call counts as hung. Counting checks instead
+/// of time avoids false alarms, because a suspended or overloaded machine delays the checks too.
 const MAX_CHECKS: u32 = 30;
-/// The lower limit that applies when the process uses more than [`HIGH_MEMORY_KB`], because the
-/// hung call may be allocating the memory.
+/// Number of watchdog checks after which a call counts as hung if the process uses more than
+/// [`HIGH_MEMORY_KB`]. It is lower because the hung call may be allocating the memory.
 const MAX_CHECKS_HIGH_MEMORY: u32 = 3;
 const HIGH_MEMORY_KB: u64 = 4 << 20;
 /// Exit code for an internal error: `EX_SOFTWARE` in `sysexits.h`.
@@ -66,7 +66,7 @@ impl ThreadState {
     }
 }
 
-/// Runs the watchdog, which exits the process if a guarded call does not return.
+/// Runs the watchdog, which exits the process if a call to [`guarded`] does not return.
 fn run_watchdog() {
     let mut active_calls: Vec<(Weak<ThreadState>, u64, u32)> = Vec::new();
     loop {
@@ -103,7 +103,7 @@ fn memory_kb() -> u64 {
 fn exit_on_hang(state: &ThreadState) -> ! {
     let (seed, node) = (state.seed.load(Ordering::Relaxed), state.node.load(Ordering::Relaxed));
     eprintln!(
-        "\nerror: seed {seed} hangs: the core of n{node} does not return from a step.\n\
+        "\nerror: seed {seed} hangs: node n{node} never finishes handling an input.\n\
          Run only that seed, and attach a debugger to find the loop."
     );
     process::exit(EX_SOFTWARE)
@@ -116,7 +116,7 @@ pub(super) fn set_seed(seed: u64) {
 
 /// Like [`guarded`], but also records `node` for the watchdog's message.
 #[inline(always)]
-pub(super) fn guarded_at<T>(node: NodeId, call: impl FnOnce() -> T) -> Result<T, String> {
+pub(super) fn guarded_for_node<T>(node: NodeId, call: impl FnOnce() -> T) -> Result<T, String> {
     THREAD_STATE.with(|state| state.node.store(node.0.into(), Ordering::Relaxed));
     guarded(call)
 }
@@ -126,15 +126,15 @@ pub(super) fn guarded_at<T>(node: NodeId, call: impl FnOnce() -> T) -> Result<T,
 /// After a panic, any state that `call` modified is unspecified and must not be used again.
 #[inline(always)]
 pub(super) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, String> {
-    toggle_guarded();
+    record_guard_transition();
     let result = panic::catch_unwind(AssertUnwindSafe(call));
-    toggle_guarded();
+    record_guard_transition();
     result.map_err(|_| PANIC_MESSAGE.take().replace('\n', " "))
 }
 
-/// Records that a guarded call starts or ends.
+/// Records that this thread enters or leaves [`guarded`].
 #[inline]
-fn toggle_guarded() {
+fn record_guard_transition() {
     // Only this thread writes the counter, so a load and a store suffice.
     THREAD_STATE.with(|state| {
         state.transitions.store(state.transitions.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
@@ -142,7 +142,7 @@ fn toggle_guarded() {
     GUARDED.set(!GUARDED.get());
 }
 
-/// Installs a panic hook that captures the panics of guarded calls instead of printing them.
+/// Installs a panic hook that captures panics inside [`guarded`] instead of printing them.
 fn install_panic_hook() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

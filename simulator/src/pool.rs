@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn stopping_loses_no_item_that_was_taken() {
+    fn every_started_item_is_reported_after_a_stop() {
         for limit in [0, 100] {
             let (taken, mut seen) = (AtomicU64::new(0), Vec::new());
             let items = std::iter::repeat_with(|| taken.fetch_add(1, Ordering::Relaxed));
@@ -173,14 +173,14 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "work failed")]
-    fn a_panic_in_work_ends_an_endless_run() {
+    fn panic_in_work_stops_the_pool() {
         let work = |item| assert!(item != 5, "work failed");
         unordered(3, 0u64.., || false, work, Continue);
     }
 
     #[test]
     #[should_panic(expected = "callback failed")]
-    fn a_panic_in_the_callback_ends_an_endless_run() {
+    fn panic_in_the_callback_stops_the_pool() {
         unordered(3, 0u64.., || false, |item| item, |_| panic!("callback failed"));
     }
 }

@@ -27,22 +27,21 @@ pub enum RandomFault {
     /// The node pauses, as in a long garbage collection or when its process is stopped.
     Pause,
     /// The node's clock jumps forward, as after a virtual machine is suspended. It never jumps
-    /// back, because cores see a monotonic clock.
+    /// back, because nodes are given a monotonic clock.
     ClockJump,
     /// The node's clock changes its rate repeatedly for a while.
     ClockStrobe,
-    /// Every step is slow for a while, so inputs queue up, as on a shared machine or an overheated
-    /// CPU.
+    /// For a while, the node takes longer to process each input, so inputs queue up. This happens
+    /// on a shared machine or with an overheated CPU.
     SlowCpu,
-    /// An fsync fails. The disk's contents are then unknown, so the host stops the node, as the
-    /// storage contract requires, and a supervisor restarts it (Rebello et al., "Can Applications
-    /// Recover from fsync Failures?", ATC 2020).
+    /// An fsync fails. The disk's contents are then unknown, so the node stops, and a supervisor
+    /// restarts it (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020).
     FsyncFailure,
     /// The disk is full for a while. Every write fails like an fsync failure, even after a restart.
     FullDisk,
-    /// A record on the disk is corrupted. The host's checksums detect this at the next start, and
-    /// the node stays down permanently, because a node that lost state must not rejoin under its
-    /// old identity (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST
+    /// A record on the disk is corrupted. Checksums detect this at the next start, and the node
+    /// stays down permanently, because a node that lost state must not rejoin under its old
+    /// identity (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST
     /// 2018).
     BitRot,
 }
@@ -93,7 +92,8 @@ impl RandomFault {
             | RandomFault::ClockStrobe
             | RandomFault::SlowCpu => 1_500..15_000,
             RandomFault::FsyncFailure | RandomFault::FullDisk => 5_000..40_000,
-            // Rarer, because the node is lost for the rest of the run.
+            // Bit rot is rarer than the other faults, because the node is lost for the rest of the
+            // run.
             RandomFault::BitRot => 10_000..60_000,
         }
     }
@@ -116,14 +116,14 @@ pub struct RandomFaults([Option<u64>; RandomFault::ALL.len()]);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseRandomFaultError {
     /// The name is unknown.
-    #[error("unknown random fault {0:?}; known: {known}", known = known())]
+    #[error("unknown random fault {0:?}; known: {known}", known = known_fault_names())]
     Unknown(String),
     /// The interval is malformed or out of range.
     #[error("invalid fault interval {0:?}; write a time like `2.5s`, from 1ms to an hour")]
     Time(String),
 }
 
-fn known() -> String {
+fn known_fault_names() -> String {
     RandomFault::ALL.map(RandomFault::name).join(", ")
 }
 
@@ -167,7 +167,7 @@ impl RandomFaults {
         faults
     }
 
-    fn enabled(&self) -> impl Iterator<Item = (RandomFault, u64)> {
+    fn enabled_faults(&self) -> impl Iterator<Item = (RandomFault, u64)> {
         RandomFault::ALL.into_iter().filter_map(|fault| Some((fault, self.interval(fault)?)))
     }
 }
@@ -175,7 +175,7 @@ impl RandomFaults {
 impl fmt::Display for RandomFaults {
     /// Writes clauses for the end of an environment's summary, such as `; a pause every 2300 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.enabled().try_for_each(|(fault, every)| {
+        self.enabled_faults().try_for_each(|(fault, every)| {
             write!(f, "; a {} every {} ms", fault.name(), every / MILLISECOND)
         })
     }
@@ -184,7 +184,8 @@ impl fmt::Display for RandomFaults {
 impl Serialize for RandomFaults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let time = |every| TextDuration(Duration::from_nanos(every));
-        serializer.collect_map(self.enabled().map(|(fault, every)| (fault.name(), time(every))))
+        serializer
+            .collect_map(self.enabled_faults().map(|(fault, every)| (fault.name(), time(every))))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{FaultStats, Snapshots, TimeRange, Traffic};
 pub struct RecordOptions {
     /// Whether to record a human-readable log of all events.
     pub story: bool,
-    /// Whether to record a trace of each node, with vector clocks.
+    /// Whether to record each node's events with vector clocks.
     pub node_traces: bool,
     /// If set, consistent snapshots are taken and passed to the invariant checker.
     pub snapshots: Option<Snapshots>,
@@ -26,9 +26,9 @@ impl RecordOptions {
     /// Records only the history.
     pub const NOTHING: RecordOptions =
         RecordOptions { story: false, node_traces: false, snapshots: None, messages: None };
-    /// Also records the event log.
+    /// Records the history and the human-readable event log.
     pub const EVENT_LOG: RecordOptions = RecordOptions { story: true, ..RecordOptions::NOTHING };
-    /// Also records node traces.
+    /// Records the history and each node's events.
     pub const NODE_TRACES: RecordOptions =
         RecordOptions { node_traces: true, ..RecordOptions::NOTHING };
 }
@@ -54,9 +54,9 @@ pub struct Recorded {
     pub simulated: u64,
     /// The human-readable event log, if requested.
     pub story: Option<String>,
-    /// The node traces (see [`rashomon_stores::observe::trace`]), if requested.
+    /// The events recorded at each node (see [`rashomon_stores::observe::trace`]), if requested.
     pub traces: Vec<(NodeId, Vec<u8>)>,
-    /// The steps that were injected, with their actual times and target nodes.
+    /// The fault schedule steps that were executed, with their actual times and target nodes.
     pub struck: Vec<Step>,
     /// Indexes of the scenario's operations that were invoked.
     pub begun: Vec<usize>,

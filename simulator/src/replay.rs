@@ -18,17 +18,18 @@ use crate::shrink::Symptom;
 use crate::verdict::{CheckedRun, SeedError, run_scenario, write_history};
 use crate::{RecordOptions, Scenario, Simulated};
 
-/// The search ends after this many seeds or this many simulated events, which takes a few seconds.
+/// The search for a stored violation ends after this many seeds or `EVENTS_MAX` simulated events,
+/// which takes a few seconds.
 const SEEDS_MAX: u64 = 1_000;
 const EVENTS_MAX: u64 = 30_000_000;
 
 /// The recorded outcome of a stored simulation.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {
-    /// The version that ran it, if that was recorded.
+    /// The version of Rashomon that ran the simulation, if that was recorded.
     version: Option<String>,
     history: Option<Vec<u8>>,
-    /// The kind of violation that it showed, in the text form of a [`Symptom`].
+    /// The kind of violation that the simulation showed, in the text form of a [`Symptom`].
     violation: Option<String>,
 }
 
@@ -61,7 +62,7 @@ impl Stored {
         };
         Ok(Stored {
             history,
-            violation: results.as_ref().and_then(violation),
+            violation: results.as_ref().and_then(violation_name),
             version: results.map(|results| results.plan.version),
         })
     }
@@ -69,8 +70,8 @@ impl Stored {
     /// Returns the recorded outcome of the scenario `file` at `path`: the violation in its `expect`
     /// key, or the results of the run that it belongs to.
     ///
-    /// The outcome is empty unless another version wrote the file and it still has a planted bug.
-    /// Any other scenario may have been edited or fixed so that it passes.
+    /// The outcome is empty unless another version wrote the file and the scenario has a planted
+    /// bug. Any other scenario may pass legitimately, because it was edited or the store was fixed.
     pub fn of_file(file: &ScenarioFile, path: &Path) -> Self {
         let is_current = file.version.as_deref() == Some(rashomon_harness::version::current());
         if is_current || file.scenario.bug.is_none() {
@@ -96,7 +97,8 @@ impl Stored {
         let mut replayed = Vec::new();
         write_history(&run.recorded.events, &mut replayed).ok()?;
         let replayed = String::from_utf8_lossy(&replayed);
-        // Findings are appended to a stored history, and are compared through the results.
+        // Ignore the finding events at the end of a stored history. Findings are compared through
+        // the run's results instead.
         let finding = format!("\"f\":\"{}\"", Finding::FUNCTION);
         let is_event = |line: &&str| !line.contains(&finding);
         let (mut stored, mut replayed) =
@@ -106,9 +108,9 @@ impl Stored {
         pairs.position(|(stored, replayed)| stored != replayed).map(|index| index + 1)
     }
 
-    /// If `run` lacks the stored violation, runs its scenario with other seeds and replaces `run`
-    /// with the first that shows it. If none does, `run` is replaced with any other violation
-    /// found, or its verdict becomes UNKNOWN.
+    /// Looks for the stored violation if `run` lacks it. Runs the same scenario with other seeds,
+    /// and replaces `run` with the first run that shows the violation. If none does, `run` is
+    /// replaced with any run that has another violation, or else its verdict becomes UNKNOWN.
     ///
     /// Returns `None` if no search was needed.
     ///
@@ -166,7 +168,7 @@ fn has_violation(run: &CheckedRun, violation: &str) -> bool {
 }
 
 /// Returns the kind of violation in stored results, in the text form of a [`Symptom`].
-fn violation(results: &Results) -> Option<String> {
+fn violation_name(results: &Results) -> Option<String> {
     let signature = Signature::of(results)?;
     Some(match results.first_violated() {
         Some(row) if row.transactions.is_some() => row.guarantee.to_string(),

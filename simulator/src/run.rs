@@ -23,11 +23,11 @@ use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
 use rashomon_systems::builtin::agree::{agree, member, progress_hash};
 
 use super::Scenario;
-use super::budget::Budget;
 use super::checkpoints::{Checkpoints, MIN_CHECKPOINT_EVENTS};
 use super::client::{Client, ClientOptions};
+use super::event_budget::EventBudget;
 use super::event_log::EventLog;
-use super::guard::guarded;
+use super::panic_guard::guarded;
 use super::random_faults::RandomFault;
 use super::recorded::{RecordOptions, Recorded};
 use super::snapshots::{POLL_INTERVAL, SnapshotCollector, SnapshotOutcome};
@@ -35,9 +35,9 @@ use super::world::{
     FaultChange, FaultEvent, MessageRecorder, ObserverOptions, Response, World, WorldEvent,
 };
 
-/// The timers that the driver sets.
+/// The timers that the simulation driver sets.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Wake {
+pub(super) enum DriverTimer {
     /// A timer that the harness requested.
     Alarm(Alarm),
     /// A client's retry delay has elapsed.
@@ -57,7 +57,7 @@ pub(super) struct Run<R: Replica, W> {
     run: harness::Run,
     /// Inputs queued for the harness.
     inbox: VecDeque<Input>,
-    world: World<R, Wake>,
+    world: World<R, DriverTimer>,
     clients: Vec<Client>,
     /// Settings shared by all clients.
     client_options: ClientOptions,
@@ -70,8 +70,9 @@ pub(super) struct Run<R: Replica, W> {
     names: Vec<Arc<str>>,
     requests: u64,
     next_cluster_check: u64,
-    /// Baseline of each active fault, used to determine whether it took effect: the number of
-    /// messages disrupted before a link fault, or the number of nodes that another fault affected.
+    /// For each active fault, a count from which to tell whether it took effect. For a link fault,
+    /// this is the number of messages disrupted before it started. For any other fault, it is the
+    /// number of nodes affected.
     baselines: BTreeMap<u64, u64>,
     /// The active random faults, with their IDs in the history.
     random_faults: Vec<(NodeId, RandomFault, u64)>,
@@ -104,13 +105,14 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             world.observe_nodes(ObserverOptions { traced: record.node_traces, bug });
         }
         world.enable_tracking_for(&checker);
-        let plan = scenario.live_plan(profile);
+        let plan = scenario.plan_with_operations(profile);
         let mut run = harness::Run::new(&plan, profile);
         run.set_verbosity(if record.story { Verbosity::Everything } else { Verbosity::Silent });
         let count = run.clients();
         let client_options = ClientOptions {
             retries_safe: profile.retries_safe,
-            // With small limits, the session table holds only one session per client.
+            // With small limits, the store's session table has room for only one session per
+            // client, so clients must not open new ones.
             keeps_session: scenario.small_limits,
             values: scenario.values,
             ..ClientOptions::default()
@@ -151,7 +153,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         }
     }
 
-    /// Runs to completion. The run ends early if a core panics or cannot restart.
+    /// Runs to completion. The run ends early if a node panics or cannot restart.
     ///
     /// With `checkpoints`, resumes from the latest usable checkpoint and may save a new one.
     pub(super) fn run_to_end(mut self, checkpoints: Option<&mut Checkpoints>) -> Recorded {
@@ -186,10 +188,10 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     /// Runs the workload, healing and recovery phases.
     ///
     /// # Errors
-    /// If a core fails, or the final invariant check does.
+    /// If a node panics, livelocks or cannot restart, or if the final invariant check fails.
     fn run_phases(&mut self) -> Result<(), InvariantViolation> {
         if let Some(why) = self.run_until(u64::MAX)? {
-            self.record(fault_log::over_budget(&why));
+            self.record_entry(fault_log::over_budget(&why));
             return Ok(());
         }
         self.world.end_bit_rot();
@@ -197,25 +199,28 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         self.check_cluster(true)
     }
 
-    fn start(&mut self) -> Result<(), InvariantViolation> {
+    fn start_cluster(&mut self) -> Result<(), InvariantViolation> {
         for id in self.world.ids() {
             self.world.start(id)?;
         }
         if self.snapshot_collector.is_periodic() {
-            self.world.wake_at(0, Wake::PollSnapshot);
+            self.world.wake_at(0, DriverTimer::PollSnapshot);
         }
-        self.world.begin_plan();
-        self.feed(Input::Begin)
+        self.world.reserve_fault_step_order();
+        self.feed_harness(Input::Begin)
     }
 
-    /// Processes all events before time `end`. Returns the reason if the run exceeds its budget.
+    /// Processes all events before time `end`. Returns the reason if the run is aborted for having
+    /// too many events.
     fn run_until(&mut self, end: u64) -> Result<Option<String>, InvariantViolation> {
         if !std::mem::replace(&mut self.has_started, true) {
-            self.start()?;
+            self.start_cluster()?;
         }
-        let budget = Budget::of(&self.scenario);
+        let budget = EventBudget::of(&self.scenario);
         while self.recovery.is_none() {
-            if let Some(why) = budget.exceeded(self.world.events, self.world.queued_events()) {
+            if let Some(why) =
+                budget.over_limit_reason(self.world.events, self.world.queued_events())
+            {
                 return Ok(Some(why));
             }
             if !self.world.fault_events.is_empty() {
@@ -228,7 +233,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             match self.world.advance(self.run.pause().min(end)) {
                 Some(event) => self.handle_event(event)?,
                 None if end < self.run.pause() => break,
-                None => self.feed(Input::PauseOver)?,
+                None => self.feed_harness(Input::PauseOver)?,
             }
         }
         Ok(None)
@@ -239,8 +244,8 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         &mut self,
         checkpoints: &mut Checkpoints,
     ) -> Result<(), InvariantViolation> {
-        let earlier = checkpoints.latest::<Self>(&self.scenario);
-        if let Some(run) = earlier.and_then(|run| run.replanned(&self.scenario)) {
+        let earlier = checkpoints.latest_usable::<Self>(&self.scenario);
+        if let Some(run) = earlier.and_then(|run| run.with_new_scenario(&self.scenario)) {
             *self = run;
             checkpoints.skipped += self.world.events;
             self.execute_effects()?;
@@ -249,19 +254,20 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         if let Some(at) = checkpoints.next_checkpoint_time(&self.scenario, self.world.now())
             && self.run_until(at)?.is_none()
             && self.world.events >= before + MIN_CHECKPOINT_EVENTS
-            && let Some(copy) = self.replanned(&self.scenario)
+            && let Some(copy) = self.with_new_scenario(&self.scenario)
         {
             checkpoints.save(&self.scenario, at, copy);
         }
         Ok(())
     }
 
-    /// Clones the run to continue with `scenario`, which must match the current scenario up to now.
-    /// Only valid for runs without snapshots.
-    fn replanned(&self, scenario: &Scenario) -> Option<Self> {
-        let run = self.run.replanned(&scenario.live_plan(&self.profile), self.world.now())?;
+    /// Clones the run so that it continues with `scenario`, which must match the current scenario
+    /// up to now. Only valid for runs that take no cluster snapshots.
+    fn with_new_scenario(&self, scenario: &Scenario) -> Option<Self> {
+        let run =
+            self.run.replanned(&scenario.plan_with_operations(&self.profile), self.world.now())?;
         let mut world = self.world.clone();
-        world.cancel_planned();
+        world.cancel_fault_step_timers();
         Some(Run {
             scenario: scenario.clone(),
             profile: self.profile.clone(),
@@ -282,13 +288,13 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         })
     }
 
-    fn handle_event(&mut self, event: WorldEvent<Wake>) -> Result<(), InvariantViolation> {
+    fn handle_event(&mut self, event: WorldEvent<DriverTimer>) -> Result<(), InvariantViolation> {
         match event {
             WorldEvent::Step(id) => self.check_step(id)?,
             WorldEvent::Response(id, response) if id.0 & CLIENT_MASK == ADMIN_CLIENT => {
                 self.world.log(|| format!("response to an admin request: {response:?}"));
                 let (request, reply) = (id.0 >> CLIENT_BITS, classify_admin_response(&response));
-                self.feed(Input::Replied { request, reply })?;
+                self.feed_harness(Input::Replied { request, reply })?;
             }
             WorldEvent::Response(id, response) => {
                 let client = (id.0 & CLIENT_MASK) as usize;
@@ -296,8 +302,8 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                     self.receive_response(client, id, response)?;
                 }
             }
-            WorldEvent::Wake(wake) => self.wake(wake)?,
-            WorldEvent::Stopped(id) => self.crashed(id),
+            WorldEvent::Wake(wake) => self.on_timer(wake)?,
+            WorldEvent::Stopped(id) => self.on_node_crashed(id),
             WorldEvent::Broken(violation) => return Err(violation),
             WorldEvent::Nothing => {}
         }
@@ -306,7 +312,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
 
     /// Passes `input` and then any queued inputs to the harness, and executes the resulting
     /// effects.
-    fn feed(&mut self, input: Input) -> Result<(), InvariantViolation> {
+    fn feed_harness(&mut self, input: Input) -> Result<(), InvariantViolation> {
         let mut next = Some(input);
         while let Some(input) = next {
             self.run.step(self.world.now(), input);
@@ -319,12 +325,12 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     fn execute_effects(&mut self) -> Result<(), InvariantViolation> {
         while let Some(effect) = self.run.next_effect() {
             match effect {
-                Effect::Record(entry) => self.record(entry),
+                Effect::Record(entry) => self.record_entry(entry),
                 Effect::Wake { at, alarm: alarm @ Alarm::Step(number) } => {
-                    self.world.wake_as_planned(at, number, Wake::Alarm(alarm));
+                    self.world.set_fault_step_timer(at, number, DriverTimer::Alarm(alarm));
                 }
-                Effect::Wake { at, alarm } => self.world.wake_at(at, Wake::Alarm(alarm)),
-                Effect::Invoke { client, operation } => self.invoke(client, operation)?,
+                Effect::Wake { at, alarm } => self.world.wake_at(at, DriverTimer::Alarm(alarm)),
+                Effect::Invoke { client, operation } => self.invoke_operation(client, operation)?,
                 Effect::Reader(node) => {
                     let worker = Worker::reader(node, self.scenario.workload);
                     self.clients.push(Client::new(
@@ -336,7 +342,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                 }
                 Effect::Ask(query) => self.answer_query(query),
                 Effect::Apply { action, fault, ends } => {
-                    let applied = self.apply(&action, fault, &ends)?;
+                    let applied = self.apply_fault_action(&action, fault, &ends)?;
                     self.inbox.push_back(Input::Applied(applied));
                 }
                 Effect::Calm => {
@@ -351,10 +357,11 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                 Effect::Membership(Membership::Retired(node)) => {
                     let id = NodeId(node.0);
                     if self.world.crash(id) {
-                        self.crashed(id);
+                        self.on_node_crashed(id);
                     }
                 }
-                // Clients contact all nodes, whether or not they are members.
+                // Nothing to do: simulated clients contact all nodes, whether or not they are
+                // members.
                 Effect::Membership(Membership::Left(_) | Membership::Stays(_)) => {}
                 Effect::Say(line) => self.world.log(|| line),
                 Effect::Done(recovery) => self.recovery = Some(recovery),
@@ -367,11 +374,11 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     fn answer_query(&mut self, query: Query) {
         match query {
             Query::Watch | Query::Strike => {
-                let (leader, took_effect) = (self.leader(), self.took_effect());
+                let (leader, took_effect) = (self.leader(), self.newly_effective_link_faults());
                 self.inbox.push_back(Input::Leader { query, leader, took_effect });
             }
             Query::Members { order, age, hint } => {
-                let members = self.members(hint);
+                let members = self.membership_views(hint);
                 self.inbox.push_back(Input::Members { order, age, members });
             }
             Query::Settled { thorough: false } => {
@@ -388,7 +395,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     }
 
     /// Returns the link faults that have newly taken effect by disrupting a message.
-    fn took_effect(&self) -> Vec<u64> {
+    fn newly_effective_link_faults(&self) -> Vec<u64> {
         let now = self.disrupted_messages();
         let has_increased =
             |fault: &u64| self.baselines.get(fault).is_some_and(|before| now > *before);
@@ -401,9 +408,9 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         traffic.stopped + traffic.waited + traffic.slowed
     }
 
-    /// Returns the nodes' views of the membership. Admin tasks poll this often, so followers are
-    /// omitted unless they are damaged or named by `hint`.
-    fn members(&self, hint: Option<Node>) -> Vec<Member> {
+    /// Returns the nodes' views of the membership. This is polled often during membership changes,
+    /// so followers are omitted unless their data is damaged or `hint` names them.
+    fn membership_views(&self, hint: Option<Node>) -> Vec<Member> {
         let view_of = |id: NodeId| {
             let damaged = self.world.is_damaged(id);
             let is_relevant = !self.profile.has_leader || damaged || hint == Some(Node(id.0));
@@ -423,7 +430,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     }
 
     /// Applies a nemesis action to the world.
-    fn apply(
+    fn apply_fault_action(
         &mut self,
         action: &Action,
         fault: Option<u64>,
@@ -443,7 +450,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                     })
                     .collect();
                 affected = crashed.len() as u64;
-                crashed.into_iter().for_each(|id| self.crashed(id));
+                crashed.into_iter().for_each(|id| self.on_node_crashed(id));
             }
             Action::Node(node_fault, nodes) => {
                 let is_affected =
@@ -455,7 +462,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                     |node: &&Node| self.world.inject_file_fault(NodeId(node.0), *file_fault);
                 affected = nodes.iter().filter(is_changed).count() as u64;
             }
-            Action::Heal => self.world.heal(),
+            Action::Heal => self.world.heal_links(),
             Action::Restart(nodes) => {
                 nodes.iter().try_for_each(|node| self.world.start(NodeId(node.0)))?;
             }
@@ -464,7 +471,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             }
             Action::Add(nodes) => {
                 for node in nodes {
-                    self.world.join(NodeId(node.0));
+                    self.world.add_node(NodeId(node.0));
                     self.world.start(NodeId(node.0))?;
                 }
             }
@@ -477,7 +484,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         let ended = |fault: &u64| {
             let before = self.baselines.remove(fault).unwrap_or_default();
             let (count, description) = match action {
-                // A resource shortage took effect only if it stopped a node.
+                // A resource shortage, such as a full disk, took effect only if it stopped a node.
                 Action::Cure(_) if self.run.is_resource_shortage(*fault) => {
                     (affected, "nodes ended for want of it")
                 }
@@ -494,7 +501,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             }
         };
         let ended = ends.iter().map(ended).collect();
-        // A healing action has no observation of its own.
+        // Describe the effect only for an injection. The effects of healed faults are in `ended`.
         let observed =
             if fault.is_some() { format!("{affected} nodes were struck") } else { String::new() };
         Ok(Applied { took_effect: affected > 0, observed, ended, lost: Vec::new() })
@@ -512,7 +519,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         self.world.request(id(node), request, Request::Admin(admin));
     }
 
-    fn record(&mut self, entry: Entry) {
+    fn record_entry(&mut self, entry: Entry) {
         let mut event = entry.event(self.events.len() as u64, self.world.now());
         // The event's line number in the history file.
         event.line = self.events.len() as u32 + 1;
@@ -529,7 +536,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                         self.run.record_random_fault(now, fault.name(), Node(node.0), &sentence);
                     self.random_faults.push((node, fault, id));
                     while let Some(Effect::Record(entry)) = self.run.next_effect() {
-                        self.record(entry);
+                        self.record_entry(entry);
                     }
                 }
                 FaultChange::Ended(took_effect, observed) => {
@@ -538,7 +545,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                     };
                     if let Some(index) = self.random_faults.iter().position(is_same) {
                         let (_, _, id) = self.random_faults.swap_remove(index);
-                        self.record(fault_log::healed(id, took_effect, &observed));
+                        self.record_entry(fault_log::healed(id, took_effect, &observed));
                     }
                 }
             }
@@ -550,7 +557,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     fn check_step(&mut self, id: NodeId) -> Result<(), InvariantViolation> {
         let mut result = self.world.check_step(id, &mut self.checker);
         if self.run.awaits_leader() {
-            let (leader, took_effect) = (self.leader(), self.took_effect());
+            let (leader, took_effect) = (self.leader(), self.newly_effective_link_faults());
             self.run.watched(self.world.now(), leader, &took_effect);
             self.execute_effects()?;
         }
@@ -563,7 +570,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
     }
 
     /// Notifies the invariant checker that a node went down.
-    fn crashed(&mut self, id: NodeId) {
+    fn on_node_crashed(&mut self, id: NodeId) {
         self.checker.crashed(id);
     }
 
@@ -581,24 +588,24 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         }
     }
 
-    fn wake(&mut self, wake: Wake) -> Result<(), InvariantViolation> {
+    fn on_timer(&mut self, wake: DriverTimer) -> Result<(), InvariantViolation> {
         match wake {
-            Wake::Alarm(alarm) => self.feed(Input::Alarm(alarm)),
-            Wake::Retry { client, generation } => {
+            DriverTimer::Alarm(alarm) => self.feed_harness(Input::Alarm(alarm)),
+            DriverTimer::Retry { client, generation } => {
                 if self.clients[client].generation == generation {
                     self.send_request(client);
                 }
                 Ok(())
             }
-            Wake::Deadline { client, generation } => {
+            DriverTimer::Deadline { client, generation } => {
                 let state = &mut self.clients[client];
                 let operation = state.operation.as_mut().filter(|_| state.generation == generation);
                 match operation.map(|operation| operation.on_timeout()) {
-                    Some(next) => self.perform(client, next),
+                    Some(next) => self.perform_retry_action(client, next),
                     None => Ok(()),
                 }
             }
-            Wake::PollSnapshot => self.poll_snapshot(),
+            DriverTimer::PollSnapshot => self.poll_snapshot(),
         }
     }
 
@@ -612,12 +619,12 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         }
         self.last_snapshot = outcome.or(self.last_snapshot.take());
         if self.snapshot_collector.is_periodic() || self.snapshot_collector.is_busy() {
-            self.world.wake_at(self.world.now() + POLL_INTERVAL, Wake::PollSnapshot);
+            self.world.wake_at(self.world.now() + POLL_INTERVAL, DriverTimer::PollSnapshot);
         }
         if self.converging && !self.snapshot_collector.is_busy() {
             self.converging = false;
-            let converged = self.converged();
-            return self.feed(Input::Settled(converged));
+            let convergence_result = self.convergence_result();
+            return self.feed_harness(Input::Settled(convergence_result));
         }
         Ok(())
     }
@@ -629,37 +636,41 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         self.world.observe_nodes(ObserverOptions { traced: false, bug: None });
         let nodes = self.living_members();
         if !self.snapshot_collector.is_busy() {
-            self.snapshot_collector.begin(&nodes, &mut self.world);
-            self.world.wake_at(self.world.now(), Wake::PollSnapshot);
+            self.snapshot_collector.begin_snapshot(&nodes, &mut self.world);
+            self.world.wake_at(self.world.now(), DriverTimer::PollSnapshot);
         }
         self.converging = self.snapshot_collector.is_busy();
         if !self.converging {
-            let converged = self.converged();
-            self.inbox.push_back(Input::Settled(converged));
+            let convergence_result = self.convergence_result();
+            self.inbox.push_back(Input::Settled(convergence_result));
         }
     }
 
-    fn converged(&mut self) -> Result<(), Unsettled> {
-        let converged = match self.last_snapshot.take() {
+    fn convergence_result(&mut self) -> Result<(), Unsettled> {
+        let convergence_result = match self.last_snapshot.take() {
             Some(SnapshotOutcome::Complete(cut)) => {
                 guarded(|| cut.converged()).and_then(|result| result)
             }
             Some(SnapshotOutcome::Inconsistent) => Err("a node crashed during the snapshot".into()),
             Some(SnapshotOutcome::TimedOut) | None => Err("no snapshot is complete in time".into()),
         };
-        converged.map_err(|why| Unsettled { why, state: progress_hash(&self.statuses()) })
+        convergence_result.map_err(|why| Unsettled { why, state: progress_hash(&self.statuses()) })
     }
 
     /// Invokes an operation on a client.
-    fn invoke(&mut self, client: usize, operation: Operation) -> Result<(), InvariantViolation> {
+    fn invoke_operation(
+        &mut self,
+        client: usize,
+        operation: Operation,
+    ) -> Result<(), InvariantViolation> {
         let deadline = self.world.now() + nanoseconds(self.scenario.operation_timeout);
-        let name = self.name(self.clients[client].home);
+        let name = self.node_name(self.clients[client].home);
         let entry = self.clients[client].worker.begins(&operation, name);
         self.log_operation(&entry);
-        self.record(entry);
-        self.clients[client].begin(operation, deadline);
+        self.record_entry(entry);
+        self.clients[client].begin_operation(operation, deadline);
         let generation = self.clients[client].generation;
-        self.world.wake_at(deadline, Wake::Deadline { client, generation });
+        self.world.wake_at(deadline, DriverTimer::Deadline { client, generation });
         self.send_request(client);
         Ok(())
     }
@@ -677,7 +688,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         match pending.filter(|operation| operation.awaited == Some(id)) {
             Some(operation) => {
                 let next = operation.on_response(response, now);
-                self.perform(client, next)
+                self.perform_retry_action(client, next)
             }
             None => Ok(()),
         }
@@ -707,13 +718,17 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         }
     }
 
-    fn perform(&mut self, client: usize, next: Next) -> Result<(), InvariantViolation> {
+    fn perform_retry_action(
+        &mut self,
+        client: usize,
+        next: Next,
+    ) -> Result<(), InvariantViolation> {
         match next {
             Next::Ask => self.send_request(client),
             Next::AskLater => {
                 let (at, generation) =
                     (self.world.now() + nanoseconds(RETRY_DELAY), self.clients[client].generation);
-                self.world.wake_at(at, Wake::Retry { client, generation });
+                self.world.wake_at(at, DriverTimer::Retry { client, generation });
             }
             Next::End(answer) => return self.complete_operation(client, answer),
         }
@@ -725,18 +740,18 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         number: usize,
         mut answer: Answer,
     ) -> Result<(), InvariantViolation> {
-        let name = self.name(answer.node);
+        let name = self.node_name(answer.node);
         let client = &mut self.clients[number];
         client.generation += 1;
-        let Some(operation) = client.finish() else { return Ok(()) };
+        let Some(operation) = client.finish_operation() else { return Ok(()) };
         let process = client.worker.process();
         let entry = client.worker.ends(&operation.spec, &mut answer, name);
         if client.worker.process() != process {
             client.reset_for_new_process();
         }
         self.log_operation(&entry);
-        self.record(entry);
-        self.feed(Input::Ended { client: number, answer })
+        self.record_entry(entry);
+        self.feed_harness(Input::Ended { client: number, answer })
     }
 
     /// Adds an invocation or a completion to the event log, if that is enabled.
@@ -750,7 +765,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         });
     }
 
-    fn name(&mut self, node: Node) -> Arc<str> {
+    fn node_name(&mut self, node: Node) -> Arc<str> {
         while self.names.len() < usize::from(node.0) {
             let next = Node(self.names.len() as u16 + 1);
             self.names.push(next.to_string().into());
@@ -779,5 +794,5 @@ fn classify_admin_response(response: &Response) -> Reply {
 /// Number of low bits of a request ID that hold the client's number.
 pub(super) const CLIENT_BITS: u32 = 16;
 const CLIENT_MASK: u64 = (1 << CLIENT_BITS) - 1;
-/// The client number in the IDs of admin requests.
+/// The client number that marks a request ID as belonging to an admin request.
 const ADMIN_CLIENT: u64 = CLIENT_MASK;

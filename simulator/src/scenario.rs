@@ -22,7 +22,7 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, Schedule, TextDuration, UnknownNode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::environment::{Environment, draw_kinds, scheduled};
+use super::environment::{Environment, random_kinds, scheduled_kinds};
 use super::random_faults::RandomFault;
 use super::{Recorded, Settings, Values, churn, schedules};
 
@@ -60,7 +60,7 @@ pub struct Scenario {
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub operation_timeout: Duration,
-    /// The fault mixture from which the schedule was generated, if any.
+    /// The random weighting of fault kinds from which the schedule was generated, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mixture: Option<Mixture>,
     /// The fault schedule, with one step per line, such as `at 0.7s cut leader | rest`.
@@ -73,13 +73,13 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub roam: bool,
     /// Whether partitions also affect clients. If so, a client can only reach the nodes that its
-    /// home node can exchange messages with.
+    /// assigned node can exchange messages with.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_links: bool,
     /// The encoding of keys and values sent to the store.
     #[serde(default, skip_serializing_if = "Values::is_plain")]
     pub values: Values,
-    /// Number of clients, starting from the first, that have no session and so never retry an
+    /// Number of clients that have no session, counted from client 0. They never retry an
     /// indeterminate write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub sessionless: u16,
@@ -121,7 +121,7 @@ pub enum InvalidScenario {
     #[error("`nodes` must be from 1 to {INITIAL_NODES_MAX}")]
     Nodes,
     /// The schedule adds too many nodes.
-    #[error("the schedule may add nodes up to n{NODES_MAX}")]
+    #[error("the schedule adds too many nodes; the highest allowed is n{NODES_MAX}")]
     Added,
     /// The time limit is zero or too long.
     #[error("`time_limit` must be greater than zero and at most an hour")]
@@ -144,10 +144,11 @@ pub enum InvalidScenario {
 const INITIAL_NODES_MAX: u16 = 63;
 /// Highest node number, including added nodes. No generated schedule reaches it within an hour.
 pub(super) const NODES_MAX: u16 = 10_000;
-/// Maximum time limit, excluding the warm-up of a comparison.
+/// Maximum time limit of a scenario. A comparison of stores may add its warm-up time to this.
 const MAX_TIME_LIMIT: Duration = Duration::from_secs(3_600);
-/// The operation timeouts that a seed chooses from: that of live runs, or about the duration of an
-/// election. Clients that give up quickly and send new operations keep a deposed leader busy.
+/// The client timeouts that a seed chooses from: one second, as in live runs, or about the duration
+/// of an election. With a short timeout, clients give up quickly and keep sending new operations to
+/// a deposed leader.
 const OPERATION_TIMEOUTS: [Duration; 4] = [
     Duration::from_secs(1),
     Duration::from_secs(1),
@@ -159,10 +160,10 @@ impl Scenario {
     /// Generates the scenario for `seed`.
     pub fn generate(seed: u64, settings: &Settings) -> Self {
         if let Some(choices) = &settings.choices {
-            return choices.scenario(seed, settings);
+            return choices.generate_scenario(seed, settings);
         }
         let mut rng = stream(seed, Stream::LinkFault);
-        let kinds = draw_kinds(&settings.nemesis, &mut rng);
+        let kinds = random_kinds(&settings.nemesis, &mut rng);
         let profile = &settings.profile;
         let mut environment = Environment::generate(&kinds, profile.trusts_clocks, &mut rng);
         if !profile.survives_disk_loss {
@@ -172,8 +173,12 @@ impl Scenario {
         let timeout_index =
             stream(seed, Stream::Patience).random_range(0..OPERATION_TIMEOUTS.len());
         let has_leader = profile.has_leader;
-        let mut schedule =
-            schedules::schedule(&scheduled(&kinds), time_limit, (nodes, has_leader), &mut rng);
+        let mut schedule = schedules::generate_schedule(
+            &scheduled_kinds(&kinds),
+            time_limit,
+            (nodes, has_leader),
+            &mut rng,
+        );
         if kinds.0.contains(&FaultKind::Membership) {
             let has_partitions = kinds.0.contains(&FaultKind::Partition);
             schedule = churn::with_churn(
@@ -195,7 +200,8 @@ impl Scenario {
         if let Some(given) = &settings.schedule {
             let within_limit =
                 given.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
-            // The schedule's own seed, if it has one, decides its random choices.
+            // If the given schedule specifies its own seed, that seed determines its random
+            // choices.
             let schedule_seed = if given.seed() == 0 { seed } else { given.seed() };
             schedule = within_limit.with_seed(schedule_seed);
         }
@@ -299,8 +305,8 @@ impl Scenario {
     /// Returns the scenario as TOML.
     pub fn to_toml(&self) -> String {
         const EXPECT: &str = "a scenario can be serialized as TOML";
-        // Serde cannot name a field differently in TOML and JSON. The environment is the last
-        // field, so its tables are replaced at the end of the text.
+        // Serde cannot name a field differently in TOML and JSON, so rename `climate` to
+        // `environment` in the text. It is the last field, so its tables are at the end.
         let section =
             |key| toml::to_string_pretty(&BTreeMap::from([(key, &self.climate)])).expect(EXPECT);
         let text = toml::to_string_pretty(self).expect(EXPECT);
@@ -310,15 +316,16 @@ impl Scenario {
         }
     }
 
-    /// Returns an explicit version of the `recorded` run: it has only the operations that were
-    /// invoked, and its faults name the nodes that they affected.
+    /// Returns a scenario that describes exactly what happened in the `recorded` run. It has only
+    /// the operations that were invoked, and its faults name the nodes that they affected.
     pub fn resolved(&self, recorded: &Recorded) -> Self {
         let operations = self.operations.operations();
         let begun = recorded.begun.iter().map(|index| operations[*index].clone()).collect();
         let pool = self.operations.pool();
         Scenario {
             operations: pool.into_iter().fold(Script::new(begun), Script::with_pool),
-            // Recorded steps have no scopes, so they cannot express partial healing.
+            // A recorded healing step does not say which faults it left active. If the schedule
+            // heals only some faults, keep it as written.
             schedule: if self.schedule.cures_partially() {
                 self.schedule.clone()
             } else {
@@ -358,7 +365,7 @@ impl Scenario {
     }
 
     /// Like [`Self::plan`], but includes the operations, so that the harness can execute it.
-    pub(crate) fn live_plan(&self, profile: &Profile) -> Plan {
+    pub(crate) fn plan_with_operations(&self, profile: &Profile) -> Plan {
         Plan { operations: Some(self.operations.clone()), ..self.plan(profile) }
     }
 }

@@ -8,17 +8,16 @@ use rashomon_nemesis::{
     Fault, FaultKind, FaultKinds, NodeSet, Partition, Pick, Schedule, Step as ScheduleStep,
 };
 
-/// Length of the period at the end of a run in which the patterns below start no new fault
-/// sequence.
+/// Length of the period at the end of a run in which no new sequence of faults starts.
 const QUIET_PERIOD: Duration = Duration::from_millis(1500);
 
 /// Generates the fault schedule of a simulated run, using one of four equally likely patterns:
 ///
-/// - a schedule as for a live run, plus [`short_faults`];
-/// - a schedule as for a live run, plus [`bursts`];
+/// - a schedule as for a live run, plus [`add_short_faults`];
+/// - a schedule as for a live run, plus [`add_fault_bursts`];
 /// - only [`long_faults`];
 /// - only [`election_faults`], or only [`long_faults`] if the store has no leader.
-pub(super) fn schedule(
+pub(super) fn generate_schedule(
     kinds: &FaultKinds,
     duration: Duration,
     (nodes, has_leader): (u16, bool),
@@ -29,8 +28,8 @@ pub(super) fn schedule(
     let kinds: Vec<FaultKind> = kinds.0.iter().copied().collect();
     let end = duration.saturating_sub(QUIET_PERIOD).as_millis() as u64;
     match rng.random_range(0..4) {
-        0 => kinds.iter().for_each(|kind| short_faults(*kind, duration, rng, &mut steps)),
-        1 => bursts(&kinds, end, rng, &mut steps),
+        0 => kinds.iter().for_each(|kind| add_short_faults(*kind, duration, rng, &mut steps)),
+        1 => add_fault_bursts(&kinds, end, rng, &mut steps),
         3 if has_leader => steps = election_faults(&kinds, end, rng),
         _ => steps = long_faults(&kinds, end, rng),
     }
@@ -44,7 +43,7 @@ pub(super) fn latest_start(duration: Duration) -> u64 {
 }
 
 /// Adds short faults of one kind at random times, at most one per two seconds of the run.
-fn short_faults(
+fn add_short_faults(
     kind: FaultKind,
     duration: Duration,
     rng: &mut ChaCha8Rng,
@@ -64,8 +63,8 @@ fn short_faults(
 }
 
 /// Returns the interval in which short faults may start, in hundredths of a second. In a third of
-/// the runs it covers only an eighth of the time, so that faults hit during recovery from earlier
-/// ones.
+/// the runs the interval covers only an eighth of the run, so that new faults arrive while the
+/// store is recovering from earlier ones.
 pub(super) fn fault_window(latest_start: u64, rng: &mut ChaCha8Rng) -> (u64, u64) {
     let first = 20.min(latest_start);
     if rng.random_range(0..3) > 0 {
@@ -80,7 +79,12 @@ pub(super) fn fault_window(latest_start: u64, rng: &mut ChaCha8Rng) -> (u64, u64
 /// This interrupts one leader after another: a leader is isolated before it replicates its first
 /// entry, and returns just after the next one is elected. After each burst everything heals, so
 /// that clients can observe the result.
-fn bursts(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng, steps: &mut Vec<ScheduleStep>) {
+fn add_fault_bursts(
+    kinds: &[FaultKind],
+    end: u64,
+    rng: &mut ChaCha8Rng,
+    steps: &mut Vec<ScheduleStep>,
+) {
     let mut at = 200;
     while !kinds.is_empty() && at < end {
         let mut push = |at, fault| steps.push(ScheduleStep::at(Duration::from_millis(at), fault));
@@ -171,8 +175,8 @@ fn long_partition(crashes: bool, rng: &mut ChaCha8Rng) -> Vec<(u64, Fault)> {
     }
 }
 
-/// Returns a brief fault to overlap a long one. Kills favour a single node, because the long fault
-/// already affects others.
+/// Returns a brief fault to inject during a long one. A kill usually targets a single node, because
+/// the long fault already affects other nodes.
 fn brief_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
     match kind {
         FaultKind::Kill if rng.random_bool(0.5) => Fault::kill(Pick::Random(1)),
@@ -217,7 +221,7 @@ fn election_faults(kinds: &[FaultKind], end: u64, rng: &mut ChaCha8Rng) -> Vec<S
 fn random_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
     match kind {
         FaultKind::Partition => {
-            let partition = partition(rng);
+            let partition = random_partition(rng);
             if rng.random_bool(0.3) { Fault::hold(partition) } else { Fault::cut(partition) }
         }
         FaultKind::Kill => {
@@ -231,18 +235,19 @@ fn random_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
             ];
             Fault::kill(PICKS[rng.random_range(0..PICKS.len())])
         }
-        // Not generated here: other node and link faults come from the environment.
+        // Callers pass only partitions and kills. Other node and link faults come from the
+        // environment.
         _ => kind.leader_fault(),
     }
 }
 
-fn partition(rng: &mut ChaCha8Rng) -> Partition {
+fn random_partition(rng: &mut ChaCha8Rng) -> Partition {
     let group = [Pick::Leader, Pick::Leader, Pick::Random(1), Pick::Minority];
     let group = NodeSet::from(group[rng.random_range(0..group.len())]);
     match rng.random_range(0..12) {
         0 => Partition::one_way(group, Pick::Rest),
         1 => Partition::one_way(Pick::Rest, group),
-        // A single link: the follower that loses the leader can still reach all other nodes.
+        // Cut a single link. The follower that loses the leader can still reach all other nodes.
         2 | 3 => Partition::both(Pick::Leader, Pick::Random(1)),
         4 => Partition::one_way(Pick::Leader, Pick::Random(1)),
         5 => Partition::both(NodeSet(vec![Pick::Leader, Pick::Random(1)]), Pick::Rest),
@@ -256,16 +261,16 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::environment::scheduled;
+    use crate::environment::scheduled_kinds;
 
     #[test]
     fn schedules_are_valid_for_every_duration_and_cluster_size() {
-        let kinds = scheduled(&FaultKinds(FaultKind::ALL.into()));
+        let kinds = scheduled_kinds(&FaultKinds(FaultKind::ALL.into()));
         for seed in 0..200 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let duration = Duration::from_millis(rng.random_range(1_000..30_000));
             let nodes = rng.random_range(1..=7);
-            let schedule = schedule(&kinds, duration, (nodes, rng.random()), &mut rng);
+            let schedule = generate_schedule(&kinds, duration, (nodes, rng.random()), &mut rng);
             assert_eq!(schedule.check(nodes), Ok(()));
             assert!(
                 schedule.steps().iter().all(|step| step.at <= duration),

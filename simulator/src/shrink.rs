@@ -29,7 +29,7 @@ use rashomon_harness::script::{Planned, Script};
 pub enum Symptom {
     /// The history is not linearizable, with this cause.
     Anomaly(Cause),
-    /// The history violates this guarantee of the store.
+    /// The history violates this guarantee, which the store claims.
     Broken(Cow<'static, str>),
     /// The store did not recover after healing.
     Stuck,
@@ -50,7 +50,7 @@ impl fmt::Display for Symptom {
 }
 
 impl Symptom {
-    /// Returns the symptom of `run`, or `None` if it has no violation.
+    /// Returns the kind of violation in `run`, or `None` if it has no violation.
     pub fn of(run: &CheckedRun) -> Option<Self> {
         let results = &run.judged.results;
         if let Some(row) = results.first_violated() {
@@ -90,7 +90,7 @@ impl Size {
         Size {
             faults: steps.iter().filter(|step| step.fault.is_injection()).count(),
             nodes: scenario.nodes,
-            clients: clients(scenario).len(),
+            clients: active_clients(scenario).len(),
             operations: scenario.operations.operations().len(),
             time_limit_ms: scenario.time_limit.as_millis() as u64,
         }
@@ -104,7 +104,8 @@ pub struct Shrunk {
     pub run: CheckedRun,
     /// The violation that the smallest scenario still shows.
     pub symptom: Symptom,
-    /// Size of the original scenario, after [`Scenario::resolved`].
+    /// Size of the original scenario, counting only the operations and faults that were executed
+    /// (see [`Scenario::resolved`]).
     pub from: Size,
     /// Number of scenarios that were run.
     pub tries: usize,
@@ -148,7 +149,7 @@ pub fn shrink_until(
         stop,
         retry_large: false,
     };
-    shrinker.resolve_best();
+    shrinker.drop_unexecuted_parts();
     let from = Size::of(&shrinker.best.scenario);
     let is_minimal = shrinker.shrink_to_fixpoint();
     let Shrinker { mut best, symptom, tries, .. } = shrinker;
@@ -156,8 +157,8 @@ pub fn shrink_until(
     Ok(Some(Shrunk { run: best, symptom, from, tries, is_minimal }))
 }
 
-/// Candidates with at most this many operations are always retried with other seeds. Larger ones
-/// are retried only after shrinking has stalled.
+/// A candidate scenario with at most this many operations is retried with other seeds if it does
+/// not fail. Larger ones are retried only after shrinking has stalled.
 const SMALL_SCENARIO_OPERATIONS: usize = 30;
 /// Number of other seeds to retry a candidate with.
 const EXTRA_SEEDS: usize = 7;
@@ -200,18 +201,19 @@ impl Shrinker<'_> {
                 if self.retry_large || operations(&before).len() <= SMALL_SCENARIO_OPERATIONS {
                     return true;
                 }
-                // The remaining parts may matter only for this seed's timing, so try other seeds.
+                // The remaining operations and faults may matter only for this seed's timing, so
+                // try other seeds.
                 self.retry_large = true;
             }
         }
     }
 
-    /// Runs `candidate` and keeps it if it shows the same symptom. A candidate may pass by chance,
-    /// so a small one is retried with other seeds.
-    fn attempt(&mut self, mut candidate: Scenario) -> bool {
+    /// Runs `candidate`, and keeps it if it shows the same kind of violation. A candidate may pass
+    /// by chance, so a small one is retried with other seeds.
+    fn try_candidate(&mut self, mut candidate: Scenario) -> bool {
         let retry = self.retry_large || operations(&candidate).len() <= SMALL_SCENARIO_OPERATIONS;
         for _ in 0..if retry { 1 + EXTRA_SEEDS } else { 1 } {
-            if self.attempt_once(candidate.clone()) {
+            if self.try_candidate_once(candidate.clone()) {
                 return true;
             }
             candidate.seed = candidate.seed.wrapping_add(1);
@@ -219,7 +221,7 @@ impl Shrinker<'_> {
         false
     }
 
-    fn attempt_once(&mut self, candidate: Scenario) -> bool {
+    fn try_candidate_once(&mut self, candidate: Scenario) -> bool {
         if candidate == self.best.scenario || self.should_stop() || candidate.check().is_err() {
             return false;
         }
@@ -233,12 +235,13 @@ impl Shrinker<'_> {
             return false;
         }
         self.best = run;
-        self.resolve_best();
+        self.drop_unexecuted_parts();
         true
     }
 
-    /// Replaces the best scenario with its resolved form, which produces the same run.
-    fn resolve_best(&mut self) {
+    /// Simplifies the smallest failing scenario to the operations and faults that were actually
+    /// executed. This produces the same run.
+    fn drop_unexecuted_parts(&mut self) {
         self.best.scenario = self.best.scenario.resolved(&self.best.recorded);
         self.checkpoints.base = self.best.scenario.clone();
     }
@@ -248,7 +251,7 @@ impl Shrinker<'_> {
         let mut reduction = self.best.scenario.time_limit / 2;
         while reduction >= Duration::from_millis(50) {
             let end = self.best.scenario.time_limit.saturating_sub(reduction);
-            if !self.attempt(truncated(&self.best.scenario, end)) {
+            if !self.try_candidate(truncated_at(&self.best.scenario, end)) {
                 reduction /= 2;
             }
         }
@@ -261,7 +264,9 @@ impl Shrinker<'_> {
         let first_operation = operations(scenario).first().map(|planned| planned.at);
         let mut earlier = first_step.into_iter().chain(first_operation).min().unwrap_or_default();
         while earlier >= Duration::from_millis(50) {
-            if !self.attempt(map_times(&self.best.scenario, |time| time.saturating_sub(earlier))) {
+            if !self
+                .try_candidate(map_times(&self.best.scenario, |time| time.saturating_sub(earlier)))
+            {
                 earlier /= 2;
             } else {
                 return;
@@ -287,12 +292,12 @@ impl Shrinker<'_> {
         for change in changes {
             let mut candidate = self.best.scenario.clone();
             change(&mut candidate.climate);
-            self.attempt(candidate);
+            self.try_candidate(candidate);
         }
         for fault in RandomFault::ALL {
             let mut candidate = self.best.scenario.clone();
             candidate.climate.every.set(fault, None);
-            self.attempt(candidate);
+            self.try_candidate(candidate);
         }
     }
 
@@ -307,11 +312,12 @@ impl Shrinker<'_> {
         for change in changes {
             let mut candidate = self.best.scenario.clone();
             change(&mut candidate);
-            // Explicit guarantees may hold only with the store's current settings.
+            // If the scenario names its guarantees, keep the store's settings, because those
+            // guarantees may hold only with them.
             let is_comparable =
                 candidate.guarantees.is_none() || candidate.store == self.best.scenario.store;
             if is_comparable && candidate != self.best.scenario {
-                self.attempt(candidate);
+                self.try_candidate(candidate);
             }
         }
     }
@@ -329,7 +335,7 @@ impl Shrinker<'_> {
                 let all = items(&self.best.scenario);
                 let to = all.len().min(from + length);
                 let rest = [&all[..from], &all[to..]].concat();
-                if !self.attempt(with(&self.best.scenario, rest)) {
+                if !self.try_candidate(with(&self.best.scenario, rest)) {
                     from = to;
                 }
             }
@@ -339,10 +345,10 @@ impl Shrinker<'_> {
 
     /// Tries to remove all operations of each client in turn.
     fn drop_clients(&mut self) {
-        for client in clients(&self.best.scenario) {
+        for client in active_clients(&self.best.scenario) {
             let others = operations(&self.best.scenario).iter();
             let others = others.filter(|planned| planned.client != client).cloned().collect();
-            self.attempt(with_operations(&self.best.scenario, others));
+            self.try_candidate(with_operations(&self.best.scenario, others));
         }
     }
 
@@ -350,14 +356,14 @@ impl Shrinker<'_> {
     fn drop_nodes(&mut self) {
         let mut node = self.best.scenario.nodes;
         while node > 0 && self.best.scenario.nodes > 1 {
-            self.attempt(without_node(&self.best.scenario, Node(node)));
+            self.try_candidate(without_node(&self.best.scenario, Node(node)));
             node -= 1;
         }
     }
 
     /// Tries to move each client's operations to another client, or else to give it a lower number.
     fn merge_clients(&mut self) {
-        let all = clients(&self.best.scenario);
+        let all = active_clients(&self.best.scenario);
         for (index, client) in all.iter().enumerate().rev() {
             let merged = all[..index].iter().any(|other| self.rename_client(*client, *other));
             if !merged {
@@ -375,13 +381,13 @@ impl Shrinker<'_> {
             false => planned.clone(),
         };
         let renamed = operations(&self.best.scenario).iter().map(rename).collect();
-        self.attempt(with_operations(&self.best.scenario, renamed))
+        self.try_candidate(with_operations(&self.best.scenario, renamed))
     }
 
     /// Tries to round all times, for readability.
     fn round_times(&mut self) {
         for unit in [100_000, 10_000, 1_000] {
-            if self.attempt(rounded(&self.best.scenario, unit)) {
+            if self.try_candidate(with_rounded_times(&self.best.scenario, unit)) {
                 return;
             }
         }
@@ -402,7 +408,7 @@ fn steps(scenario: &Scenario) -> &[Step] {
     scenario.schedule.steps()
 }
 
-/// Returns the scenario with only `steps`, which must be a subsequence of its own.
+/// Returns the scenario with only the fault `steps`, which must be a subsequence of its schedule.
 fn with_steps(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
     let mut steps = steps.into_iter().peekable();
     with_edited_steps(scenario, |step| steps.next_if_eq(step))
@@ -413,7 +419,7 @@ fn with_edited_steps(scenario: &Scenario, edit: impl FnMut(&Step) -> Option<Step
 }
 
 /// Returns the clients that have operations, in ascending order.
-fn clients(scenario: &Scenario) -> Vec<u16> {
+fn active_clients(scenario: &Scenario) -> Vec<u16> {
     let mut clients: Vec<u16> = operations(scenario).iter().map(|op| op.client).collect();
     clients.sort_unstable();
     clients.dedup();
@@ -421,7 +427,7 @@ fn clients(scenario: &Scenario) -> Vec<u16> {
 }
 
 /// Returns the scenario without the steps and operations after `end`.
-fn truncated(scenario: &Scenario, end: Duration) -> Scenario {
+fn truncated_at(scenario: &Scenario, end: Duration) -> Scenario {
     let early = steps(scenario).iter().filter(|step| step.at <= end).cloned().collect();
     let operations = operations(scenario).iter().filter(|op| op.at <= end).cloned().collect();
     let scenario = Scenario { time_limit: end, ..with_steps(scenario, early) };
@@ -430,7 +436,7 @@ fn truncated(scenario: &Scenario, end: Duration) -> Scenario {
 
 /// Returns the scenario with all times rounded down to a multiple of `unit_us` microseconds. The
 /// time limit is rounded up.
-fn rounded(scenario: &Scenario, unit_us: u64) -> Scenario {
+fn with_rounded_times(scenario: &Scenario, unit_us: u64) -> Scenario {
     let unit = Duration::from_micros(unit_us);
     let down = |time: Duration| unit * (time.as_micros() / u128::from(unit_us)) as u32;
     let end = down(scenario.time_limit + unit - Duration::from_nanos(1));
@@ -449,27 +455,28 @@ fn map_times(scenario: &Scenario, map: impl Fn(Duration) -> Duration) -> Scenari
 /// Returns the scenario without node `removed`, renumbering the higher nodes.
 fn without_node(scenario: &Scenario, removed: Node) -> Scenario {
     let step = |step: &Step| {
-        let fault = fault_without(&step.fault, removed)?;
+        let fault = fault_without_node(&step.fault, removed)?;
         Some(Step { fault, ..step.clone() })
     };
     Scenario { nodes: scenario.nodes - 1, ..with_edited_steps(scenario, step) }
 }
 
 /// Removes a node from the targets of `fault`. Returns `None` if no target remains.
-fn fault_without(fault: &Fault, removed: Node) -> Option<Fault> {
+fn fault_without_node(fault: &Fault, removed: Node) -> Option<Fault> {
     let links = |partition: &Partition| match partition {
         Partition::Splits(splits) => {
             let mut remaining = splits.clone();
             for split in &mut remaining {
-                split.from = set_without(&split.from, removed);
-                split.to = set_without(&split.to, removed);
+                split.from = set_without_node(&split.from, removed);
+                split.to = set_without_node(&split.to, removed);
             }
             remaining.retain(|split| !split.from.0.is_empty() && !split.to.0.is_empty());
             (!remaining.is_empty()).then_some(Partition::Splits(remaining))
         }
         Partition::Ring | Partition::Bridge => Some(partition.clone()),
     };
-    let nodes = |set: &NodeSet| Some(set_without(set, removed)).filter(|set| !set.0.is_empty());
+    let nodes =
+        |set: &NodeSet| Some(set_without_node(set, removed)).filter(|set| !set.0.is_empty());
     match fault {
         Fault::Link(link_fault, partition) => {
             links(partition).map(|it| Fault::Link(*link_fault, it))
@@ -493,7 +500,7 @@ fn fault_without(fault: &Fault, removed: Node) -> Option<Fault> {
     }
 }
 
-fn set_without(set: &NodeSet, removed: Node) -> NodeSet {
+fn set_without_node(set: &NodeSet, removed: Node) -> NodeSet {
     let renumber = |pick: &Pick| match *pick {
         Pick::Node(node) if node == removed => None,
         Pick::Node(node) if node > removed => Some(Pick::Node(Node(node.0 - 1))),

@@ -1,9 +1,8 @@
-//! Consistent snapshots of a running simulated cluster: when to start one, and how to collect its
-//! parts.
+//! Takes consistent distributed snapshots of a running simulated cluster.
 //!
-//! The collector works like the command for live clusters: it asks a node to start a snapshot,
-//! collects each node's part once that is complete, and checks that the parts are consistent. It
-//! has its own random stream, so it does not affect the run.
+//! The collector works like the command for live clusters. It asks one node to start a snapshot,
+//! collects each node's local part once that is complete, and checks that the parts are consistent.
+//! It has its own random stream, so it does not affect the run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +17,7 @@ use rashomon_stores::replica::{NodeId, Replica};
 
 use super::world::World;
 
-/// Interval between polls for snapshot parts, in nanoseconds.
+/// Interval between checks for completed parts of a distributed snapshot, in nanoseconds.
 pub(super) const POLL_INTERVAL: u64 = 20_000_000;
 
 /// Time after which an incomplete snapshot is abandoned, in nanoseconds. A node is probably down.
@@ -37,7 +36,7 @@ pub struct Snapshots {
 pub(super) enum SnapshotOutcome<R: Replica> {
     /// The snapshot is complete.
     Complete(Cut<R, R::Message>),
-    /// The parts are inconsistent, because a node crashed during the snapshot.
+    /// The nodes' parts are inconsistent, because a node crashed during the snapshot.
     Inconsistent,
     /// The snapshot did not complete in time.
     TimedOut,
@@ -108,15 +107,16 @@ impl<R: Replica> SnapshotCollector<R> {
             {
                 self.next_start =
                     world.now() + self.rng.random_range(interval / 2..=interval * 3 / 2);
-                self.begin(nodes, world);
+                self.begin_snapshot(nodes, world);
             }
             return None;
         }
         self.collect_parts(world)
     }
 
-    /// Starts a snapshot of `nodes` at a random one of them. Does nothing if that node is down.
-    pub(super) fn begin<W>(&mut self, nodes: &[NodeId], world: &mut World<R, W>) {
+    /// Starts a snapshot of `nodes`, with a random one of them as the initiator. Does nothing if
+    /// that node is down.
+    pub(super) fn begin_snapshot<W>(&mut self, nodes: &[NodeId], world: &mut World<R, W>) {
         if nodes.is_empty() {
             return;
         }
@@ -134,7 +134,7 @@ impl<R: Replica> SnapshotCollector<R> {
         let pending = self.pending.as_mut()?;
         let PendingSnapshot { snapshot, nodes, parts, .. } = pending;
         for node in &*nodes {
-            let part = world.part(*node).filter(|part| part.snapshot == *snapshot);
+            let part = world.snapshot_part(*node).filter(|part| part.snapshot == *snapshot);
             if let Some(part) = part.filter(|part| part.is_complete(nodes)) {
                 parts.entry(*node).or_insert_with(|| part.clone());
             }
@@ -158,7 +158,7 @@ impl<R: Replica> SnapshotCollector<R> {
             }
             Err(why) => {
                 self.inconsistent += 1;
-                world.log(|| format!("snapshot {snapshot} is void: {why}"));
+                world.log(|| format!("snapshot {snapshot} is discarded as inconsistent: {why}"));
                 Some(SnapshotOutcome::Inconsistent)
             }
         }

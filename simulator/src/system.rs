@@ -1,4 +1,4 @@
-//! The systems that can be simulated: the built-in stores, and user-defined protocol cores.
+//! The systems that can be simulated: the built-in stores, and user-defined protocols.
 
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::streams::{Stream, stream};
@@ -47,10 +47,10 @@ pub trait Simulated: Sync {
     }
 }
 
-/// A protocol core to simulate, with its node options and its invariant checker. Every subject
-/// implements [`Simulated`].
+/// A user-defined protocol to simulate: its node state machine, the node options and an invariant
+/// checker. Every such type implements [`Simulated`].
 pub trait Subject: Sync {
-    /// The protocol core.
+    /// The state machine that each node runs.
     type Core: Replica;
     /// The invariant checker. Use [`NoInvariants`] to check only the client history.
     type Witness: InvariantChecker<Self::Core>;
@@ -113,7 +113,7 @@ impl Simulated for Stores {
     }
 
     fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
-        simulate(scenario, record, true, None)
+        simulate_builtin(scenario, record, true, None)
     }
 
     fn resume(
@@ -121,7 +121,7 @@ impl Simulated for Stores {
         scenario: &Scenario,
         checkpoints: &mut Checkpoints,
     ) -> Result<Recorded, SimError> {
-        simulate(scenario, RecordOptions::NOTHING, true, Some(checkpoints))
+        simulate_builtin(scenario, RecordOptions::NOTHING, true, Some(checkpoints))
     }
 }
 
@@ -135,7 +135,7 @@ impl Simulated for StoresWithoutInvariants {
     }
 
     fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
-        simulate(scenario, record, false, None)
+        simulate_builtin(scenario, record, false, None)
     }
 
     fn resume(
@@ -143,11 +143,11 @@ impl Simulated for StoresWithoutInvariants {
         scenario: &Scenario,
         checkpoints: &mut Checkpoints,
     ) -> Result<Recorded, SimError> {
-        simulate(scenario, RecordOptions::NOTHING, false, Some(checkpoints))
+        simulate_builtin(scenario, RecordOptions::NOTHING, false, Some(checkpoints))
     }
 }
 
-fn simulate(
+fn simulate_builtin(
     scenario: &Scenario,
     record: RecordOptions,
     check_invariants: bool,
@@ -160,7 +160,8 @@ fn simulate(
         bug: scenario.bug.as_deref(),
         changes_members: churn::changes_members(&scenario.schedule),
         drift_ppm: scenario.climate.drift_ppm,
-        // A quorum must remain after a minority has lost its disks permanently.
+        // With bit rot, a minority may lose its disks permanently, so the store must use quorums
+        // that survive that.
         loses_disks: scenario.climate.every.interval(RandomFault::BitRot).is_some(),
         timeout: scenario.operation_timeout,
         bulk: scenario.values.relative_size(),
@@ -170,7 +171,7 @@ fn simulate(
     Ok(store.visit(&conditions, &mut stream(scenario.seed, Stream::Tuning), visitor)?)
 }
 
-/// A visitor that runs a scenario with the selected core.
+/// A visitor that runs a scenario with the node implementation of the selected built-in store.
 struct RunVisitor<'a> {
     scenario: &'a Scenario,
     profile: &'a Profile,

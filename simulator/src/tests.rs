@@ -1,9 +1,9 @@
 //! Tests of whole simulated runs.
 
+mod any_workload;
 mod checkpoints;
-mod choices;
 mod eventual;
-mod overlaps;
+mod overlapping_faults;
 mod random_faults;
 mod snapshots;
 mod transactions;
@@ -141,7 +141,7 @@ fn single_node_store_survives_kills_pauses_and_disk_faults() {
 }
 
 #[test]
-fn resolved_scenario_reproduces_the_client_history() {
+fn scenario_with_resolved_fault_targets_reproduces_the_client_history() {
     let settings = settings(workload("register"), "all", Some("stale-read"));
     for seed in 1..=12 {
         let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
@@ -151,8 +151,9 @@ fn resolved_scenario_reproduces_the_client_history() {
         let again =
             run_scenario(&Stores, run.scenario.resolved(&run.recorded), RecordOptions::NOTHING);
         let again = again.expect("the run completes");
-        // Nemesis events may differ: they record the targets as requested, and the leader lookups
-        // of faults that had no effect. Client events must be identical.
+        // Fault events may differ, because they record each target as it was requested (`leader` or
+        // `n2`), and the original run also looked up the leader for faults without effect. Client
+        // events must be identical.
         let client_events = |run: &CheckedRun| -> Vec<_> {
             let clients = |event: &&Event| matches!(event.process, Process::Client(_));
             let events = run.recorded.events.iter().filter(clients).cloned();
@@ -221,7 +222,7 @@ fn step_can_wait_for_a_leader_change() {
 }
 
 #[test]
-fn hold_applies_to_messages_in_flight() {
+fn holding_a_link_also_delays_messages_in_flight() {
     let run = run_schedule("at 2s hold leader | rest; at 4s heal");
     let in_flight = log_times(&run, "held: ");
     assert!(!in_flight.is_empty(), "some messages are always in flight");
@@ -455,11 +456,11 @@ fn without_faults_all_operations_succeed_after_the_election() {
     }
 }
 
-/// A core that ignores all input and always reports itself as a follower.
+/// A node implementation that ignores all input and always reports itself as a follower.
 #[derive(Clone, Debug)]
-struct Idle(NodeId);
+struct IdleReplica(NodeId);
 
-impl Replica for Idle {
+impl Replica for IdleReplica {
     type Message = ();
     type Record = ();
     type Timer = ();
@@ -473,7 +474,7 @@ impl Replica for Idle {
         _now: Time,
         _out: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
-        Ok(Idle(setup.id))
+        Ok(IdleReplica(setup.id))
     }
 
     fn step(&mut self, _now: Time, _input: Input<Self>, _out: &mut Effects<Self>) {}
@@ -500,15 +501,15 @@ impl Replica for Idle {
     }
 }
 
-/// A core that fails to restart, and that panics on the first request unless `ignores_requests` is
-/// set.
+/// A node implementation that fails to restart. It also panics on the first request, unless
+/// `ignores_requests` is set.
 #[derive(Clone, Debug)]
-struct Faulty {
-    idle: Idle,
+struct FaultyReplica {
+    idle: IdleReplica,
     ignores_requests: bool,
 }
 
-impl Replica for Faulty {
+impl Replica for FaultyReplica {
     type Message = ();
     type Record = ();
     type Timer = ();
@@ -526,7 +527,7 @@ impl Replica for Faulty {
             return Err(RecoverError("the disk is not empty".into()));
         }
         out.persist(vec![Write::Put(Slot::Numbered(0, 0), ())]);
-        Ok(Faulty { idle: Idle(setup.id), ignores_requests })
+        Ok(FaultyReplica { idle: IdleReplica(setup.id), ignores_requests })
     }
 
     fn step(&mut self, _: Time, input: Input<Self>, _: &mut Effects<Self>) {
@@ -539,11 +540,11 @@ impl Replica for Faulty {
     }
 }
 
-/// A subject for [`Faulty`] cores. The field is their `ignores_requests` option.
+/// Simulates [`FaultyReplica`] nodes. The field is their `ignores_requests` option.
 struct FaultySubject(bool);
 
 impl Subject for FaultySubject {
-    type Core = Faulty;
+    type Core = FaultyReplica;
     type Witness = NoInvariants;
 
     fn options(&self) -> bool {
@@ -579,12 +580,12 @@ fn panic_or_failed_recovery_is_a_violation_and_shrinks() {
 #[derive(Clone)]
 struct FailAfterCrash(bool);
 
-impl InvariantChecker<Idle> for FailAfterCrash {
-    fn noted(&mut self, _: NodeId, _: &String, _: &Idle) -> Result<(), InvariantViolation> {
+impl InvariantChecker<IdleReplica> for FailAfterCrash {
+    fn noted(&mut self, _: NodeId, _: &String, _: &IdleReplica) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
-    fn stepped(&mut self, node: NodeId, _: &Idle) -> Result<(), InvariantViolation> {
+    fn stepped(&mut self, node: NodeId, _: &IdleReplica) -> Result<(), InvariantViolation> {
         if self.0 { Err(InvariantViolation::new("no crashes", node.to_string())) } else { Ok(()) }
     }
 
@@ -592,7 +593,7 @@ impl InvariantChecker<Idle> for FailAfterCrash {
         self.0 = true;
     }
 
-    fn glanced(&mut self, _: &[(NodeId, &Idle)], _: bool) -> Result<(), InvariantViolation> {
+    fn glanced(&mut self, _: &[(NodeId, &IdleReplica)], _: bool) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -602,7 +603,7 @@ impl InvariantChecker<Idle> for FailAfterCrash {
 }
 
 #[test]
-fn unresponsive_custom_core_fails_the_recovery_check() {
+fn unresponsive_custom_replica_fails_the_recovery_check() {
     let scenario = Scenario::generate(1, &settings(workload("register"), "kill", None));
     let profile = profile("raft", 5);
     let run = Run::new(&scenario, &profile, (), FailAfterCrash(false), RecordOptions::NOTHING)

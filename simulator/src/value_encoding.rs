@@ -1,8 +1,9 @@
 //! Encodings that simulated clients apply to keys and values.
 //!
 //! Workloads and histories use short keys and integers, which are easy to read. A client encodes
-//! them as text and decodes the values that it reads. Text that is not the exact encoding of an
-//! integer stays text in the history, where it appears as a value that was never written.
+//! them as text, and decodes the values that it reads. If the store returns corrupted text, that
+//! text is recorded in the history as it is, and the checker reports it as a value that was never
+//! written.
 
 use rashomon_stores::kv::{Key, Op, Output, Step, Value};
 use rashomon_stores::replica::Request;
@@ -24,7 +25,8 @@ pub enum Values {
     Large,
 }
 
-/// Prefix of every appended text. Stores concatenate appends, and the prefix separates them again.
+/// Marker that starts every appended value. Stores concatenate appended text, so the marker is
+/// needed to split it into values again.
 const APPEND_PREFIX: char = '+';
 
 impl Values {
@@ -41,13 +43,13 @@ impl Values {
         }
     }
 
-    fn suffix(self) -> &'static str {
+    fn special_characters(self) -> &'static str {
         if self == Values::Unicode { "é羅🦀" } else { "\"\\/%" }
     }
 
     fn encode_number(self, number: i64) -> String {
         let padding = if self == Values::Large && number % 16 == 0 { 1024 } else { 0 };
-        format!("{number} {}{}", self.suffix(), ".".repeat(padding))
+        format!("{number} {}{}", self.special_characters(), ".".repeat(padding))
     }
 
     fn decode_number(self, text: &str) -> Value {
@@ -61,23 +63,27 @@ impl Values {
     pub(crate) fn encode(self, request: &mut Request) {
         match request {
             _ if self.is_plain() => {}
-            Request::Read(key) => self.rewrite(key, [], false),
+            Request::Read(key) => self.encode_key_and_values(key, [], false),
             Request::Write(command) => match &mut command.op {
                 Op::Put { key, value } | Op::Add { key, element: value } => {
-                    self.rewrite(key, [value], false);
+                    self.encode_key_and_values(key, [value], false);
                 }
-                Op::Cas { key, expected, new } => self.rewrite(key, [expected, new], false),
-                Op::Append { key, value } => self.rewrite(key, [value], true),
-                Op::Delete { key } | Op::Increment { key, .. } => self.rewrite(key, [], false),
+                Op::Cas { key, expected, new } => {
+                    self.encode_key_and_values(key, [expected, new], false)
+                }
+                Op::Append { key, value } => self.encode_key_and_values(key, [value], true),
+                Op::Delete { key } | Op::Increment { key, .. } => {
+                    self.encode_key_and_values(key, [], false)
+                }
             },
             Request::Transaction(transaction) => {
                 transaction.steps.iter_mut().for_each(|step| match step {
                     Step::Expect { key, value } | Step::Write { key, value } => {
-                        self.rewrite(key, [value], false);
+                        self.encode_key_and_values(key, [value], false);
                     }
-                    Step::Append { key, value } => self.rewrite(key, [value], true),
+                    Step::Append { key, value } => self.encode_key_and_values(key, [value], true),
                     Step::Read { key } | Step::Increment { key, .. } => {
-                        self.rewrite(key, [], false);
+                        self.encode_key_and_values(key, [], false);
                     }
                 });
             }
@@ -86,8 +92,13 @@ impl Values {
         }
     }
 
-    fn rewrite<const N: usize>(self, key: &mut Key, values: [&mut Value; N], is_append: bool) {
-        *key = format!("{key}{}", self.suffix()).into();
+    fn encode_key_and_values<const N: usize>(
+        self,
+        key: &mut Key,
+        values: [&mut Value; N],
+        is_append: bool,
+    ) {
+        *key = format!("{key}{}", self.special_characters()).into();
         for value in values {
             if let Value::Int(number) = value {
                 let text = self.encode_number(*number);

@@ -16,8 +16,8 @@ use rashomon_harness::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::labels;
+use super::likely_causes::likely_causes;
 use super::scenario::ScenarioFile;
-use super::suspects::likely_causes;
 use super::system::{SimError, Simulated, Stores};
 use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange};
 
@@ -96,7 +96,7 @@ pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<CheckedRun, SeedE
     let scenario = Scenario::from_plan(plan);
     let recorded = system.simulate(&scenario, RecordOptions::NOTHING);
     let recorded = recorded.map_err(|error| SeedError::Simulate(plan.seed, error))?;
-    check(plan, scenario, recorded, &Scope::simulated(true))
+    check_against_plan(plan, scenario, recorded, &Scope::simulated(true))
 }
 
 /// Checks the recorded run of `scenario`.
@@ -108,10 +108,15 @@ pub(crate) fn check_recorded(
     let seed = scenario.seed;
     let failed = |error| SeedError::Simulate(seed, error);
     let profile = system.profile(&scenario.store, scenario.nodes).map_err(failed)?;
-    check(&scenario.plan(&profile), scenario, recorded.map_err(failed)?, &Scope::simulated(false))
+    check_against_plan(
+        &scenario.plan(&profile),
+        scenario,
+        recorded.map_err(failed)?,
+        &Scope::simulated(false),
+    )
 }
 
-fn check(
+fn check_against_plan(
     plan: &Plan,
     scenario: Scenario,
     recorded: Recorded,
@@ -121,8 +126,9 @@ fn check(
     let mut judged = judge_events(plan, &recorded.events, recorded.recovery.clone(), scope)
         .map_err(|error| SeedError::Judge(seed, error))?;
     let results = &mut judged.results;
-    // A shrunk scenario has only a few operations, all of which a correct store may reject, so it
-    // relies on the final reads and the invariants. It must pass once the bug is fixed.
+    // A shrunk scenario has only a few operations, and even a correct store may reject all of them.
+    // Such a scenario must pass once its bug is fixed, so do not require a successful read and
+    // write. The final reads and the invariants still check it.
     if results.untested
         && (judged.history.working_operations().count() as u64) < Outcomes::MIN_ATTEMPTS
     {
@@ -137,8 +143,8 @@ fn check(
         if results.verdict != VerdictKind::Violation {
             message += "; no client observed an anomaly";
             results.cause = Cause::suspecting(match violation.invariant {
-                // Many bugs violate this invariant, so these suspects apply only if clients saw no
-                // anomaly that is more specific.
+                // Many bugs violate this invariant, so suggest these two only when clients saw no
+                // anomaly that would point to a more specific bug.
                 "read safety" => &["unconfirmed-read", "new-leader-read"],
                 _ => likely_causes(violation),
             });
@@ -161,8 +167,9 @@ pub fn write_history(events: &[Event], out: &mut impl Write) -> io::Result<()> {
 const MAX_MESSAGES: usize = 30;
 
 impl CheckedRun {
-    /// Adds to a violation's results the last messages between the nodes involved, up to the
-    /// operation that exposes it. This reruns the scenario with message recording enabled.
+    /// Adds to the results of a violation the last messages between the nodes involved, up to the
+    /// operation that exposes the violation. This reruns the scenario with message recording
+    /// enabled.
     ///
     /// # Errors
     /// If the scenario cannot be simulated again.
@@ -224,8 +231,9 @@ impl CheckedRun {
         Ok(())
     }
 
-    /// Returns events for the findings that the operations do not show, so that checking the
-    /// history file gives the same verdict as the run.
+    /// Returns history events for the findings that cannot be derived from the operations, such as
+    /// invariant violations. With them, checking the history file gives the same verdict as the
+    /// run.
     fn finding_events(&self) -> Vec<Event> {
         use FindingKind::{Invariant, NoEffectiveFault, NoReads, NoWrites, NotRecovered};
         let events = &self.recorded.events;

@@ -1,10 +1,10 @@
-//! The simulated world: nodes that host cores, with virtual time, a network, disks and clocks.
+//! The simulated cluster: nodes with virtual time, a network, disks and clocks.
 //!
-//! The world implements the host contract of [`rashomon_stores::replica`] for any core, and
-//! exercises every behaviour that the contract allows. All activity is an event in a single queue.
-//! Each component has its own ChaCha stream of the run's seed, so random draws in one component
-//! never shift those of another. The design follows FoundationDB's simulation (Zhou et al., SIGMOD
-//! 2021) and discrete-event simulation in general.
+//! Each node runs a "core": a protocol state machine that implements [`rashomon_stores::replica`].
+//! The world provides its I/O, and exercises every behaviour that this interface allows. All
+//! activity is an event in a single queue. Each component has its own ChaCha stream of the run's
+//! seed, so random draws in one component never shift those of another. The design follows
+//! FoundationDB's simulation (Zhou et al., SIGMOD 2021) and discrete-event simulation in general.
 
 mod core_failures;
 mod event;
@@ -32,9 +32,9 @@ use super::clock::Clock;
 use super::disk::Disk;
 use super::environment::{Chance, Environment};
 use super::event_log::EventLog;
-use super::guard::{self, guarded_at};
+use super::event_queue::{EventQueue, SlotIndex};
 use super::network::{Delivery, Network, Packet, Traffic};
-use super::queue::{Queue, SlotIndex};
+use super::panic_guard::{self, guarded_for_node};
 use super::random_faults::RandomFault;
 use core_failures::{InputKind, LivelockDetector};
 use event::Event;
@@ -50,7 +50,7 @@ pub(super) use random_faults::{FaultChange, FaultEvent};
 use rashomon_stores::witness::{InvariantViolation, Promise};
 
 #[derive(Clone, Debug)]
-struct Node<R: Replica> {
+struct SimulatedNode<R: Replica> {
     disk: Disk<R::Record>,
     clock: Clock,
     incarnations: u64,
@@ -60,42 +60,43 @@ struct Node<R: Replica> {
     backlog: VecDeque<SlotIndex>,
     /// Total number of inputs that were ever deferred.
     deferred: u64,
-    /// For each active random fault, the baseline used to measure its effect when it ends.
+    /// For each active random fault, a starting value, such as the number of deferred inputs. It is
+    /// used to measure the fault's effect when it ends.
     active_faults: [Option<u64>; RandomFault::ALL.len()],
-    /// Duration of each step, in nanoseconds. Zero unless the CPU is slow.
+    /// Time that the node takes to process one input, in nanoseconds. Zero unless the CPU is slow.
     step_ns: u64,
     /// Whether the next fsync fails.
     fsync_fails: bool,
     /// The node faults that the schedule has injected.
     faults: ScheduledFaults,
-    /// Time at which the supervisor restarts the node.
+    /// Time at which the node restarts automatically after a random fault.
     restart_at: Option<u64>,
-    corruption: Corruption,
-    /// The observer for traces and snapshots, if enabled.
+    corruption: DiskCorruption,
+    /// Records the node's events and takes part in distributed snapshots, if enabled.
     observer: Option<Box<Observer<R>>>,
-    /// The observer deadline for which a tick is queued.
+    /// The deadline of the observer's timer, if an event for it is queued.
     tick: Option<Time>,
-    running: Option<Running<R>>,
+    running: Option<RunningNode<R>>,
 }
 
 /// Whether a disk has a corrupted record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Corruption {
+enum DiskCorruption {
     /// No record is corrupted.
     Intact,
-    /// A record is corrupted, but the host has not detected it yet.
+    /// A record is corrupted, but the node has not read it yet.
     Undetected,
-    /// The host has detected the corruption and refuses to start the node.
+    /// The corruption was detected at start-up, so the node cannot start.
     Detected,
 }
 
-impl<R: Replica> Node<R> {
+impl<R: Replica> SimulatedNode<R> {
     /// Creates a node that has never run.
     fn new(environment: &Environment, node_rng: &mut ChaCha8Rng) -> Self {
         let drift = i64::from(environment.drift_ppm);
         let offset = node_rng.random_range(0..CLOCK_OFFSET_MAX);
         let rate = random_drift(drift, node_rng);
-        Node {
+        SimulatedNode {
             disk: Disk::new(),
             clock: Clock::new(offset, rate),
             incarnations: 0,
@@ -107,7 +108,7 @@ impl<R: Replica> Node<R> {
             fsync_fails: false,
             faults: ScheduledFaults::default(),
             restart_at: None,
-            corruption: Corruption::Intact,
+            corruption: DiskCorruption::Intact,
             observer: None,
             tick: None,
             running: None,
@@ -121,7 +122,7 @@ impl<R: Replica> Node<R> {
 }
 
 #[derive(Clone, Debug)]
-struct Running<R: Replica> {
+struct RunningNode<R: Replica> {
     core: R,
     effects: Effects<R>,
     gate: Gate<R>,
@@ -130,13 +131,13 @@ struct Running<R: Replica> {
     requests: Vec<RequestId>,
 }
 
-/// The state of a core's timer.
+/// The state of a timer that a node has set.
 #[derive(Clone, Copy, Debug)]
 struct TimerState {
     /// The deadline on the node's clock, or `None` once the timer has fired.
     deadline: Option<Time>,
-    /// Time of the timer's earliest queued event. Most resets postpone the deadline, and need no
-    /// new event, because this one requeues itself.
+    /// Time of the timer's earliest queued event. Resetting a timer usually postpones its deadline.
+    /// That needs no new event, because the queued one reschedules itself when it fires early.
     queued: Option<u64>,
 }
 
@@ -148,11 +149,12 @@ const CLOCK_OFFSET_MAX: u64 = 1_000_000_000_000;
 pub(super) struct World<R: Replica, W> {
     /// The current network, disk and clock conditions.
     pub(super) environment: Environment,
-    /// Notes that cores emitted since the driver last took them.
+    /// Protocol events that nodes have reported, not yet passed to the invariant checker.
     pub(super) notes: Vec<(NodeId, R::Note)>,
     /// Random faults that started or ended since the driver last took them.
     pub(super) fault_events: Vec<FaultEvent>,
-    /// Sent messages that promise durable state, not yet passed to the invariant checker.
+    /// Sent messages, such as votes, that require state to be on the sender's disk. They have not
+    /// yet been passed to the invariant checker.
     promises: Vec<Promise<R::Message>>,
     /// Reads that arrived or completed, not yet passed to the invariant checker.
     reads: Vec<(NodeId, RequestId, ReadStage)>,
@@ -166,22 +168,23 @@ pub(super) struct World<R: Replica, W> {
     pub(super) event_log: Option<EventLog>,
     /// Records messages between nodes, if enabled.
     pub(super) message_recorder: Option<MessageRecorder>,
-    /// The observers' settings, or `None` if nodes are not observed.
+    /// Settings for node traces and distributed snapshots, or `None` if both are off.
     observer_options: Option<ObserverOptions>,
-    /// Separate random stream for snapshot markers, so that they do not affect the run.
+    /// Separate random stream for the marker messages of distributed snapshots, so that they do not
+    /// affect the run.
     marker_rng: ChaCha8Rng,
     now: u64,
-    queue: Queue<Event<R, W>>,
+    queue: EventQueue<Event<R, W>>,
     network: Network<R::Message>,
-    nodes: Vec<Node<R>>,
+    nodes: Vec<SimulatedNode<R>>,
     /// Initial cluster size.
     initial_size: u16,
     options: R::Options,
     node_rng: ChaCha8Rng,
     disk_rng: ChaCha8Rng,
     fault_rng: ChaCha8Rng,
-    scratch: Vec<Effect<R>>,
-    /// Returns `true` for messages that promise durable state.
+    effect_buffer: Vec<Effect<R>>,
+    /// Returns `true` for messages, such as votes, that require state to be on the sender's disk.
     is_promise: fn(&R::Message) -> bool,
     /// Whether the invariant checker tracks reads.
     watches_reads: bool,
@@ -190,9 +193,9 @@ pub(super) struct World<R: Replica, W> {
 impl<R: Replica, W> World<R, W> {
     /// Creates a world with the nodes `n1` to `n<size>`, none of them running.
     pub(super) fn new(size: u16, options: R::Options, environment: Environment, seed: u64) -> Self {
-        guard::set_seed(seed);
+        panic_guard::set_seed(seed);
         let mut node_rng = stream(seed, Stream::World);
-        let nodes = (0..size).map(|_| Node::new(&environment, &mut node_rng)).collect();
+        let nodes = (0..size).map(|_| SimulatedNode::new(&environment, &mut node_rng)).collect();
         let mut world = World {
             environment,
             notes: Vec::new(),
@@ -208,7 +211,7 @@ impl<R: Replica, W> World<R, W> {
             observer_options: None,
             marker_rng: stream(seed, Stream::Markers),
             now: 0,
-            queue: Queue::new(),
+            queue: EventQueue::new(),
             network: Network::new(stream(seed, Stream::Network)),
             nodes,
             initial_size: size,
@@ -216,7 +219,7 @@ impl<R: Replica, W> World<R, W> {
             node_rng,
             disk_rng: stream(seed, Stream::Disks),
             fault_rng: stream(seed, Stream::RandomFaults),
-            scratch: Vec::new(),
+            effect_buffer: Vec::new(),
             is_promise: |_| false,
             watches_reads: false,
         };
@@ -227,9 +230,9 @@ impl<R: Replica, W> World<R, W> {
     }
 
     /// Creates node `id` and any missing nodes with lower numbers, without starting them.
-    pub(super) fn join(&mut self, id: NodeId) {
-        while self.nodes.len() <= index(id) {
-            self.nodes.push(Node::new(&self.environment, &mut self.node_rng));
+    pub(super) fn add_node(&mut self, id: NodeId) {
+        while self.nodes.len() <= node_index(id) {
+            self.nodes.push(SimulatedNode::new(&self.environment, &mut self.node_rng));
             let new = NodeId(self.nodes.len() as u16);
             self.schedule_random_faults(new);
             self.observe_node(new);
@@ -256,42 +259,43 @@ impl<R: Replica, W> World<R, W> {
         self.network.traffic
     }
 
-    /// Returns a node's core, or `None` if the node is down.
+    /// Returns a node's protocol state machine, or `None` if the node is down.
     pub(super) fn core(&self, id: NodeId) -> Option<&R> {
-        self.nodes.get(index(id))?.running.as_ref().map(|running| &running.core)
+        self.nodes.get(node_index(id))?.running.as_ref().map(|running| &running.core)
     }
 
-    /// Returns the cores of all running nodes.
+    /// Returns the protocol state machines of all running nodes.
     pub(super) fn cores(&self) -> impl Iterator<Item = (NodeId, &R)> {
         self.ids().filter_map(|id| Some((id, self.core(id)?)))
     }
 
-    /// Returns the synced records on a node's disk, in slot order.
+    /// Returns the synced records on a node's disk, sorted by storage key.
     #[cfg(any(test, feature = "labs"))]
     pub(super) fn synced_records(
         &self,
         id: NodeId,
     ) -> Vec<(rashomon_stores::replica::Slot, R::Record)> {
-        self.nodes[index(id)].disk.read()
+        self.nodes[node_index(id)].disk.read()
     }
 
     /// Starts a node from its disk, unless it is already running or its disk is corrupted.
     ///
     /// # Errors
-    /// If the core fails or panics while recovering from its disk.
+    /// If the node fails or panics while recovering from its disk.
     pub(super) fn start(&mut self, id: NodeId) -> Result<(), InvariantViolation> {
-        if self.nodes[index(id)].running.is_some() || self.detect_corruption(id) {
+        if self.nodes[node_index(id)].running.is_some() || self.detect_corruption(id) {
             return Ok(());
         }
         let members = (1..=self.initial_size).map(NodeId).collect();
         let setup = Setup { id, members, seed: self.node_rng.random() };
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         node.restart_at = None;
         node.incarnations += 1;
         let mut effects = Effects::default();
         let now = node.clock.read(self.now);
         let (options, disk) = (self.options.clone(), node.disk.read());
-        let recovered = guarded_at(id, || R::recover(setup, options, disk, now, &mut effects));
+        let recovered =
+            guarded_for_node(id, || R::recover(setup, options, disk, now, &mut effects));
         let core = match recovered {
             Ok(Ok(core)) => core,
             Ok(Err(error)) => {
@@ -307,9 +311,9 @@ impl<R: Replica, W> World<R, W> {
             }
         };
         let (gate, timers, requests) = (Gate::default(), Vec::new(), Vec::new());
-        node.running = Some(Running { core, effects, gate, timers, requests });
+        node.running = Some(RunningNode { core, effects, gate, timers, requests });
         self.log(|| format!("{id} starts"));
-        let incarnation = self.nodes[index(id)].incarnations;
+        let incarnation = self.nodes[node_index(id)].incarnations;
         self.observe(id, |observer, now| observer.started(now, incarnation));
         self.end_random_fault(id, RandomFault::FsyncFailure);
         self.started.push(id);
@@ -320,13 +324,13 @@ impl<R: Replica, W> World<R, W> {
     /// Crashes a node, which stays down until it is started. Returns `false` if it was already
     /// down.
     pub(super) fn crash(&mut self, id: NodeId) -> bool {
-        self.nodes[index(id)].restart_at = None;
+        self.nodes[node_index(id)].restart_at = None;
         self.take_down(id)
     }
 
     /// Stops a node gracefully, syncing all its writes. Returns `false` if it was already down.
     pub(super) fn stop(&mut self, id: NodeId) -> bool {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         if node.running.is_some() {
             node.disk.flush();
         }
@@ -334,7 +338,7 @@ impl<R: Replica, W> World<R, W> {
     }
 
     fn take_down(&mut self, id: NodeId) -> bool {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         let Some(running) = node.running.take() else { return false };
         node.busy_until = 0;
         node.faults.paused = false;
@@ -351,17 +355,18 @@ impl<R: Replica, W> World<R, W> {
             _ => None,
         });
         for request in running.requests.into_iter().chain(waiting).collect::<Vec<_>>() {
-            self.respond(request, Response::ConnectionLost);
+            self.send_response(request, Response::ConnectionLost);
         }
         true
     }
 
-    /// Injects `fault` into the links in `grudge`.
+    /// Injects `fault` into the directed links listed in `grudge`.
     pub(super) fn inject_link_fault(&mut self, fault: LinkFault, grudge: &Grudge) {
         self.network.inject(fault, grudge, self.now);
     }
 
-    /// Returns `true` if the link between two nodes is cut or held in either direction.
+    /// Returns `true` if the link between two nodes drops or queues all messages in either
+    /// direction.
     pub(super) fn is_partitioned(&self, one: NodeId, other: NodeId) -> bool {
         self.network.is_partitioned(one, other)
     }
@@ -375,10 +380,10 @@ impl<R: Replica, W> World<R, W> {
         self.network.set_delivery_policy(policy);
     }
 
-    /// Heals all links and resends the held messages.
-    pub(super) fn heal(&mut self) {
+    /// Heals all links, and sends the messages that they had queued.
+    pub(super) fn heal_links(&mut self) {
         for (from, to, packet) in self.network.heal() {
-            self.send(from, to, packet);
+            self.send_message(from, to, packet);
         }
     }
 
@@ -394,19 +399,20 @@ impl<R: Replica, W> World<R, W> {
         self.queue.push(time.max(self.now), Event::Wake(wake));
     }
 
-    /// Reserves positions in the event order for [`Self::wake_as_planned`].
-    pub(super) fn begin_plan(&mut self) {
+    /// Reserves tie-breaking positions in the event order for [`Self::set_fault_step_timer`].
+    pub(super) fn reserve_fault_step_order(&mut self) {
         self.queue.reserve();
     }
 
-    /// Like [`Self::wake_at`], but breaks ties as if this were call `number` made at the time of
-    /// [`Self::begin_plan`].
-    pub(super) fn wake_as_planned(&mut self, time: u64, number: usize, wake: W) {
+    /// Like [`Self::wake_at`], for the fault schedule step with index `number`. Ties are broken as
+    /// if all such timers had been set, in index order, when [`Self::reserve_fault_step_order`] was
+    /// called.
+    pub(super) fn set_fault_step_timer(&mut self, time: u64, number: usize, wake: W) {
         self.queue.push_reserved(time.max(self.now), number as u64, Event::Wake(wake));
     }
 
-    /// Cancels all timers set with [`Self::wake_as_planned`].
-    pub(super) fn cancel_planned(&mut self) {
+    /// Cancels all timers set with [`Self::set_fault_step_timer`].
+    pub(super) fn cancel_fault_step_timers(&mut self) {
         self.queue.clear_reserved();
     }
 
@@ -433,18 +439,18 @@ impl<R: Replica, W> World<R, W> {
             return Some(WorldEvent::Broken(violation));
         }
         if let Some(id) = node
-            && self.nodes.get(index(id)).is_some_and(|node| node.is_busy(at))
+            && self.nodes.get(node_index(id)).is_some_and(|node| node.is_busy(at))
         {
-            self.defer(id, slot);
+            self.defer_input(id, slot);
             return Some(WorldEvent::Nothing);
         }
-        Some(self.dispatch(slot))
+        Some(self.dispatch_event(slot))
     }
 
     /// Appends an input to the backlog of a busy node.
     #[inline(never)]
-    fn defer(&mut self, id: NodeId, slot: SlotIndex) {
-        let node = &mut self.nodes[index(id)];
+    fn defer_input(&mut self, id: NodeId, slot: SlotIndex) {
+        let node = &mut self.nodes[node_index(id)];
         if node.backlog.is_empty() && !node.faults.paused {
             self.queue.push(node.busy_until, Event::Resume { node: id });
         }
@@ -454,24 +460,24 @@ impl<R: Replica, W> World<R, W> {
 
     /// Processes the first input in a node's backlog, unless the node is still paused or busy.
     #[inline(never)]
-    fn resume(&mut self, id: NodeId) -> WorldEvent<W> {
-        let node = &mut self.nodes[index(id)];
+    fn process_backlog(&mut self, id: NodeId) -> WorldEvent<W> {
+        let node = &mut self.nodes[node_index(id)];
         if node.faults.paused {
             return WorldEvent::Nothing;
         }
         let first = (node.busy_until <= self.now).then(|| node.backlog.pop_front()).flatten();
-        let event = first.map_or(WorldEvent::Nothing, |slot| self.dispatch(slot));
-        let node = &self.nodes[index(id)];
+        let event = first.map_or(WorldEvent::Nothing, |slot| self.dispatch_event(slot));
+        let node = &self.nodes[node_index(id)];
         if !node.backlog.is_empty() {
             self.queue.push(node.busy_until.max(self.now), Event::Resume { node: id });
         }
         event
     }
 
-    fn dispatch(&mut self, slot: SlotIndex) -> WorldEvent<W> {
+    fn dispatch_event(&mut self, slot: SlotIndex) -> WorldEvent<W> {
         self.events += 1;
         match self.queue.take(slot) {
-            Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
+            Event::Deliver { from, to, packet } => self.deliver_message(from, to, packet),
             Event::Timer { node, incarnation, timer } => self.fire_timer(node, incarnation, timer),
             Event::Synced { node, incarnation, last } => self.finish_sync(node, incarnation, last),
             Event::Request { node, id, request } => self.receive_request(node, id, request),
@@ -483,10 +489,10 @@ impl<R: Replica, W> World<R, W> {
                 WorldEvent::Nothing
             }
             Event::Tick { node } => {
-                self.tick(node);
+                self.on_observer_timer(node);
                 WorldEvent::Nothing
             }
-            Event::Resume { node } => self.resume(node),
+            Event::Resume { node } => self.process_backlog(node),
             Event::StartRandomFault { node, fault } => {
                 self.begin_random_fault(node, fault);
                 WorldEvent::Nothing
@@ -496,40 +502,45 @@ impl<R: Replica, W> World<R, W> {
                 WorldEvent::Nothing
             }
             Event::Strobe { node } => {
-                self.strobe(node);
+                self.on_strobe_timer(node);
                 WorldEvent::Nothing
             }
             Event::NextPhase { node, generation, slow } => {
-                self.next_phase(node, generation, slow);
+                self.start_next_fault_phase(node, generation, slow);
                 WorldEvent::Nothing
             }
-            Event::Restart { node } => self.restart(node),
+            Event::Restart { node } => self.on_restart_timer(node),
         }
     }
 
     #[inline(always)]
-    fn deliver(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) -> WorldEvent<W> {
+    fn deliver_message(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        packet: Packet<R::Message>,
+    ) -> WorldEvent<W> {
         let message = &packet.message;
-        if !self.network.admit(from, to) {
+        if !self.network.admit_arrival(from, to) {
             self.record_message((from, to), DeliveryStatus::Cut, message);
             return WorldEvent::Nothing;
         }
         if self.network.is_held(from, to) {
             self.record_message((from, to), DeliveryStatus::Held, message);
-            self.network.hold(from, to, packet);
+            self.network.hold_message(from, to, packet);
             return WorldEvent::Nothing;
         }
         if self.core(to).is_none() {
             return WorldEvent::Nothing;
         }
-        self.network.delivered(to, message);
+        self.network.on_delivered(to, message);
         self.record_message((from, to), DeliveryStatus::Arrived, message);
         if self.observer_options.is_some() {
             self.observe_running(to, |observer, now, view| {
                 observer.received(now, from, packet.envelope.as_deref(), message, view);
             });
         }
-        self.step(to, Input::Message { from, message: packet.message })
+        self.step_node(to, Input::Message { from, message: packet.message })
     }
 
     /// Delivers a client request to a node immediately. The response carries the same `id`.
@@ -539,18 +550,18 @@ impl<R: Replica, W> World<R, W> {
         id: RequestId,
         request: Request,
     ) -> WorldEvent<W> {
-        let target = self.nodes.get_mut(index(node));
+        let target = self.nodes.get_mut(node_index(node));
         let Some(running) = target.and_then(|node| node.running.as_mut()) else {
-            self.respond(id, Response::NoConnection);
+            self.send_response(id, Response::NoConnection);
             return WorldEvent::Nothing;
         };
         running.requests.push(id);
         self.track_read_request(node, id, &request);
         self.observe(node, |observer, now| observer.request_received(now, id, &request));
-        self.step(node, Input::Request { id, request })
+        self.step_node(node, Input::Request { id, request })
     }
 
-    fn respond(&mut self, id: RequestId, response: Response) {
+    fn send_response(&mut self, id: RequestId, response: Response) {
         if let Some(delay) = self.network.client_delay(&self.environment) {
             self.queue.push(self.now + delay, Event::Response { id, response });
         }
@@ -558,7 +569,7 @@ impl<R: Replica, W> World<R, W> {
 
     #[inline(never)]
     fn fire_timer(&mut self, id: NodeId, incarnation: u64, timer: R::Timer) -> WorldEvent<W> {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         let Some(running) = node.running.as_mut().filter(|_| node.incarnations == incarnation)
         else {
             return WorldEvent::Nothing;
@@ -578,11 +589,11 @@ impl<R: Replica, W> World<R, W> {
             return WorldEvent::Nothing;
         }
         state.deadline = None;
-        self.step(id, Input::Timer(timer))
+        self.step_node(id, Input::Timer(timer))
     }
 
     fn set_timer(&mut self, id: NodeId, timer: R::Timer, deadline: Time) {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         let Some(running) = &mut node.running else { return };
         let position = running.timers.iter().position(|(name, _)| *name == timer);
         let position = position.unwrap_or_else(|| {
@@ -604,39 +615,41 @@ impl<R: Replica, W> World<R, W> {
 
     #[inline(never)]
     fn finish_sync(&mut self, id: NodeId, incarnation: u64, last: Ticket) -> WorldEvent<W> {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         if node.running.is_none() || node.incarnations != incarnation {
             return WorldEvent::Nothing;
         }
         if node.faults.disk_full || node.faults.fsync_fails {
-            return self.stop_for_lack_of(id, Part::Disk);
+            return self.stop_on_resource_failure(id, Part::Disk);
         }
         if node.fsync_fails || node.active_faults[RandomFault::FullDisk as usize].is_some() {
-            return self.fail_to_sync(id);
+            return self.on_fsync_failure(id);
         }
         self.stats.syncs += 1;
         node.disk.end_sync(last);
         self.observe(id, |observer, now| observer.persisted(now, last));
-        let Some(running) = &mut self.nodes[index(id)].running else { return WorldEvent::Nothing };
-        self.scratch.extend(running.gate.stored(last));
-        self.execute_scratch(id);
+        let Some(running) = &mut self.nodes[node_index(id)].running else {
+            return WorldEvent::Nothing;
+        };
+        self.effect_buffer.extend(running.gate.stored(last));
+        self.execute_buffered_effects(id);
         self.start_sync(id);
-        self.step(id, Input::Stored(last))
+        self.step_node(id, Input::Stored(last))
     }
 
     /// Starts an fsync of all written batches, unless one is in progress.
     fn start_sync(&mut self, id: NodeId) {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         if let Some(last) = node.disk.begin_sync() {
             let incarnation = node.incarnations;
             let duration =
-                self.environment.fsync.draw(&mut self.disk_rng) + node.faults.fsync_delay;
+                self.environment.fsync.sample(&mut self.disk_rng) + node.faults.fsync_delay;
             self.queue.push(self.now + duration, Event::Synced { node: id, incarnation, last });
             if self.environment.power_loss != Chance::NEVER
                 && self.environment.power_loss.happens(self.disk_rng.random())
             {
-                // The power loss is as likely during the fsync as just after it, when the node may
-                // have acknowledged the data.
+                // The power loss is equally likely to happen during the fsync or just after it. In
+                // the second case, the node may already have acknowledged the data.
                 let at = self.now + self.disk_rng.random_range(0..=2 * duration);
                 self.queue.push(at, Event::PowerLoss { node: id, incarnation });
             }
@@ -644,15 +657,15 @@ impl<R: Replica, W> World<R, W> {
     }
 
     #[inline(always)]
-    fn step(&mut self, id: NodeId, input: Input<R>) -> WorldEvent<W> {
-        let node = &mut self.nodes[index(id)];
+    fn step_node(&mut self, id: NodeId, input: Input<R>) -> WorldEvent<W> {
+        let node = &mut self.nodes[node_index(id)];
         let Some(running) = &mut node.running else { return WorldEvent::Nothing };
         if node.faults.out_of_memory {
-            return self.stop_for_lack_of(id, Part::Process);
+            return self.stop_on_resource_failure(id, Part::Process);
         }
         let (core, effects) = (&mut running.core, &mut running.effects);
         let (now, input_kind) = (node.clock.read(self.now), InputKind::of(&input));
-        if let Err(panic_message) = guarded_at(id, || core.step(now, input, effects)) {
+        if let Err(panic_message) = guarded_for_node(id, || core.step(now, input, effects)) {
             return self.handle_panic(id, input_kind, &panic_message);
         }
         let duration = node.step_ns;
@@ -671,7 +684,7 @@ impl<R: Replica, W> World<R, W> {
         input_kind: InputKind<R::Timer>,
         panic_message: &str,
     ) -> WorldEvent<W> {
-        let Some(mut running) = self.nodes[index(id)].running.take() else {
+        let Some(mut running) = self.nodes[node_index(id)].running.take() else {
             return WorldEvent::Nothing;
         };
         let violation =
@@ -684,31 +697,31 @@ impl<R: Replica, W> World<R, W> {
     /// Executes the effects of a node's latest step.
     #[inline]
     fn execute_effects(&mut self, id: NodeId) {
-        if let Some(running) = &mut self.nodes[index(id)].running
+        if let Some(running) = &mut self.nodes[node_index(id)].running
             && !running.effects.is_empty()
         {
-            running.effects.swap(&mut self.scratch);
-            self.execute_scratch(id);
+            running.effects.swap(&mut self.effect_buffer);
+            self.execute_buffered_effects(id);
         }
     }
 
-    fn execute_scratch(&mut self, id: NodeId) {
-        let mut effects = std::mem::take(&mut self.scratch);
+    fn execute_buffered_effects(&mut self, id: NodeId) {
+        let mut effects = std::mem::take(&mut self.effect_buffer);
         for effect in effects.drain(..) {
-            let Some(running) = &mut self.nodes[index(id)].running else { break };
+            let Some(running) = &mut self.nodes[node_index(id)].running else { break };
             match running.gate.waits_for(&effect) {
                 Some(_) => drop(running.gate.admit(effect)),
                 None => self.execute_effect(id, effect),
             }
         }
-        self.scratch = effects;
+        self.effect_buffer = effects;
     }
 
     #[inline(always)]
     fn execute_effect(&mut self, id: NodeId, effect: Effect<R>) {
         match effect {
             Effect::Persist { ticket, writes } => {
-                self.nodes[index(id)].disk.write(ticket, writes);
+                self.nodes[node_index(id)].disk.write(ticket, writes);
                 self.start_sync(id);
             }
             Effect::Send { to, message, .. } => {
@@ -718,17 +731,17 @@ impl<R: Replica, W> World<R, W> {
                 }
                 let envelope = self.observe(id, |observer, now| observer.sent(now, to, &message));
                 let envelope = envelope.map(Box::new);
-                self.send(id, to, Packet { message, envelope });
+                self.send_message(id, to, Packet { message, envelope });
             }
             Effect::Reply { to, reply, .. } => {
                 self.observe(id, |observer, now| observer.answered(now, to, &reply));
                 self.track_read_response(id, to, &reply);
-                if let Some(running) = &mut self.nodes[index(id)].running
+                if let Some(running) = &mut self.nodes[node_index(id)].running
                     && let Some(position) = running.requests.iter().position(|known| *known == to)
                 {
                     running.requests.swap_remove(position);
                 }
-                self.respond(to, Response::Reply(reply));
+                self.send_response(to, Response::Reply(reply));
             }
             Effect::SetTimer { timer, at } => self.set_timer(id, timer, at),
             Effect::Note(note) => {
@@ -740,11 +753,11 @@ impl<R: Replica, W> World<R, W> {
     }
 
     #[inline(always)]
-    fn send(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) {
+    fn send_message(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) {
         let message = &packet.message;
-        match self.network.send((from, to), message, self.now, &self.environment) {
+        match self.network.decide_delivery((from, to), message, self.now, &self.environment) {
             Delivery::Lost => self.record_message((from, to), DeliveryStatus::Lost, message),
-            Delivery::Held => self.network.hold(from, to, packet),
+            Delivery::Held => self.network.hold_message(from, to, packet),
             Delivery::Arrives(delay, duplicate) => {
                 if let Some(duplicate_delay) = duplicate {
                     let packet = packet.clone();
@@ -757,6 +770,6 @@ impl<R: Replica, W> World<R, W> {
     }
 }
 
-fn index(id: NodeId) -> usize {
+fn node_index(id: NodeId) -> usize {
     usize::from(id.0) - 1
 }

@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{MICROSECOND, MILLISECOND};
 
-/// A latency distribution, written `150us..450us`. A sample is at least `least`, usually at most
-/// `spread` more, and occasionally many times that.
+/// A latency distribution, written `150us..450us`. A sample is `least` plus a random extra delay.
+/// The extra delay is usually at most `spread`, and occasionally many times that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Latency {
@@ -22,21 +22,21 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Maximum number of times that a sample's spread is doubled.
+    /// Maximum number of times that the random part of a latency sample is doubled.
     const MAX_DOUBLINGS: u32 = 5;
     /// Largest upper bound that the parser accepts, in nanoseconds.
     const MAX: u64 = 3_600 * 1_000 * MILLISECOND;
 
     /// Caps this distribution at the latency of a local network.
-    pub(crate) fn local(self) -> Self {
+    pub(crate) fn capped_to_local_network(self) -> Self {
         let least = self.least.min(150 * MICROSECOND);
         Latency { least, spread: self.spread.min(4 * MILLISECOND) }
     }
 
-    /// Returns a random latency, in nanoseconds. Each doubling of the spread is half as likely as
-    /// the previous one. This gives a heavy tail with integer arithmetic alone; logarithms differ
-    /// between machines.
-    pub(crate) fn draw(self, rng: &mut ChaCha8Rng) -> u64 {
+    /// Returns a random latency, in nanoseconds. The random part is doubled `k` times, and each
+    /// further doubling is half as likely. This gives a heavy tail using only integers;
+    /// floating-point logarithms would differ between machines.
+    pub(crate) fn sample(self, rng: &mut ChaCha8Rng) -> u64 {
         let bits = rng.next_u64();
         let doublings = (bits >> 32).trailing_zeros().min(Self::MAX_DOUBLINGS);
         let offset = ((u128::from(bits as u32) * u128::from(self.spread)) >> 32) as u64;
@@ -46,12 +46,17 @@ impl Latency {
 
 impl fmt::Display for Latency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}..{}", microseconds(self.least), microseconds(self.least + self.spread))
+        write!(
+            f,
+            "{}..{}",
+            format_microseconds(self.least),
+            format_microseconds(self.least + self.spread)
+        )
     }
 }
 
 /// Formats a latency in microseconds. Generated and parsed bounds are always whole microseconds.
-fn microseconds(nanoseconds: u64) -> String {
+fn format_microseconds(nanoseconds: u64) -> String {
     format!("{}us", nanoseconds / MICROSECOND)
 }
 
@@ -71,7 +76,7 @@ impl FromStr for Latency {
         };
         let (least, most) =
             (parse_value(least).ok_or_else(error)?, parse_value(most).ok_or_else(error)?);
-        // The limit keeps even the longest sample from overflowing as nanoseconds.
+        // This limit ensures that even the longest sample fits in a `u64` of nanoseconds.
         if most > Self::MAX {
             return Err(error());
         }
@@ -177,11 +182,11 @@ mod tests {
     }
 
     #[test]
-    fn latencies_of_every_size_cover_their_spread() {
+    fn latency_samples_cover_the_whole_spread_at_every_scale() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for spread in (0..32).map(|halvings| Latency::MAX >> halvings) {
             let latency = Latency { least: 0, spread };
-            let long = (0..1_000).filter(|_| latency.draw(&mut rng) > spread / 2).count();
+            let long = (0..1_000).filter(|_| latency.sample(&mut rng) > spread / 2).count();
             assert!((600..750).contains(&long), "{long} in the upper half of {latency}, or beyond");
         }
     }
@@ -190,7 +195,7 @@ mod tests {
     fn latencies_have_a_floor_and_a_tail() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let latency = Latency { least: 1_000, spread: 1_000 };
-        let mut samples: Vec<u64> = (0..10_000).map(|_| latency.draw(&mut rng)).collect();
+        let mut samples: Vec<u64> = (0..10_000).map(|_| latency.sample(&mut rng)).collect();
         samples.sort_unstable();
         assert!(samples[0] >= 1_000 && samples[9_999] < 1_000 + (1_000 << Latency::MAX_DOUBLINGS));
         assert!((1_500..2_200).contains(&samples[5_000]), "the median is {}", samples[5_000]);

@@ -11,9 +11,9 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 
-/// The kinds that a seed chooses from, in the order of their random draws. Graceful restarts are
-/// omitted, because a kill loses at least as much state.
-const SIMULATED: [FaultKind; 8] = [
+/// The fault kinds that a seed chooses from. Their order determines which random number each one
+/// gets. Graceful restarts are omitted, because a kill loses at least as much state.
+const SIMULATED_KINDS: [FaultKind; 8] = [
     FaultKind::Partition,
     FaultKind::Kill,
     FaultKind::Pause,
@@ -24,14 +24,14 @@ const SIMULATED: [FaultKind; 8] = [
     FaultKind::Membership,
 ];
 
-/// Returns the members of `kinds` that are simulated, in the order of [`SIMULATED`].
+/// Returns the members of `kinds` that are simulated, in the order of [`SIMULATED_KINDS`].
 fn simulated_kinds(kinds: &FaultKinds) -> Vec<FaultKind> {
-    SIMULATED.into_iter().filter(|kind| kinds.0.contains(kind)).collect()
+    SIMULATED_KINDS.into_iter().filter(|kind| kinds.0.contains(kind)).collect()
 }
 
 /// Returns a random subset of the simulated `kinds`: all of them with probability 1/4, otherwise a
 /// uniformly random non-empty subset.
-pub(crate) fn draw(kinds: &FaultKinds, rng: &mut ChaCha8Rng) -> FaultKinds {
+pub(crate) fn random_kinds(kinds: &FaultKinds, rng: &mut ChaCha8Rng) -> FaultKinds {
     let kinds = simulated_kinds(kinds);
     if kinds.is_empty() || rng.random_range(0..4) == 0 {
         return FaultKinds(kinds.into_iter().collect());
@@ -56,7 +56,7 @@ pub fn supported_kinds(requested: FaultKinds, profile: &Profile) -> Result<Fault
         let is_missing = match kind {
             FaultKind::Partition => !profile.faults.0.contains(kind),
             FaultKind::Membership => !profile.changes_members,
-            kind => !SIMULATED.contains(kind),
+            kind => !SIMULATED_KINDS.contains(kind),
         };
         is_missing && (*kind != FaultKind::Restart || requested.0.len() < FaultKind::ALL.len())
     };
@@ -66,14 +66,15 @@ pub fn supported_kinds(requested: FaultKinds, profile: &Profile) -> Result<Fault
             Err(format!("{name} does not support {kind} faults in the simulator"))
         }
         Some(_) => {
-            let is_supported = |kind: &FaultKind| !is_unsupported(kind) && SIMULATED.contains(kind);
+            let is_supported =
+                |kind: &FaultKind| !is_unsupported(kind) && SIMULATED_KINDS.contains(kind);
             Ok(FaultKinds(requested.0.iter().copied().filter(is_supported).collect()))
         }
     }
 }
 
 /// Returns the members of `kinds` that the generated schedule injects: partitions and kills.
-pub(crate) fn scheduled(kinds: &FaultKinds) -> FaultKinds {
+pub(crate) fn scheduled_kinds(kinds: &FaultKinds) -> FaultKinds {
     let is_scheduled = |kind: &FaultKind| matches!(kind, FaultKind::Partition | FaultKind::Kill);
     FaultKinds(kinds.0.iter().copied().filter(is_scheduled).collect())
 }
@@ -111,9 +112,9 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let three = kinds("partition,kill,disk");
         let chosen: BTreeSet<String> =
-            (0..200).map(|_| draw(&three, &mut rng).to_string()).collect();
+            (0..200).map(|_| random_kinds(&three, &mut rng).to_string()).collect();
         assert_eq!(chosen.len(), 7, "{chosen:?}");
         assert!(!chosen.contains("none"));
-        assert_eq!(draw(&FaultKinds::default(), &mut rng), FaultKinds::default());
+        assert_eq!(random_kinds(&FaultKinds::default(), &mut rng), FaultKinds::default());
     }
 }

@@ -5,8 +5,8 @@
 //! fault kinds and weights the others. A run with a little of everything misses bugs that need a
 //! lot of one fault and none of another.
 
+mod distributions;
 mod kinds;
-mod measure;
 
 use std::fmt;
 
@@ -18,9 +18,9 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 
 use super::random_faults::RandomFaults;
 
+pub use distributions::{Chance, EnvironmentError, Latency};
 pub use kinds::supported_kinds;
-pub(crate) use kinds::{draw as draw_kinds, scheduled};
-pub use measure::{Chance, EnvironmentError, Latency};
+pub(crate) use kinds::{random_kinds, scheduled_kinds};
 
 pub use crate::deprecated::environment::*;
 
@@ -39,7 +39,7 @@ pub struct Environment {
     pub duplication: Chance,
     /// Probability that a message gets an extra delay of up to [`held_max`](Self::held_max).
     pub holding: Chance,
-    /// Maximum extra delay of a held message, in nanoseconds.
+    /// Maximum extra delay of a message that is chosen for a long delay, in nanoseconds.
     pub held_max: u64,
     /// Maximum ratio between the latencies of the slowest and the fastest link. Each direction
     /// counts as a separate link.
@@ -88,7 +88,8 @@ const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
 
 impl Environment {
-    /// The fault-free environment of a quiet data centre. A run switches to it when it heals.
+    /// The fault-free environment of a quiet data centre. A run switches to it when all faults are
+    /// healed at the end of the workload.
     pub const FAULT_FREE: Environment = Environment {
         latency: Latency { least: 150 * MICROSECOND, spread: 300 * MICROSECOND },
         fsync: Latency { least: 300 * MICROSECOND, spread: MILLISECOND },
@@ -107,8 +108,8 @@ impl Environment {
     /// Largest allowed value of [`Environment::drift_ppm`].
     pub const DRIFT_PPM_MAX: u32 = 500_000;
 
-    /// Generates a random environment with the fault `kinds`, each at its own intensity. If
-    /// `leases` is set, clocks stay within the assumptions of lease reads.
+    /// Generates a random environment in which each of the fault `kinds` has a random intensity. If
+    /// `leases` is set, clock faults stay within the assumptions of lease reads.
     pub fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         let mut environment = Environment::FAULT_FREE;
         environment.latency.spread = rng.random_range(100..4_000) * MICROSECOND;
@@ -125,8 +126,8 @@ impl Environment {
             environment.fsync.spread = rng.random_range(4_000..20_000) * MICROSECOND;
         }
         if kinds.0.contains(&FaultKind::Clock) {
-            // The drift may far exceed that of real hardware. Nodes are configured with the bound,
-            // so correct code widens its margins, and code without margins is caught.
+            // The drift may far exceed that of real hardware. Nodes are told the maximum drift, so
+            // correct code widens its safety margins, and code without margins is caught.
             environment.drift_ppm = match rng.random_range(0..3) {
                 0 => Self::DRIFT_PPM_MAX,
                 1 => rng.random_range(50_000..Self::DRIFT_PPM_MAX),
@@ -138,14 +139,15 @@ impl Environment {
     }
 
     fn randomise_network(&mut self, rng: &mut ChaCha8Rng) {
-        // Zero in a third of the runs, otherwise up to one message in `one_in`.
+        // Returns a probability of zero in a third of the runs, and otherwise a random one up to `1
+        // / one_in`.
         let mut chance = |one_in: u16| match rng.random_range(0..3) {
             0 => Chance::NEVER,
             _ => Chance::in_10_000(rng.random_range(0..10_000 / one_in)),
         };
         (self.loss, self.duplication) = (chance(10), chance(10));
         self.holding = chance(20);
-        // About as long as an election, or much longer.
+        // The longest delay is about as long as an election, or much longer.
         self.held_max = [100, 400, 2_000][rng.random_range(0..3)] * MILLISECOND;
         if rng.random_bool(0.3) {
             // A wide-area network, where a message may take as long as an election.

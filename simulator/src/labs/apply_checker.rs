@@ -9,7 +9,7 @@ use rashomon_stores::raft::log::{Entry, Index, Payload};
 use rashomon_stores::raft::snapshot::Snapshot;
 use rashomon_stores::replica::{NodeId, Replica};
 
-/// The entries that the servers have applied, by log index.
+/// Checks that all servers apply the same entry at each log index.
 #[derive(Debug, Default)]
 pub(super) struct ApplyChecker {
     /// The payload of each entry that some server has applied. `None` for no-op and membership
@@ -19,8 +19,9 @@ pub(super) struct ApplyChecker {
     commands: Vec<Index>,
     /// Last applied index of each server.
     servers: Vec<Index>,
-    /// Cached reference state, with the number of entries replayed into it. Snapshot indexes mostly
-    /// increase, so the replay can usually continue from here.
+    /// The state that results from replaying a prefix of the entries, and that prefix's length. It
+    /// is cached because snapshot indexes mostly increase, so the next replay can usually continue
+    /// from here.
     replayed: (usize, Store),
 }
 
@@ -31,17 +32,17 @@ impl ApplyChecker {
     }
 
     /// Resets the applied index of a server that crashed.
-    pub(super) fn forget(&mut self, server: usize) {
+    pub(super) fn reset_server(&mut self, server: usize) {
         self.servers[server] = 0;
     }
 
     /// Returns the number of commands that at least one server has applied.
-    pub(super) fn commands(&self) -> u64 {
+    pub(super) fn command_count(&self) -> u64 {
         self.commands.len() as u64
     }
 
     /// Checks and records the entries that a server applied in its latest step.
-    pub(super) fn advance(&mut self, id: NodeId, core: &Raft) -> Result<(), String> {
+    pub(super) fn check_new_entries(&mut self, id: NodeId, core: &Raft) -> Result<(), String> {
         let server = usize::from(id.0) - 1;
         let previous = self.servers[server];
         let current = core.status().applied_index;
@@ -58,7 +59,7 @@ impl ApplyChecker {
         for index in previous + 1..=current {
             // Entries covered by a snapshot were checked when other servers applied them.
             if let Some(entry) = core.log().get(index) {
-                self.apply(id, entry)?;
+                self.check_entry(id, entry)?;
             }
         }
         self.servers[server] = current;
@@ -66,7 +67,7 @@ impl ApplyChecker {
     }
 
     /// Checks that `entry` matches the entry that other servers applied at its index.
-    fn apply(&mut self, id: NodeId, entry: &Entry) -> Result<(), String> {
+    fn check_entry(&mut self, id: NodeId, entry: &Entry) -> Result<(), String> {
         let index = entry.index;
         let command = match &entry.payload {
             Payload::Noop | Payload::Members(_) => None,
@@ -110,9 +111,9 @@ impl ApplyChecker {
         Err(format!("the snapshot of {id} differs from the replayed state at index {index}"))
     }
 
-    /// Returns the number of servers that have applied command number `index`, and the value that
+    /// Returns the number of servers that have applied the `index`th command, and the value that
     /// the command writes.
-    pub(super) fn at(&self, index: u64) -> (usize, Option<Value>) {
+    pub(super) fn applied_command(&self, index: u64) -> (usize, Option<Value>) {
         let log_index = index.checked_sub(1).and_then(|before| self.commands.get(before as usize));
         let Some(log_index) = log_index else { return (0, None) };
         let servers = self.servers.iter().filter(|applied| *applied >= log_index).count();
@@ -132,7 +133,7 @@ impl ApplyChecker {
     }
 
     /// Checks that servers with the same applied index have the same state.
-    pub(super) fn same_states(cores: &[(NodeId, &Raft)]) -> Result<(), String> {
+    pub(super) fn check_equal_states(cores: &[(NodeId, &Raft)]) -> Result<(), String> {
         let mut states = BTreeMap::new();
         for (id, core) in cores {
             let (other, store) =

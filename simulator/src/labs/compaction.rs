@@ -1,18 +1,18 @@
 //! Lab 2D: log compaction. Servers take a snapshot every ten entries.
 
 use super::Failure;
-use super::lab::Lab;
-use super::steps::Retry;
+use super::fixture::Lab;
+use super::helpers::Retry;
 
 /// Number of entries between snapshots.
-pub(super) const INTERVAL: u64 = 10;
+pub(super) const SNAPSHOT_INTERVAL: u64 = 10;
 
 /// Maximum bytes on a server's disk, excluding its snapshot.
-const SIZE_MAX: u64 = 2_000;
+const LOG_BYTES_MAX: u64 = 2_000;
 
 /// The fault injected into one server while the others keep committing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum ServerFault {
     /// No fault.
     None,
     /// The server is disconnected.
@@ -23,31 +23,31 @@ pub(super) enum Fault {
 
 /// Makes servers lag while the others compact their logs, and checks that they catch up from a
 /// snapshot.
-pub(super) async fn snapshots(lab: &Lab, fault: Fault) -> Result<(), Failure> {
+pub(super) async fn compact_with_fault(lab: &Lab, fault: ServerFault) -> Result<(), Failure> {
     let servers = lab.servers();
-    let healthy = if fault == Fault::None { servers } else { servers - 1 };
+    let healthy = if fault == ServerFault::None { servers } else { servers - 1 };
     lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     let mut leader = lab.check_one_leader().await?;
     for round in 0..30 {
         let follower = (leader + 1) % servers;
         let (victim, sender) = if round % 3 == 1 { (leader, follower) } else { (follower, leader) };
         match fault {
-            Fault::None => {}
-            Fault::Disconnect => lab.disconnect(victim),
-            Fault::Crash => lab.crash(victim),
+            ServerFault::None => {}
+            ServerFault::Disconnect => lab.disconnect(victim),
+            ServerFault::Crash => lab.crash(victim),
         }
-        if fault != Fault::None {
+        if fault != ServerFault::None {
             lab.commit(lab.random_command(), healthy, Retry::Yes).await?;
         }
-        for _ in 0..INTERVAL / 2 + lab.random(INTERVAL) {
+        for _ in 0..SNAPSHOT_INTERVAL / 2 + lab.random(SNAPSHOT_INTERVAL) {
             lab.submit(sender, lab.random_command());
         }
         lab.commit(lab.random_command(), healthy, Retry::Yes).await?;
-        lab.check_log_sizes(SIZE_MAX)?;
+        lab.check_log_sizes(LOG_BYTES_MAX)?;
         match fault {
-            Fault::None => continue,
-            Fault::Disconnect => lab.connect(victim),
-            Fault::Crash => lab.restart(victim)?,
+            ServerFault::None => continue,
+            ServerFault::Disconnect => lab.connect(victim),
+            ServerFault::Crash => lab.restart(victim)?,
         }
         lab.commit(lab.random_command(), servers, Retry::Yes).await?;
         leader = lab.check_one_leader().await?;
@@ -56,26 +56,26 @@ pub(super) async fn snapshots(lab: &Lab, fault: Fault) -> Result<(), Failure> {
 }
 
 /// Checks compaction without faults.
-pub(super) async fn basic(lab: &Lab) -> Result<(), Failure> {
-    snapshots(lab, Fault::None).await
+pub(super) async fn compaction_without_faults(lab: &Lab) -> Result<(), Failure> {
+    compact_with_fault(lab, ServerFault::None).await
 }
 
 /// Checks that disconnected servers catch up from a snapshot.
-pub(super) async fn install(lab: &Lab) -> Result<(), Failure> {
-    snapshots(lab, Fault::Disconnect).await
+pub(super) async fn catch_up_after_disconnect(lab: &Lab) -> Result<(), Failure> {
+    compact_with_fault(lab, ServerFault::Disconnect).await
 }
 
 /// Checks that crashed servers catch up from a snapshot.
-pub(super) async fn install_crash(lab: &Lab) -> Result<(), Failure> {
-    snapshots(lab, Fault::Crash).await
+pub(super) async fn catch_up_after_crash(lab: &Lab) -> Result<(), Failure> {
+    compact_with_fault(lab, ServerFault::Crash).await
 }
 
 /// Checks that the servers recover from their snapshots and logs after all of them crash.
-pub(super) async fn all_crash(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn recover_after_all_crash(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     for _ in 0..5 {
-        for _ in 0..INTERVAL / 2 + lab.random(INTERVAL) {
+        for _ in 0..SNAPSHOT_INTERVAL / 2 + lab.random(SNAPSHOT_INTERVAL) {
             lab.commit(lab.random_command(), servers, Retry::Yes).await?;
         }
         let before = lab.commit(lab.random_command(), servers, Retry::Yes).await?;
@@ -87,9 +87,9 @@ pub(super) async fn all_crash(lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Checks that a snapshot survives two restarts, between which only the log is written.
-pub(super) async fn init(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn snapshot_survives_two_restarts(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    for _ in 0..INTERVAL + 2 {
+    for _ in 0..SNAPSHOT_INTERVAL + 2 {
         lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     }
     for _ in 0..2 {

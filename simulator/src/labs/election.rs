@@ -1,8 +1,8 @@
 //! Lab 2A: leader election.
 
 use super::Failure;
-use super::lab::Lab;
-use super::steps::ELECTION_TIMEOUT;
+use super::fixture::Lab;
+use super::helpers::ELECTION_TIMEOUT;
 
 /// Checks that a leader is elected and that the term stays the same without failures.
 pub(super) async fn initial_election(lab: &Lab) -> Result<(), Failure> {

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use super::lab::Lab;
+use super::fixture::Lab;
 use super::{Failure, MILLISECOND};
 
 /// Identifier of a task. The test itself is [`MAIN_TASK`].
@@ -21,17 +21,17 @@ pub(super) type TaskId = u64;
 /// A spawned future.
 type Task = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Time limit of a test, in nanoseconds of virtual time. It matches the original tests.
+/// Time limit of a test, in nanoseconds of virtual time. It matches MIT's tests.
 const TIME_LIMIT: u64 = 120_000 * MILLISECOND;
 
 /// A handle for awaiting the result of a spawned task.
 pub(super) struct JoinHandle<T> {
-    slot: Rc<RefCell<Slot<T>>>,
+    slot: Rc<RefCell<JoinState<T>>>,
     lab: Lab,
 }
 
 #[derive(Debug)]
-struct Slot<T> {
+struct JoinState<T> {
     result: Option<T>,
     waiter: Option<TaskId>,
 }
@@ -64,7 +64,7 @@ impl Lab {
         &self,
         future: impl Future<Output = T> + 'static,
     ) -> JoinHandle<T> {
-        let slot = Rc::new(RefCell::new(Slot { result: None, waiter: None }));
+        let slot = Rc::new(RefCell::new(JoinState { result: None, waiter: None }));
         let (inner, lab) = (slot.clone(), self.clone());
         self.fixture().scheduler.spawn(Box::pin(async move {
             let result = future.await;
@@ -97,15 +97,15 @@ impl Lab {
                     }
                 };
                 if future.as_mut().poll(&mut context).is_pending() {
-                    self.fixture().scheduler.put_back(future);
+                    self.fixture().scheduler.return_pending_task(future);
                 }
             }
-            self.fixture().advance(TIME_LIMIT)?;
+            self.fixture().process_next_event(TIME_LIMIT)?;
         }
     }
 
     fn next_ready(&self) -> Option<Option<Task>> {
-        self.fixture().scheduler.next()
+        self.fixture().scheduler.take_next_ready()
     }
 }
 
@@ -162,7 +162,7 @@ impl Scheduler {
 
     /// Takes the next ready task. Returns `Some(None)` for the main task, whose future is not
     /// stored here.
-    fn next(&mut self) -> Option<Option<Task>> {
+    fn take_next_ready(&mut self) -> Option<Option<Task>> {
         loop {
             self.current = self.queue.pop_front()?;
             if self.current == MAIN_TASK {
@@ -176,7 +176,7 @@ impl Scheduler {
         }
     }
 
-    fn put_back(&mut self, task: Task) {
+    fn return_pending_task(&mut self, task: Task) {
         self.tasks[self.current as usize - 1] = Some(task);
     }
 }

@@ -5,8 +5,8 @@
 //! and in order, a running server's applied index never decreases, and Raft's own invariants hold
 //! ([`RaftInvariants`]).
 //!
-//! As in the original tests, indexes count only commands, starting at 1, so a new leader's no-op
-//! entry has none. Unlike in the original tests, a crash loses unsynced writes.
+//! As in MIT's tests, indexes count only commands, starting at 1, so a new leader's no-op entry has
+//! no index. Unlike in MIT's tests, a crash loses unsynced writes.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +22,9 @@ use rashomon_stores::raft::log::{HardState, Payload, Record, Term};
 use rashomon_stores::raft::{Options, Raft};
 use rashomon_stores::replica::{NodeId, Reply, Request, RequestId, Role};
 
-use super::applied::ApplyChecker;
-use super::network::{LabPolicy, NetworkState};
-use super::tasks::{Scheduler, TaskId};
+use super::apply_checker::ApplyChecker;
+use super::executor::{Scheduler, TaskId};
+use super::network::{LabDeliveryPolicy, NetworkState};
 use super::{Bound, Failure, Outcome};
 use crate::environment::Environment;
 use crate::world::{Response, World, WorldEvent};
@@ -35,7 +35,7 @@ use rashomon_stores::witness::InvariantChecker;
 /// The key that the tests' commands write to.
 const KEY: &str = "lab";
 
-/// A shared handle to the fixture. A test and each of its tasks hold one.
+/// A shared handle to the simulated cluster of a lab test. The test and each of its tasks hold one.
 #[derive(Clone)]
 pub(super) struct Lab {
     fixture: Rc<RefCell<Fixture>>,
@@ -45,7 +45,7 @@ pub(super) struct Lab {
 
 /// The state behind a [`Lab`]: the cluster, the tasks and their pending requests.
 pub(super) struct Fixture {
-    /// The simulated world.
+    /// The simulated nodes, network, disks and clocks.
     pub(super) world: World<Raft, TaskId>,
     /// Random number generator for the test's own decisions.
     pub(super) rng: ChaCha8Rng,
@@ -55,7 +55,7 @@ pub(super) struct Fixture {
     sides: Vec<bool>,
     /// The spawned tasks and their run queue.
     pub(super) scheduler: Scheduler,
-    /// The counts measured so far, with their limits.
+    /// The quantities that the test has measured so far, such as RPC counts, each with its limit.
     pub(super) bounds: Vec<Bound>,
     checker: RaftInvariants,
     clerks: u64,
@@ -69,8 +69,9 @@ pub(super) struct Fixture {
 
 /// The position at which a leader appended a command. The command may not be committed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Submitted {
-    /// The command's index, counting only commands.
+pub(super) struct SubmittedCommand {
+    /// The command's position among the commands in the log, starting at 1. No-op entries do not
+    /// count.
     pub(super) index: u64,
     /// The leader's term.
     pub(super) term: Term,
@@ -86,7 +87,7 @@ impl Lab {
     ) -> Result<Self, Failure> {
         let network = Rc::new(RefCell::new(NetworkState::new(servers, unreliable)));
         let mut world = World::new(servers as u16, options, Environment::FAULT_FREE, seed);
-        world.set_delivery_policy(LabPolicy(network.clone()));
+        world.set_delivery_policy(LabDeliveryPolicy(network.clone()));
         let checker = RaftInvariants::default();
         world.enable_tracking_for(&checker);
         let fixture = Fixture {
@@ -130,7 +131,7 @@ impl Lab {
     pub(super) fn start_server(&self, server: usize) -> Result<(), Failure> {
         let mut fixture = self.fixture();
         fixture.crash(server);
-        let started = fixture.world.start(id(server));
+        let started = fixture.world.start(node_id(server));
         let Fixture { world, checker, .. } = &mut *fixture;
         let result = started.and_then(|()| world.check_started(checker));
         result.map_err(|violation| fixture.failure(violation.to_string()))
@@ -170,7 +171,7 @@ impl Lab {
     }
 
     /// Partitions the network into the servers for which `side` returns `true` and the rest.
-    pub(super) fn split(&self, side: impl FnMut(usize) -> bool) {
+    pub(super) fn partition_by(&self, side: impl FnMut(usize) -> bool) {
         // Call `side` before borrowing the state, because it may borrow the state too.
         let sides = (0..self.servers()).map(side).collect();
         let mut fixture = self.fixture();
@@ -185,19 +186,23 @@ impl Lab {
 
     /// Returns `true` if the server is running.
     pub(super) fn is_up(&self, server: usize) -> bool {
-        self.fixture().world.core(id(server)).is_some()
+        self.fixture().world.core(node_id(server)).is_some()
     }
 
     /// Submits a command without waiting for it to commit. Returns its position, or `None` if the
     /// server is not a leader or rejects it.
-    pub(super) fn submit(&self, server: usize, value: impl Into<Value>) -> Option<Submitted> {
+    pub(super) fn submit(
+        &self,
+        server: usize,
+        value: impl Into<Value>,
+    ) -> Option<SubmittedCommand> {
         self.fixture().submit(server, value.into())
     }
 
-    /// Returns the number of servers that have applied command number `index`, and the value that
+    /// Returns the number of servers that have applied the `index`th command, and the value that
     /// the command writes.
     pub(super) fn committed(&self, index: u64) -> (usize, Option<Value>) {
-        self.fixture().applied.at(index)
+        self.fixture().applied.applied_command(index)
     }
 
     /// Returns the terms of the running servers.
@@ -205,8 +210,8 @@ impl Lab {
         self.fixture().world.cores().map(|(_, core)| core.hard_state().term).collect()
     }
 
-    /// Checks that no server's disk holds more than `bound` bytes, excluding snapshots. Entries are
-    /// measured as for message size limits.
+    /// Checks that no server's disk holds more than `bound` bytes, excluding snapshots. An entry's
+    /// size is computed in the same way as for Raft's message size limit.
     pub(super) fn check_log_sizes(&self, bound: u64) -> Result<(), Failure> {
         let size = |record: &Record| match record {
             Record::Entry(entry) => entry.size() as u64,
@@ -215,8 +220,8 @@ impl Lab {
         };
         let largest = {
             let fixture = self.fixture();
-            let disks =
-                (0..fixture.connected.len()).map(|server| fixture.world.synced_records(id(server)));
+            let disks = (0..fixture.connected.len())
+                .map(|server| fixture.world.synced_records(node_id(server)));
             disks.map(|disk| disk.iter().map(|(_, record)| size(record)).sum()).max()
         };
         self.expect_at_most("bytes of log", largest.unwrap_or_default(), bound)
@@ -231,11 +236,12 @@ impl Lab {
     }
 
     /// Returns the total number of RPCs delivered so far.
-    pub(super) fn calls(&self) -> u64 {
+    pub(super) fn rpc_count(&self) -> u64 {
         self.network.borrow().calls.iter().sum()
     }
 
-    /// Records a count and checks that it does not exceed `bound`.
+    /// Records the measured quantity `what` for the test's statistics, and checks that `count` does
+    /// not exceed `bound`.
     pub(super) fn expect_at_most(
         &self,
         what: &'static str,
@@ -260,8 +266,8 @@ impl Lab {
         Err(self.fixture().failure(why.into()))
     }
 
-    /// Returns a unique number for a new clerk.
-    pub(super) fn next_clerk_id(&self) -> u64 {
+    /// Returns a unique number for a new key-value client.
+    pub(super) fn next_client_id(&self) -> u64 {
         let mut fixture = self.fixture();
         fixture.clerks += 1;
         fixture.clerks
@@ -308,7 +314,7 @@ impl Lab {
             virtual_time: Duration::from_nanos(fixture.now()),
             calls: network_state.calls.iter().sum(),
             bytes: network_state.bytes,
-            commands: fixture.applied.commands(),
+            commands: fixture.applied.command_count(),
             bounds: fixture.bounds.clone(),
         })
     }
@@ -335,15 +341,15 @@ impl Fixture {
     ///
     /// # Errors
     /// If an invariant is violated or `limit` is reached.
-    pub(super) fn advance(&mut self, limit: u64) -> Result<(), Failure> {
+    pub(super) fn process_next_event(&mut self, limit: u64) -> Result<(), Failure> {
         match self.world.advance(limit) {
             None => return Err(self.failure("the test timed out".into())),
             Some(WorldEvent::Step(id)) => self.check_step(id)?,
             Some(WorldEvent::Broken(broken)) => return Err(self.failure(broken.to_string())),
             Some(WorldEvent::Wake(task)) => self.scheduler.wake(task),
             Some(WorldEvent::Response(request, response)) => {
-                // No task waits for the response to a submitted command; tests look for it in the
-                // logs.
+                // Nothing waits for the response to a command sent with `submit`; the tests check
+                // the servers' logs instead.
                 if let Some(task) = self.waiting.remove(&request) {
                     self.responses.insert(request, response);
                     self.scheduler.wake(task);
@@ -358,7 +364,7 @@ impl Fixture {
     fn check_step(&mut self, id: NodeId) -> Result<(), Failure> {
         let result = self.world.check_step(id, &mut self.checker);
         let Some(core) = self.world.core(id) else { return Ok(()) };
-        let applied = self.applied.advance(id, core);
+        let applied = self.applied.check_new_entries(id, core);
         result
             .map_err(|violation| violation.to_string())
             .and(applied)
@@ -368,14 +374,14 @@ impl Fixture {
     fn check_cluster(&mut self) -> Result<(), Failure> {
         let cores: Vec<(NodeId, &Raft)> = self.world.cores().collect();
         let result = self.checker.glanced(&cores, true).map_err(|violation| violation.to_string());
-        let agree = ApplyChecker::same_states(&cores);
+        let agree = ApplyChecker::check_equal_states(&cores);
         result.and(agree).map_err(|why| self.failure(why))
     }
 
     fn crash(&mut self, server: usize) {
-        if self.world.crash(id(server)) {
-            self.checker.crashed(id(server));
-            self.applied.forget(server);
+        if self.world.crash(node_id(server)) {
+            self.checker.crashed(node_id(server));
+            self.applied.reset_server(server);
         }
     }
 
@@ -389,7 +395,10 @@ impl Fixture {
     fn apply_partitions(&mut self) {
         let servers = || 0..self.connected.len();
         let nodes = |filter: &dyn Fn(usize) -> bool| -> BTreeSet<Node> {
-            servers().filter(|server| filter(*server)).map(|server| Node(id(server).0)).collect()
+            servers()
+                .filter(|server| filter(*server))
+                .map(|server| Node(node_id(server).0))
+                .collect()
         };
         let mut grudge = Grudge::between(
             &nodes(&|server| !self.connected[server]),
@@ -399,23 +408,23 @@ impl Fixture {
         let (left, right) =
             (nodes(&|server| self.sides[server]), nodes(&|server| !self.sides[server]));
         grudge.extend(&Grudge::between(&left, &right, Direction::Both));
-        self.world.heal();
+        self.world.heal_links();
         self.world.inject_link_fault(LinkFault::Cut, &grudge);
     }
 
     fn send_request(&mut self, server: usize, request: Request) -> RequestId {
         self.requests += 1;
         let request_id = RequestId(self.requests);
-        self.world.receive_request(id(server), request_id, request);
+        self.world.receive_request(node_id(server), request_id, request);
         request_id
     }
 
-    fn submit(&mut self, server: usize, value: Value) -> Option<Submitted> {
+    fn submit(&mut self, server: usize, value: Value) -> Option<SubmittedCommand> {
         let is_leader = |core: &&Raft| core.role() == Role::Leader;
-        let before = self.world.core(id(server)).filter(is_leader)?.log().last_index();
+        let before = self.world.core(node_id(server)).filter(is_leader)?.log().last_index();
         let op = Op::Put { key: KEY.into(), value };
         self.send_request(server, Request::Write(Command { session: None, op }));
-        let core = self.world.core(id(server)).filter(is_leader)?;
+        let core = self.world.core(node_id(server)).filter(is_leader)?;
         let log = core.log();
         if log.last_index() == before {
             return None;
@@ -426,11 +435,11 @@ impl Fixture {
             })
             .count() as u64;
         let index = self.applied.commands_up_to(core.commit_index()) + uncommitted;
-        Some(Submitted { index, term: core.hard_state().term })
+        Some(SubmittedCommand { index, term: core.hard_state().term })
     }
 }
 
 /// Converts a zero-based server number into a node ID.
-pub(super) fn id(server: usize) -> NodeId {
+pub(super) fn node_id(server: usize) -> NodeId {
     NodeId(server as u16 + 1)
 }

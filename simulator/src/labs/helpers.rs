@@ -1,12 +1,12 @@
-//! Building blocks of the tests: finding the leader, committing a command and waiting for an index.
-//! Their tolerances and timeouts are part of the tests' definition.
+//! Helpers for the lab tests: finding the leader, committing a command and waiting until it is
+//! applied. Their tolerances and timeouts are part of the tests' definition.
 
 use rand::RngExt;
 use rashomon_stores::kv::Value;
 use rashomon_stores::raft::log::Term;
 use rashomon_stores::replica::{Role, Status};
 
-use super::lab::{Lab, id};
+use super::fixture::{Lab, node_id};
 use super::{Failure, MILLISECOND};
 
 /// The election timeout that the tests assume, in milliseconds.
@@ -39,11 +39,11 @@ impl Lab {
 
     fn status(&self, server: usize) -> Option<Status> {
         use rashomon_stores::replica::Replica;
-        self.fixture().world.core(id(server)).map(Replica::status)
+        self.fixture().world.core(node_id(server)).map(Replica::status)
     }
 
     /// Returns the number and status of every connected, running server.
-    fn connected(&self) -> Vec<(usize, Status)> {
+    fn connected_statuses(&self) -> Vec<(usize, Status)> {
         (0..self.servers())
             .filter(|server| self.is_connected(*server))
             .filter_map(|server| Some((server, self.status(server)?)))
@@ -56,7 +56,7 @@ impl Lab {
         for _ in 0..10 {
             self.sleep(450 + self.random(100)).await;
             let mut leaders: Vec<(Term, usize)> = self
-                .connected()
+                .connected_statuses()
                 .into_iter()
                 .filter(|(_, status)| status.role == Role::Leader)
                 .map(|(server, status)| (status.term, server))
@@ -74,8 +74,8 @@ impl Lab {
 
     /// Checks that no connected server is a leader.
     pub(super) fn check_no_leader(&self) -> Result<(), Failure> {
-        for (server, status) in self.connected() {
-            let why = || format!("{} leads without a majority", id(server));
+        for (server, status) in self.connected_statuses() {
+            let why = || format!("{} is leader without a majority", node_id(server));
             self.ensure(status.role != Role::Leader, why)?;
         }
         Ok(())
@@ -83,7 +83,8 @@ impl Lab {
 
     /// Checks that all connected servers agree on the term, and returns it.
     pub(super) fn check_terms(&self) -> Result<Term, Failure> {
-        let terms: Vec<Term> = self.connected().iter().map(|(_, status)| status.term).collect();
+        let terms: Vec<Term> =
+            self.connected_statuses().iter().map(|(_, status)| status.term).collect();
         let term = terms.first().copied().unwrap_or_default();
         self.ensure(terms.iter().all(|other| *other == term), || {
             format!("servers do not agree about the term: {terms:?}")

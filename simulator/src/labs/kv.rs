@@ -9,10 +9,10 @@ use rashomon_checker::linearizability::{self, Options, Verdict};
 use rashomon_checker::model::Model;
 
 use super::Failure;
-use super::clerk::{Clerk, tail};
-use super::lab::Lab;
-use super::steps::ELECTION_TIMEOUT;
-use super::tasks::JoinHandle;
+use super::executor::JoinHandle;
+use super::fixture::Lab;
+use super::helpers::ELECTION_TIMEOUT;
+use super::kv_client::{KvClient, format_last_chars};
 use rashomon_harness::run::recorder::Entry;
 
 /// Parameters of a key-value test.
@@ -52,24 +52,24 @@ impl KvTest {
 }
 
 /// Checks that clients that each append to their own key read back exactly their own writes.
-pub(super) async fn own_keys(lab: &Lab, config: KvTest) -> Result<(), Failure> {
-    let mut clerk = Clerk::with_all_servers(lab);
+pub(super) async fn clients_use_own_keys(lab: &Lab, config: KvTest) -> Result<(), Failure> {
+    let mut clerk = KvClient::with_all_servers(lab);
     for _ in 0..ROUNDS {
         let begin = |number, done| append_to_own_key(lab.clone(), number, done);
-        let clients = round(lab, config, begin).await?;
+        let clients = run_round(lab, config, begin).await?;
         for (number, client) in clients.into_iter().enumerate() {
             let appended = client.join().await?;
             let value = clerk.get(&number.to_string()).await?;
-            check_items(lab, number, appended, &value)?;
+            check_appended_values(lab, number, appended, &value)?;
         }
-        check_sizes(lab, config)?;
+        check_log_size_limit(lab, config)?;
     }
     Ok(())
 }
 
 /// Checks that the history of clients that share keys is linearizable.
-pub(super) async fn shared_keys(lab: &Lab, config: KvTest) -> Result<(), Failure> {
-    let recorder = Recorder::default();
+pub(super) async fn clients_share_keys(lab: &Lab, config: KvTest) -> Result<(), Failure> {
+    let recorder = HistoryRecorder::default();
     for _ in 0..ROUNDS {
         let begin = |number, done| {
             use_shared_keys(
@@ -80,16 +80,16 @@ pub(super) async fn shared_keys(lab: &Lab, config: KvTest) -> Result<(), Failure
                 recorder.clone(),
             )
         };
-        for client in round(lab, config, begin).await? {
+        for client in run_round(lab, config, begin).await? {
             client.join().await?;
         }
-        check_sizes(lab, config)?;
+        check_log_size_limit(lab, config)?;
     }
-    recorder.check(lab)
+    recorder.check_linearizable(lab)
 }
 
 /// Runs one round: spawns the clients and injects the configured faults.
-async fn round<T: 'static, F: Future<Output = T> + 'static>(
+async fn run_round<T: 'static, F: Future<Output = T> + 'static>(
     lab: &Lab,
     config: KvTest,
     begin: impl Fn(usize, Rc<Cell<bool>>) -> F,
@@ -106,7 +106,7 @@ async fn round<T: 'static, F: Future<Output = T> + 'static>(
     done.set(true);
     if let Some(splits) = splits {
         splits.join().await;
-        lab.split(|_| false);
+        lab.partition_by(|_| false);
         // Give the servers time to agree on a leader.
         lab.sleep(ELECTION_TIMEOUT).await;
     }
@@ -120,7 +120,7 @@ async fn round<T: 'static, F: Future<Output = T> + 'static>(
 
 async fn repartition_until_done(lab: Lab, done: Rc<Cell<bool>>) {
     while !done.get() {
-        lab.split(|_| lab.chance(0.5));
+        lab.partition_by(|_| lab.chance(0.5));
         lab.sleep(ELECTION_TIMEOUT + lab.random(200)).await;
     }
 }
@@ -130,13 +130,13 @@ async fn append_to_own_key(
     number: usize,
     done: Rc<Cell<bool>>,
 ) -> Result<usize, Failure> {
-    let (key, mut clerk) = (number.to_string(), Clerk::with_all_servers(&lab));
+    let (key, mut clerk) = (number.to_string(), KvClient::with_all_servers(&lab));
     let (mut appended, mut value) = (0, String::new());
     clerk.put(&key, "").await?;
     while !done.get() {
-        think(&lab).await;
+        sleep_think_time(&lab).await;
         if lab.chance(0.5) {
-            let item = item(number, appended);
+            let item = append_value(number, appended);
             clerk.append(&key, &item).await?;
             value += &item;
             appended += 1;
@@ -147,21 +147,21 @@ async fn append_to_own_key(
     Ok(appended)
 }
 
-/// Maximum think time between a client's operations, in milliseconds. The original tests have none,
-/// but their stores take about this long per operation.
-const THINK_MAX: u64 = 20;
+/// Maximum think time between a client's operations, in milliseconds. MIT's tests have none, but
+/// the stores that they test take about this long per operation.
+const THINK_TIME_MAX: u64 = 20;
 
-async fn think(lab: &Lab) {
-    lab.sleep(lab.random(THINK_MAX + 1)).await;
+async fn sleep_think_time(lab: &Lab) {
+    lab.sleep(lab.random(THINK_TIME_MAX + 1)).await;
 }
 
 /// Returns the `nth` value that `client` appends.
-pub(super) fn item(client: usize, nth: usize) -> String {
+pub(super) fn append_value(client: usize, nth: usize) -> String {
     format!("x {client} {nth} y")
 }
 
 /// Checks that `value` contains each of the client's appends exactly once, in order.
-pub(super) fn check_items(
+pub(super) fn check_appended_values(
     lab: &Lab,
     client: usize,
     appended: usize,
@@ -169,18 +169,21 @@ pub(super) fn check_items(
 ) -> Result<(), Failure> {
     let mut end = 0;
     for nth in 0..appended {
-        let item = item(client, nth);
+        let item = append_value(client, nth);
         let Some(found) = value.find(&item) else {
-            return lab.fail(format!("{item:?} was appended and is not in {}", tail(value)));
+            return lab
+                .fail(format!("{item:?} was appended and is not in {}", format_last_chars(value)));
         };
         lab.ensure(value.rfind(&item) == Some(found), || format!("{item:?} appears twice"))?;
-        lab.ensure(found >= end, || format!("{item:?} is out of order in {}", tail(value)))?;
+        lab.ensure(found >= end, || {
+            format!("{item:?} is out of order in {}", format_last_chars(value))
+        })?;
         end = found + item.len();
     }
     Ok(())
 }
 
-fn check_sizes(lab: &Lab, config: KvTest) -> Result<(), Failure> {
+fn check_log_size_limit(lab: &Lab, config: KvTest) -> Result<(), Failure> {
     config.log_size_max.map_or(Ok(()), |bound| lab.check_log_sizes(bound))
 }
 
@@ -189,16 +192,17 @@ async fn use_shared_keys(
     client: u64,
     clients: u64,
     done: Rc<Cell<bool>>,
-    recorder: Recorder,
+    recorder: HistoryRecorder,
 ) -> Result<(), Failure> {
-    let (mut clerk, mut nth) = (Clerk::with_all_servers(&lab), 0);
+    let (mut clerk, mut nth) = (KvClient::with_all_servers(&lab), 0);
     while !done.get() {
-        think(&lab).await;
+        sleep_think_time(&lab).await;
         let key = lab.random(clients).to_string();
-        let item = item(client as usize, nth);
+        let item = append_value(client as usize, nth);
         nth += 1;
-        let begin = |f, value| recorder.add(&lab, client, EventType::Invoke, (f, &key, value));
-        let end = |f, value| recorder.add(&lab, client, EventType::Ok, (f, &key, value));
+        let begin =
+            |f, value| recorder.record_event(&lab, client, EventType::Invoke, (f, &key, value));
+        let end = |f, value| recorder.record_event(&lab, client, EventType::Ok, (f, &key, value));
         match lab.random(1_000) {
             0..500 => {
                 begin("append", Value::text(&item));
@@ -222,10 +226,16 @@ async fn use_shared_keys(
 
 /// The history of the clients' operations.
 #[derive(Clone, Default)]
-struct Recorder(Rc<RefCell<Vec<Event>>>);
+struct HistoryRecorder(Rc<RefCell<Vec<Event>>>);
 
-impl Recorder {
-    fn add(&self, lab: &Lab, client: u64, kind: EventType, operation: (&'static str, &str, Value)) {
+impl HistoryRecorder {
+    fn record_event(
+        &self,
+        lab: &Lab,
+        client: u64,
+        kind: EventType,
+        operation: (&'static str, &str, Value),
+    ) {
         let mut events = self.0.borrow_mut();
         let (f, key, value) = operation;
         let (process, key) = (Process::Client(client), Some(Value::text(key)));
@@ -235,7 +245,7 @@ impl Recorder {
     }
 
     /// Checks that the history is linearizable.
-    fn check(&self, lab: &Lab) -> Result<(), Failure> {
+    fn check_linearizable(&self, lab: &Lab) -> Result<(), Failure> {
         let events = self.0.borrow();
         let check_history = || -> Result<Verdict, Box<dyn std::error::Error>> {
             let history = History::from_events(&events)?;

@@ -21,7 +21,8 @@ pub struct Survey {
     pub seconds_max: f64,
     /// Total virtual time of the passing seeds, in seconds.
     pub seconds: f64,
-    /// For each measured quantity, the count that came closest to its limit.
+    /// For each quantity that the test measures, such as an RPC count, the value that came closest
+    /// to its limit.
     pub worst: Vec<Bound>,
 }
 
@@ -35,7 +36,7 @@ impl Test {
         let mut worst = BTreeMap::new();
         for (seed, result) in results {
             match result {
-                Ok(outcome) => survey.add(&outcome, &mut worst),
+                Ok(outcome) => survey.add_passing_seed(&outcome, &mut worst),
                 Err(failure) => survey.failures.push((seed, failure)),
             }
         }
@@ -45,7 +46,7 @@ impl Test {
 }
 
 impl Survey {
-    fn add(&mut self, outcome: &Outcome, worst: &mut BTreeMap<&'static str, Bound>) {
+    fn add_passing_seed(&mut self, outcome: &Outcome, worst: &mut BTreeMap<&'static str, Bound>) {
         let seconds = outcome.virtual_time.as_secs_f64();
         self.calls_max = self.calls_max.max(outcome.calls);
         self.seconds_max = self.seconds_max.max(seconds);

@@ -8,33 +8,34 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `tasks` | an executor that runs tests as futures in virtual time |
+//! | `executor` | an executor that runs tests as futures in virtual time |
 //! | `network` | message loss, delays and RPC counters |
-//! | `lab`, `steps` | the fixture, and the steps that tests are built from |
-//! | `applied` | checks the entries that servers apply |
-//! | `clerk`, `kv` | key-value clients, and the shared driver of the key-value tests |
-//! | `a2`, `b2`, ... | the tests, one file per lab |
-//! | `survey` | runs one test with many seeds |
+//! | `fixture`, `helpers` | the simulated cluster, and the helpers that tests are built from |
+//! | `apply_checker` | checks the entries that servers apply |
+//! | `kv_client`, `kv` | key-value clients, and the shared driver of the key-value tests |
+//! | `election` (2A), `replication` (2B), `persistence` (2C), `compaction` (2D) | the Raft tests |
+//! | `kv_service` (3A), `kv_snapshots` (3B) | the key-value tests |
+//! | `many_seeds` | runs one test with many seeds |
 //!
-//! Besides the differences noted in `network` and `lab`: a message counts as its size plus 64
+//! Besides the differences noted in `network` and `fixture`: a message counts as its size plus 64
 //! bytes, and still arrives if its sender crashes. Servers compact their logs every ten entries
-//! rather than by size. Leaders send heartbeats every 100 ms. Clerks pause for up to 20 ms between
+//! rather than by size. Leaders send heartbeats every 100 ms. Clients pause for up to 20 ms between
 //! operations, and wait 500 ms for a response. An undecided linearizability check fails the test.
 
-mod a2;
-mod a3;
-mod applied;
-mod b2;
-mod b3;
-mod c2;
-mod clerk;
-mod d2;
+mod apply_checker;
+mod compaction;
+mod election;
+mod executor;
+mod fixture;
+mod helpers;
 mod kv;
-mod lab;
+mod kv_client;
+mod kv_service;
+mod kv_snapshots;
+mod many_seeds;
 mod network;
-mod steps;
-mod survey;
-mod tasks;
+mod persistence;
+mod replication;
 #[cfg(test)]
 mod tests;
 
@@ -45,22 +46,22 @@ use std::time::Duration;
 use rashomon_stores::raft::Options;
 use rashomon_stores::raft::mutants::Bug;
 
+use fixture::Lab;
 use kv::KvTest;
-use lab::Lab;
 
-pub use survey::Survey;
+pub use many_seeds::Survey;
 
 const MILLISECOND: u64 = 1_000_000;
 
 /// Interval between a leader's heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(100);
 
-type Script = for<'a> fn(&'a Lab) -> Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
+type TestBody = for<'a> fn(&'a Lab) -> Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
 
 /// A lab test.
 #[derive(Clone, Copy, Debug)]
 pub struct Test {
-    /// The test's original name.
+    /// The test's name in MIT's course, in snake case.
     pub name: &'static str,
     /// Number of servers.
     pub servers: u16,
@@ -68,7 +69,7 @@ pub struct Test {
     unreliable: bool,
     /// Number of entries between snapshots.
     snapshot_every: u64,
-    script: Script,
+    script: TestBody,
 }
 
 /// Statistics of a test that passed.
@@ -82,7 +83,7 @@ pub struct Outcome {
     pub bytes: u64,
     /// Number of committed commands.
     pub commands: u64,
-    /// The counts that the test measured, with their limits.
+    /// The quantities that the test measured, such as RPC counts, each with its limit.
     pub bounds: Vec<Bound>,
 }
 
@@ -128,109 +129,131 @@ macro_rules! test {
 
 /// All tests, in the order of the labs.
 pub const TESTS: &[Test] = &[
-    test!("test_initial_election_2a", 3, a2::initial_election),
-    test!("test_reelection_2a", 3, a2::reelection),
-    test!("test_many_election_2a", 7, a2::many_elections),
-    test!("test_basic_agree_2b", 5, b2::basic_agree),
-    test!("test_rpc_bytes_2b", 3, b2::rpc_bytes),
-    test!("test_follower_failure_2b", 3, b2::follower_failure),
-    test!("test_leader_failure_2b", 3, b2::leader_failure),
-    test!("test_fail_agree_2b", 3, b2::fail_agree),
-    test!("test_fail_no_agree_2b", 5, b2::fail_no_agree),
-    test!("test_concurrent_starts_2b", 3, b2::concurrent_starts),
-    test!("test_rejoin_2b", 3, b2::rejoin),
-    test!("test_backup_2b", 5, b2::backup),
-    test!("test_count_2b", 3, b2::count),
-    test!("test_persist1_2c", 3, c2::persist1),
-    test!("test_persist2_2c", 5, c2::persist2),
-    test!("test_persist3_2c", 3, c2::persist3),
-    test!("test_figure_8_2c", 5, c2::figure_8),
-    test!("test_unreliable_agree_2c", 5, c2::unreliable_agree).unreliable(),
-    test!("test_figure_8_unreliable_2c", 5, c2::figure_8_unreliable).unreliable(),
-    test!("test_reliable_churn_2c", 5, c2::churn),
-    test!("test_unreliable_churn_2c", 5, c2::churn).unreliable(),
-    test!("test_snapshot_basic_2d", 3, d2::basic).compacting(d2::INTERVAL),
-    test!("test_snapshot_install_2d", 3, d2::install).compacting(d2::INTERVAL),
-    test!("test_snapshot_install_unreliable_2d", 3, d2::install)
+    test!("test_initial_election_2a", 3, election::initial_election),
+    test!("test_reelection_2a", 3, election::reelection),
+    test!("test_many_election_2a", 7, election::many_elections),
+    test!("test_basic_agree_2b", 5, replication::basic_agreement),
+    test!("test_rpc_bytes_2b", 3, replication::rpc_bytes),
+    test!("test_follower_failure_2b", 3, replication::follower_failure),
+    test!("test_leader_failure_2b", 3, replication::leader_failure),
+    test!("test_fail_agree_2b", 3, replication::agreement_despite_follower_failure),
+    test!("test_fail_no_agree_2b", 5, replication::no_agreement_without_majority),
+    test!("test_concurrent_starts_2b", 3, replication::concurrent_submissions),
+    test!("test_rejoin_2b", 3, replication::rejoin_of_partitioned_leader),
+    test!("test_backup_2b", 5, replication::fast_log_backtracking),
+    test!("test_count_2b", 3, replication::rpc_counts),
+    test!("test_persist1_2c", 3, persistence::basic_persistence),
+    test!("test_persist2_2c", 5, persistence::persistence_across_majorities),
+    test!("test_persist3_2c", 3, persistence::leader_and_follower_crash),
+    test!("test_figure_8_2c", 5, persistence::figure_8),
+    test!("test_unreliable_agree_2c", 5, persistence::agreement_on_lossy_network).unreliable(),
+    test!("test_figure_8_unreliable_2c", 5, persistence::figure_8_unreliable).unreliable(),
+    test!("test_reliable_churn_2c", 5, persistence::random_crashes_under_load),
+    test!("test_unreliable_churn_2c", 5, persistence::random_crashes_under_load).unreliable(),
+    test!("test_snapshot_basic_2d", 3, compaction::compaction_without_faults)
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_install_2d", 3, compaction::catch_up_after_disconnect)
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_install_unreliable_2d", 3, compaction::catch_up_after_disconnect)
         .unreliable()
-        .compacting(d2::INTERVAL),
-    test!("test_snapshot_install_crash_2d", 3, d2::install_crash).compacting(d2::INTERVAL),
-    test!("test_snapshot_install_unreliable_crash_2d", 3, d2::install_crash)
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_install_crash_2d", 3, compaction::catch_up_after_crash)
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_install_unreliable_crash_2d", 3, compaction::catch_up_after_crash)
         .unreliable()
-        .compacting(d2::INTERVAL),
-    test!("test_snapshot_all_crash_2d", 3, d2::all_crash).unreliable().compacting(d2::INTERVAL),
-    test!("test_snapshot_init_2d", 3, d2::init).unreliable().compacting(d2::INTERVAL),
-    test!("test_basic_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(1))),
-    test!("test_concurrent_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(5))),
-    test!("test_unreliable_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(5))).unreliable(),
-    test!("test_unreliable_one_key_3a", 3, a3::one_key).unreliable(),
-    test!("test_one_partition_3a", 5, a3::one_partition),
-    test!("test_many_partitions_one_client_3a", 5, |lab| kv::own_keys(
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_all_crash_2d", 3, compaction::recover_after_all_crash)
+        .unreliable()
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_init_2d", 3, compaction::snapshot_survives_two_restarts)
+        .unreliable()
+        .compacting(compaction::SNAPSHOT_INTERVAL),
+    test!("test_basic_3a", 5, |lab| kv::clients_use_own_keys(lab, KvTest::clients(1))),
+    test!("test_concurrent_3a", 5, |lab| kv::clients_use_own_keys(lab, KvTest::clients(5))),
+    test!("test_unreliable_3a", 5, |lab| kv::clients_use_own_keys(lab, KvTest::clients(5)))
+        .unreliable(),
+    test!("test_unreliable_one_key_3a", 3, kv_service::concurrent_appends_to_one_key).unreliable(),
+    test!("test_one_partition_3a", 5, kv_service::minority_partition_blocks_clients),
+    test!("test_many_partitions_one_client_3a", 5, |lab| kv::clients_use_own_keys(
         lab,
         KvTest::clients(1).partitions()
     )),
-    test!("test_many_partitions_many_clients_3a", 5, |lab| kv::own_keys(
+    test!("test_many_partitions_many_clients_3a", 5, |lab| kv::clients_use_own_keys(
         lab,
         KvTest::clients(5).partitions()
     )),
-    test!("test_persist_one_client_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(1).crashes())),
-    test!("test_persist_concurrent_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(5).crashes())),
-    test!("test_persist_concurrent_unreliable_3a", 5, |lab| kv::own_keys(
+    test!("test_persist_one_client_3a", 5, |lab| kv::clients_use_own_keys(
+        lab,
+        KvTest::clients(1).crashes()
+    )),
+    test!("test_persist_concurrent_3a", 5, |lab| kv::clients_use_own_keys(
+        lab,
+        KvTest::clients(5).crashes()
+    )),
+    test!("test_persist_concurrent_unreliable_3a", 5, |lab| kv::clients_use_own_keys(
         lab,
         KvTest::clients(5).crashes()
     ))
     .unreliable(),
-    test!("test_persist_partition_3a", 5, |lab| kv::own_keys(
+    test!("test_persist_partition_3a", 5, |lab| kv::clients_use_own_keys(
         lab,
         KvTest::clients(5).crashes().partitions()
     )),
-    test!("test_persist_partition_unreliable_3a", 5, |lab| kv::own_keys(
+    test!("test_persist_partition_unreliable_3a", 5, |lab| kv::clients_use_own_keys(
         lab,
         KvTest::clients(5).crashes().partitions()
     ))
     .unreliable(),
-    test!("test_persist_partition_unreliable_linearizable_3a", 7, |lab| kv::shared_keys(
+    test!("test_persist_partition_unreliable_linearizable_3a", 7, |lab| kv::clients_share_keys(
         lab,
         KvTest::clients(15).crashes().partitions()
     ))
     .unreliable(),
-    test!("test_speed_3a", 3, a3::speed),
-    test!("test_snapshot_rpc_3b", 3, b3::install).compacting(b3::INTERVAL),
-    test!("test_snapshot_size_3b", 3, b3::size).compacting(b3::INTERVAL),
-    test!("test_speed_3b", 3, a3::speed).compacting(b3::INTERVAL),
-    test!("test_snapshot_recover_3b", 5, |lab| kv::own_keys(
+    test!("test_speed_3a", 3, kv_service::sequential_operation_speed),
+    test!("test_snapshot_rpc_3b", 3, kv_snapshots::lagging_server_installs_snapshot)
+        .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_size_3b", 3, kv_snapshots::snapshot_size_is_bounded)
+        .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_speed_3b", 3, kv_service::sequential_operation_speed)
+        .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_recover_3b", 5, |lab| kv::clients_use_own_keys(
         lab,
-        KvTest::clients(1).crashes().compacting(b3::SIZE_MAX)
+        KvTest::clients(1).crashes().compacting(kv_snapshots::LOG_BYTES_MAX)
     ))
-    .compacting(b3::INTERVAL),
-    test!("test_snapshot_recover_many_clients_3b", 5, |lab| kv::own_keys(
+    .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_recover_many_clients_3b", 5, |lab| kv::clients_use_own_keys(
         lab,
-        KvTest::clients(20).crashes().compacting(b3::SIZE_MAX)
+        KvTest::clients(20).crashes().compacting(kv_snapshots::LOG_BYTES_MAX)
     ))
-    .compacting(b3::INTERVAL),
-    test!("test_snapshot_unreliable_3b", 5, |lab| kv::own_keys(
+    .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_unreliable_3b", 5, |lab| kv::clients_use_own_keys(
         lab,
-        KvTest::clients(5).compacting(b3::SIZE_MAX)
-    ))
-    .unreliable()
-    .compacting(b3::INTERVAL),
-    test!("test_snapshot_unreliable_recover_3b", 5, |lab| kv::own_keys(
-        lab,
-        KvTest::clients(5).crashes().compacting(b3::SIZE_MAX)
+        KvTest::clients(5).compacting(kv_snapshots::LOG_BYTES_MAX)
     ))
     .unreliable()
-    .compacting(b3::INTERVAL),
-    test!("test_snapshot_unreliable_recover_concurrent_partition_3b", 5, |lab| kv::own_keys(
+    .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_unreliable_recover_3b", 5, |lab| kv::clients_use_own_keys(
         lab,
-        KvTest::clients(5).crashes().partitions().compacting(b3::SIZE_MAX)
+        KvTest::clients(5).crashes().compacting(kv_snapshots::LOG_BYTES_MAX)
     ))
     .unreliable()
-    .compacting(b3::INTERVAL),
-    test!("test_snapshot_unreliable_recover_concurrent_partition_linearizable_3b", 7, |lab| {
-        kv::shared_keys(lab, KvTest::clients(15).crashes().partitions().compacting(b3::SIZE_MAX))
+    .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_unreliable_recover_concurrent_partition_3b", 5, |lab| {
+        kv::clients_use_own_keys(
+            lab,
+            KvTest::clients(5).crashes().partitions().compacting(kv_snapshots::LOG_BYTES_MAX),
+        )
     })
     .unreliable()
-    .compacting(b3::INTERVAL),
+    .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
+    test!("test_snapshot_unreliable_recover_concurrent_partition_linearizable_3b", 7, |lab| {
+        kv::clients_share_keys(
+            lab,
+            KvTest::clients(15).crashes().partitions().compacting(kv_snapshots::LOG_BYTES_MAX),
+        )
+    })
+    .unreliable()
+    .compacting(kv_snapshots::SNAPSHOT_INTERVAL),
 ];
 
 impl Test {
@@ -252,7 +275,7 @@ impl Test {
     /// # Errors
     /// If the test fails.
     pub fn run(&self, seed: u64, bug: Option<Bug>) -> Result<Outcome, Failure> {
-        // The tests allow about ten heartbeats a second.
+        // The tests allow about ten heartbeats a second, so use `HEARTBEAT` instead of the default.
         let snapshot_every = self.snapshot_every;
         let options = Options { heartbeat: HEARTBEAT, snapshot_every, bug, ..Options::default() };
         let lab = Lab::new(usize::from(self.servers), self.unreliable, options, seed)?;

@@ -1,7 +1,7 @@
-//! The labs' network, which loses, delays and counts messages as the original tests do.
+//! The network of the lab tests, which loses, delays and counts messages as MIT's tests do.
 //!
-//! The original tests use RPCs. Here the request and the response are separate messages, each of
-//! which may be lost or delayed. An RPC is counted when its request is delivered.
+//! MIT's tests use RPCs. Here the request and the response are separate messages, each of which may
+//! be lost or delayed. An RPC is counted when its request is delivered.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -30,7 +30,7 @@ pub(super) struct NetworkState {
 }
 
 /// Probability that an unreliable network loses a request or a response.
-pub(super) const LOSS: f64 = 0.1;
+pub(super) const LOSS_PROBABILITY: f64 = 0.1;
 
 /// Maximum extra delay of a request on an unreliable network, in nanoseconds.
 pub(super) const DELAY_MAX: u64 = 26 * MILLISECOND;
@@ -42,17 +42,18 @@ impl NetworkState {
     }
 }
 
-/// Delivery policy that follows the shared settings, which a test may change while it runs.
+/// Decides message loss and delay from the shared network settings, which a test may change while
+/// it runs.
 #[derive(Debug)]
-pub(super) struct LabPolicy(pub(super) Rc<RefCell<NetworkState>>);
+pub(super) struct LabDeliveryPolicy(pub(super) Rc<RefCell<NetworkState>>);
 
-impl DeliveryPolicy<Message> for LabPolicy {
+impl DeliveryPolicy<Message> for LabDeliveryPolicy {
     fn decide(&mut self, message: &Message, rng: &mut ChaCha8Rng) -> Delivery {
         let network_state = self.0.borrow();
-        if network_state.unreliable && rng.random_bool(LOSS) {
+        if network_state.unreliable && rng.random_bool(LOSS_PROBABILITY) {
             return Delivery::Lost;
         }
-        let mut delay = Environment::FAULT_FREE.latency.draw(rng);
+        let mut delay = Environment::FAULT_FREE.latency.sample(rng);
         if network_state.unreliable && message.body.is_request() {
             delay += rng.random_range(0..=DELAY_MAX);
         }
@@ -64,15 +65,15 @@ impl DeliveryPolicy<Message> for LabPolicy {
         Delivery::Arrives(delay, None)
     }
 
-    fn delivered(&mut self, to: NodeId, message: &Message) {
+    fn on_delivered(&mut self, to: NodeId, message: &Message) {
         let mut network_state = self.0.borrow_mut();
         network_state.calls[usize::from(to.0) - 1] += u64::from(message.body.is_request());
-        network_state.bytes += size(message);
+        network_state.bytes += message_size(message);
     }
 }
 
 /// Returns a message's size in bytes: its payload, plus the same fixed overhead as a log entry.
-fn size(message: &Message) -> u64 {
+fn message_size(message: &Message) -> u64 {
     const OVERHEAD: usize = 64;
     let payload = match &message.body {
         Body::Append { entries, .. } => entries.iter().map(Entry::size).sum(),

@@ -6,11 +6,11 @@ use std::rc::Rc;
 use rashomon_stores::kv::Value;
 
 use super::Failure;
-use super::lab::Lab;
-use super::steps::{ELECTION_TIMEOUT, Retry};
+use super::fixture::Lab;
+use super::helpers::{ELECTION_TIMEOUT, Retry};
 
 /// Checks that commands survive restarts of all servers, of leaders and of followers.
-pub(super) async fn persist1(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn basic_persistence(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     lab.commit(11, servers, Retry::Yes).await?;
     for server in 0..servers {
@@ -37,7 +37,7 @@ pub(super) async fn persist1(lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Commits commands on successive majorities that overlap in one server, with restarts in between.
-pub(super) async fn persist2(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn persistence_across_majorities(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     let mut command = 10;
     let mut next = || {
@@ -63,7 +63,7 @@ pub(super) async fn persist2(lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Checks that a command committed by only the leader and one follower survives when both crash.
-pub(super) async fn persist3(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn leader_and_follower_crash(lab: &Lab) -> Result<(), Failure> {
     lab.commit(101, 3, Retry::Yes).await?;
     let leader = lab.check_one_leader().await?;
     let [near, far] = [1, 2].map(|offset| (leader + offset) % 3);
@@ -88,7 +88,7 @@ pub(super) async fn figure_8(lab: &Lab) -> Result<(), Failure> {
     lab.commit(lab.random_command(), 1, Retry::Yes).await?;
     for _ in 0..1_000 {
         let leader = submit_to_all(lab, |server| lab.is_up(server));
-        pause(lab).await;
+        random_sleep(lab).await;
         if let Some(leader) = leader {
             lab.crash(leader);
         }
@@ -121,13 +121,13 @@ fn submit_to_all(lab: &Lab, eligible: impl Fn(usize) -> bool) -> Option<usize> {
 }
 
 /// Sleeps for a few milliseconds, or occasionally for up to half an election timeout.
-async fn pause(lab: &Lab) {
+async fn random_sleep(lab: &Lab) {
     let longest = if lab.chance(0.1) { ELECTION_TIMEOUT / 2 } else { 13 };
     lab.sleep(lab.random(longest)).await;
 }
 
 /// Commits many concurrent commands over a lossy network.
-pub(super) async fn unreliable_agree(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn agreement_on_lossy_network(lab: &Lab) -> Result<(), Failure> {
     let mut tasks = Vec::new();
     for round in 1..50 {
         for nth in 0..4 {
@@ -155,7 +155,7 @@ pub(super) async fn figure_8_unreliable(lab: &Lab) -> Result<(), Failure> {
             lab.network.borrow_mut().reordering = true;
         }
         let leader = submit_to_all(lab, |server| lab.is_connected(server));
-        pause(lab).await;
+        random_sleep(lab).await;
         if let Some(leader) = leader
             && lab.chance(0.5)
         {
@@ -172,11 +172,12 @@ pub(super) async fn figure_8_unreliable(lab: &Lab) -> Result<(), Failure> {
 
 /// Crashes, restarts and disconnects servers under load, and checks that no committed command is
 /// lost.
-pub(super) async fn churn(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn random_crashes_under_load(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     let stop = Rc::new(Cell::new(false));
-    let clients: Vec<_> =
-        (0..3).map(|number| lab.spawn(churn_client(lab.clone(), number, stop.clone()))).collect();
+    let clients: Vec<_> = (0..3)
+        .map(|number| lab.spawn(submit_until_stopped(lab.clone(), number, stop.clone())))
+        .collect();
     for _ in 0..20 {
         let random_server = || lab.random(servers as u64) as usize;
         if lab.chance(0.2) {
@@ -192,7 +193,7 @@ pub(super) async fn churn(lab: &Lab) -> Result<(), Failure> {
         if lab.chance(0.2) {
             lab.crash(random_server());
         }
-        // Long enough for some elections to finish, but not all.
+        // Sleep long enough for some elections to finish, but not all.
         lab.sleep(ELECTION_TIMEOUT * 7 / 10).await;
     }
     lab.sleep(ELECTION_TIMEOUT).await;
@@ -221,7 +222,7 @@ pub(super) async fn churn(lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Submits random commands until `stop` is set. Returns the commands that it saw committed.
-async fn churn_client(lab: Lab, number: u64, stop: Rc<Cell<bool>>) -> Vec<Value> {
+async fn submit_until_stopped(lab: Lab, number: u64, stop: Rc<Cell<bool>>) -> Vec<Value> {
     let mut seen = Vec::new();
     while !stop.get() {
         let command = lab.random_command();
@@ -230,14 +231,14 @@ async fn churn_client(lab: Lab, number: u64, stop: Rc<Cell<bool>>) -> Vec<Value>
             lab.sleep(79 + 17 * number).await;
             continue;
         };
-        for pause in [10, 20, 50, 100, 200] {
+        for delay in [10, 20, 50, 100, 200] {
             if let (1.., committed) = lab.committed(started.index) {
                 if committed.as_ref() == Some(&command) {
                     seen.push(command);
                 }
                 break;
             }
-            lab.sleep(pause).await;
+            lab.sleep(delay).await;
         }
     }
     seen

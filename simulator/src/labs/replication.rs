@@ -3,16 +3,16 @@
 use rashomon_stores::kv::Value;
 
 use super::Failure;
-use super::lab::{Lab, Submitted};
-use super::steps::{ELECTION_TIMEOUT, Retry};
+use super::fixture::{Lab, SubmittedCommand};
+use super::helpers::{ELECTION_TIMEOUT, Retry};
 
 /// Checks that sequential commands are committed at consecutive indexes.
-pub(super) async fn basic_agree(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn basic_agreement(lab: &Lab) -> Result<(), Failure> {
     for index in 1..=3 {
         let (applied, _) = lab.committed(index);
         lab.ensure(applied == 0, || "an entry was committed before any submission".into())?;
         let at = lab.commit(100 * index as i64, lab.servers(), Retry::No).await?;
-        lab.ensure(at == index, || format!("the command is at {at}, not {index}"))?;
+        lab.ensure(at == index, || format!("the command got log index {at}, expected {index}"))?;
     }
     Ok(())
 }
@@ -47,7 +47,9 @@ pub(super) async fn follower_failure(lab: &Lab) -> Result<(), Failure> {
     let Some(submitted) = lab.submit(leader, 104) else {
         return lab.fail("the leader rejected a command");
     };
-    lab.ensure(submitted.index == 4, || format!("the command is at {}, not 4", submitted.index))?;
+    lab.ensure(submitted.index == 4, || {
+        format!("the command got log index {}, expected 4", submitted.index)
+    })?;
     lab.sleep(2 * ELECTION_TIMEOUT).await;
     let (applied, _) = lab.committed(4);
     lab.ensure(applied == 0, || format!("{applied} servers committed without a majority"))
@@ -73,7 +75,7 @@ pub(super) async fn leader_failure(lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Checks that a disconnected follower catches up after it reconnects.
-pub(super) async fn fail_agree(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn agreement_despite_follower_failure(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     lab.commit(101, servers, Retry::No).await?;
     let leader = lab.check_one_leader().await?;
@@ -93,7 +95,7 @@ pub(super) async fn fail_agree(lab: &Lab) -> Result<(), Failure> {
 
 /// Checks that nothing commits while three of five servers are disconnected, and that the cluster
 /// recovers afterwards.
-pub(super) async fn fail_no_agree(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn no_agreement_without_majority(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     lab.commit(10, servers, Retry::No).await?;
     let leader = lab.check_one_leader().await?;
@@ -102,7 +104,9 @@ pub(super) async fn fail_no_agree(lab: &Lab) -> Result<(), Failure> {
     let Some(submitted) = lab.submit(leader, 20) else {
         return lab.fail("the leader rejected a command");
     };
-    lab.ensure(submitted.index == 2, || format!("the command is at {}, not 2", submitted.index))?;
+    lab.ensure(submitted.index == 2, || {
+        format!("the command got log index {}, expected 2", submitted.index)
+    })?;
     lab.sleep(2 * ELECTION_TIMEOUT).await;
     let (applied, _) = lab.committed(2);
     lab.ensure(applied == 0, || format!("{applied} servers committed without a majority"))?;
@@ -112,19 +116,21 @@ pub(super) async fn fail_no_agree(lab: &Lab) -> Result<(), Failure> {
         return lab.fail("the new leader rejected a command");
     };
     let index = submitted.index;
-    lab.ensure((2..=3).contains(&index), || format!("the command is at {index}, not 2 or 3"))?;
+    lab.ensure((2..=3).contains(&index), || {
+        format!("the command got log index {index}, expected 2 or 3")
+    })?;
     lab.commit(1000, servers, Retry::Yes).await?;
     Ok(())
 }
 
 /// Checks that concurrently submitted commands are all committed.
-pub(super) async fn concurrent_starts(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn concurrent_submissions(lab: &Lab) -> Result<(), Failure> {
     for attempt in 0..5 {
         if attempt > 0 {
             lab.sleep(3_000).await;
         }
         let leader = lab.check_one_leader().await?;
-        let Some(Submitted { term, .. }) = lab.submit(leader, 1) else { continue };
+        let Some(SubmittedCommand { term, .. }) = lab.submit(leader, 1) else { continue };
         let submitted = (100..105).map(|command| {
             let lab = lab.clone();
             lab.clone().spawn(async move { lab.submit(leader, command) })
@@ -136,7 +142,7 @@ pub(super) async fn concurrent_starts(lab: &Lab) -> Result<(), Failure> {
         if lab.terms().iter().any(|now| *now != term) {
             continue;
         }
-        let Some(commands) = all_applied(lab, &indexes, term).await? else { continue };
+        let Some(commands) = wait_for_all_applied(lab, &indexes, term).await? else { continue };
         for command in (100..105).map(Value::Int) {
             lab.ensure(commands.contains(&command), || format!("{command} is missing"))?;
         }
@@ -147,7 +153,11 @@ pub(super) async fn concurrent_starts(lab: &Lab) -> Result<(), Failure> {
 
 /// Waits until all servers have applied `indexes` and returns the commands. Returns `None` if the
 /// term changed.
-async fn all_applied(lab: &Lab, indexes: &[u64], term: u64) -> Result<Option<Vec<Value>>, Failure> {
+async fn wait_for_all_applied(
+    lab: &Lab,
+    indexes: &[u64],
+    term: u64,
+) -> Result<Option<Vec<Value>>, Failure> {
     let mut commands = Vec::new();
     for index in indexes {
         let Some(command) = lab.wait_applied(*index, lab.servers(), Some(term)).await? else {
@@ -159,7 +169,7 @@ async fn all_applied(lab: &Lab, indexes: &[u64], term: u64) -> Result<Option<Vec
 }
 
 /// Checks that a rejoining leader's uncommitted entries are overwritten.
-pub(super) async fn rejoin(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn rejoin_of_partitioned_leader(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     lab.commit(101, servers, Retry::Yes).await?;
     let first = lab.check_one_leader().await?;
@@ -177,8 +187,9 @@ pub(super) async fn rejoin(lab: &Lab) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks that a leader backs up quickly over long divergent suffixes of its followers' logs.
-pub(super) async fn backup(lab: &Lab) -> Result<(), Failure> {
+/// Checks that a leader quickly finds where its log matches a follower's, even if the follower has
+/// many conflicting entries.
+pub(super) async fn fast_log_backtracking(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     let majority = servers / 2 + 1;
     lab.commit(lab.random_command(), servers, Retry::Yes).await?;
@@ -221,33 +232,33 @@ async fn commit_many(lab: &Lab, servers: usize) -> Result<(), Failure> {
 }
 
 /// Checks the number of RPCs for an election, for a series of commands, and while idle.
-pub(super) async fn count(lab: &Lab) -> Result<(), Failure> {
+pub(super) async fn rpc_counts(lab: &Lab) -> Result<(), Failure> {
     lab.check_one_leader().await?;
-    let calls = lab.calls();
-    lab.ensure(calls > 0, || "a leader was elected without a call".into())?;
+    let calls = lab.rpc_count();
+    lab.ensure(calls > 0, || "a leader was elected without any RPC".into())?;
     lab.expect_at_most("calls to elect a leader", calls, 30)?;
     let mut counted = false;
     for attempt in 0..5 {
         if attempt > 0 {
             lab.sleep(3_000).await;
         }
-        counted = count_commands(lab).await?;
+        counted = check_rpcs_per_command(lab).await?;
         if counted {
             break;
         }
     }
     lab.ensure(counted, || "the term changed too often".into())?;
-    let before = lab.calls();
+    let before = lab.rpc_count();
     lab.sleep(ELECTION_TIMEOUT).await;
-    lab.expect_at_most("calls while idle", lab.calls() - before, 3 * 20)
+    lab.expect_at_most("calls while idle", lab.rpc_count() - before, 3 * 20)
 }
 
 /// Checks the number of RPCs for a series of commands. Returns `false` if the term changed
 /// meanwhile.
-async fn count_commands(lab: &Lab) -> Result<bool, Failure> {
+async fn check_rpcs_per_command(lab: &Lab) -> Result<bool, Failure> {
     const COMMANDS: u64 = 10;
     let leader = lab.check_one_leader().await?;
-    let before = lab.calls();
+    let before = lab.rpc_count();
     let Some(first) = lab.submit(leader, 1) else { return Ok(false) };
     let mut commands = Vec::new();
     for nth in 1..COMMANDS + 2 {
@@ -256,7 +267,7 @@ async fn count_commands(lab: &Lab) -> Result<bool, Failure> {
             Some(at) if at.term == first.term => {
                 let expected = first.index + nth;
                 lab.ensure(at.index == expected, || {
-                    format!("the command is at {}, not {expected}", at.index)
+                    format!("the command got log index {}, expected {expected}", at.index)
                 })?;
             }
             _ => return Ok(false),
@@ -274,6 +285,6 @@ async fn count_commands(lab: &Lab) -> Result<bool, Failure> {
         return Ok(false);
     }
     let bound = (COMMANDS + 1 + 3) * 3;
-    lab.expect_at_most("calls for 12 commands", lab.calls() - before, bound)?;
+    lab.expect_at_most("calls for 12 commands", lab.rpc_count() - before, bound)?;
     Ok(true)
 }

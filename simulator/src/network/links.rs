@@ -1,4 +1,5 @@
-//! Link faults injected by the schedule: cut, held and degraded links.
+//! Link faults injected by the schedule. A link can be cut, made to hold messages until it heals,
+//! or degraded.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -40,9 +41,10 @@ impl LinkSet {
     }
 }
 
-/// The faults of a link that is neither cut nor held.
+/// The faults of a link that still passes messages: delay, loss, a rate limit or a broken
+/// connection.
 #[derive(Clone, Copy, Debug, Default)]
-struct Degradation {
+struct DegradedLink {
     /// Mean extra delay of a message, in nanoseconds.
     delay: u64,
     loss: Option<Percent>,
@@ -62,20 +64,20 @@ pub(super) enum LinkOutcome {
     Open(u64),
     /// The message is lost.
     Lost,
-    /// The message is held until the link heals.
+    /// The message is queued until the link heals.
     Held,
 }
 
 /// The active faults of all links.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Links {
+pub(super) struct LinkFaults {
     cut: LinkSet,
     hold: LinkSet,
-    degraded: BTreeMap<(NodeId, NodeId), Degradation>,
+    degraded: BTreeMap<(NodeId, NodeId), DegradedLink>,
 }
 
-impl Links {
-    /// Injects `fault` into the links in `grudge`.
+impl LinkFaults {
+    /// Injects `fault` into the directed links listed in `grudge`.
     pub(super) fn inject(&mut self, fault: LinkFault, grudge: &Grudge, now: u64) {
         match fault {
             LinkFault::Cut => self.cut.insert_all(grudge),
@@ -96,7 +98,7 @@ impl Links {
         self.cut.contains(from, to)
     }
 
-    /// Returns `true` if the link holds messages back.
+    /// Returns `true` if the link queues messages until it heals.
     #[inline]
     pub(super) fn is_held(&self, from: NodeId, to: NodeId) -> bool {
         self.hold.contains(from, to)
@@ -124,7 +126,7 @@ impl Links {
     }
 }
 
-impl Degradation {
+impl DegradedLink {
     fn inject(&mut self, fault: LinkFault, now: u64) {
         match fault {
             LinkFault::Slow(by) => {
@@ -155,7 +157,7 @@ impl Degradation {
             by => by / 2 + rng.random_range(0..=by),
         };
         if let Some(rate) = self.limit {
-            let transmit_time = rate.time_of(size(message)).as_nanos();
+            let transmit_time = rate.time_of(json_size(message)).as_nanos();
             let transmit_time = u64::try_from(transmit_time).unwrap_or(u64::MAX / 4);
             self.busy_until = self.busy_until.max(now).saturating_add(transmit_time);
             extra_delay += self.busy_until - now;
@@ -165,19 +167,19 @@ impl Degradation {
 }
 
 /// Returns the size of `message` as JSON, which is somewhat more than its size on a live link.
-fn size<M: Serialize>(message: &M) -> usize {
-    let mut counter = Counter(0);
+fn json_size<M: Serialize>(message: &M) -> usize {
+    let mut counter = ByteCounter(0);
     match serde_json::to_writer(&mut counter, message) {
         Ok(()) => counter.0,
-        // A live node could not send such a message either.
+        // Count a message that cannot be serialised as empty. A live node could not send it either.
         Err(_) => 0,
     }
 }
 
 /// A writer that only counts bytes.
-struct Counter(usize);
+struct ByteCounter(usize);
 
-impl io::Write for Counter {
+impl io::Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0 += bytes.len();
         Ok(bytes.len())
@@ -197,15 +199,15 @@ mod tests {
 
     const LINK: (NodeId, NodeId) = (NodeId(1), NodeId(2));
 
-    fn links_with(fault: LinkFault) -> (Links, ChaCha8Rng) {
-        let mut links = Links::default();
+    fn links_with(fault: LinkFault) -> (LinkFaults, ChaCha8Rng) {
+        let mut links = LinkFaults::default();
         links.inject(fault, &[(Node(1), Node(2))].into_iter().collect(), 1_000);
         (links, ChaCha8Rng::seed_from_u64(1))
     }
 
     #[test]
     fn cut_affects_only_its_link_for_any_node_number() {
-        let mut links = Links::default();
+        let mut links = LinkFaults::default();
         links.inject(
             LinkFault::Cut,
             &[(Node(3), Node(70)), (Node(200), Node(1))].into_iter().collect(),
@@ -242,7 +244,7 @@ mod tests {
     #[test]
     fn rate_limited_link_sends_messages_one_at_a_time() {
         let (mut links, mut rng) = links_with(LinkFault::Limit(Rate::new(100).expect("a rate")));
-        // Six bytes in JSON, at ten milliseconds each.
+        // The message takes six bytes as JSON, and the link sends one byte every ten milliseconds.
         let message = "abcd";
         let transmit_time = 60_000_000;
         assert_eq!(

@@ -14,7 +14,7 @@ use rashomon_stores::replica::{NodeId, NodeMap};
 
 use serde::{Deserialize, Serialize};
 
-use self::links::{LinkOutcome, Links};
+use self::links::{LinkFaults, LinkOutcome};
 use super::environment::{Chance, Environment};
 
 /// The latency multiplier of each directed link, chosen at random when the link is first used.
@@ -22,7 +22,7 @@ use super::environment::{Chance, Environment};
 struct LatencyFactors(NodeMap<NodeMap<u64>>);
 
 impl LatencyFactors {
-    fn get_or_draw(
+    fn get_or_choose(
         &mut self,
         from: NodeId,
         to: NodeId,
@@ -54,7 +54,7 @@ pub struct Traffic {
     pub held: u64,
     /// Number of messages lost to a partition or another scheduled link fault.
     pub stopped: u64,
-    /// Number of messages that waited for a held link to heal.
+    /// Number of messages that a faulty link queued until it healed.
     pub waited: u64,
     /// Number of messages delayed by a slow or rate-limited link.
     pub slowed: u64,
@@ -90,7 +90,7 @@ pub(super) enum Delivery {
     Arrives(u64, Option<u64>),
     /// The message is lost.
     Lost,
-    /// The message is held until the network heals.
+    /// The message is queued until the network heals.
     Held,
 }
 
@@ -102,7 +102,7 @@ pub(super) trait DeliveryPolicy<M>: Debug {
     fn decide(&mut self, message: &M, rng: &mut ChaCha8Rng) -> Delivery;
 
     /// Called when `message` is delivered to a running node.
-    fn delivered(&mut self, to: NodeId, message: &M);
+    fn on_delivered(&mut self, to: NodeId, message: &M);
 }
 
 /// The network between the nodes, and between clients and nodes.
@@ -111,8 +111,8 @@ pub(super) struct Network<M> {
     rng: ChaCha8Rng,
     policy: Option<Rc<RefCell<dyn DeliveryPolicy<M>>>>,
     latency_factors: LatencyFactors,
-    links: Links,
-    /// Messages that are waiting for a held link to heal, in the order in which they were held.
+    links: LinkFaults,
+    /// Messages that faulty links have queued until they heal, oldest first.
     held_messages: Vec<(NodeId, NodeId, Packet<M>)>,
     pub(super) traffic: Traffic,
 }
@@ -120,7 +120,7 @@ pub(super) struct Network<M> {
 impl<M: Serialize> Network<M> {
     /// Creates a network without link faults.
     pub(super) fn new(rng: ChaCha8Rng) -> Self {
-        let (links, latency_factors) = (Links::default(), LatencyFactors::default());
+        let (links, latency_factors) = (LinkFaults::default(), LatencyFactors::default());
         let (held_messages, traffic) = (Vec::new(), Traffic::default());
         Network { rng, policy: None, latency_factors, links, held_messages, traffic }
     }
@@ -131,57 +131,58 @@ impl<M: Serialize> Network<M> {
         self.policy = Some(Rc::new(RefCell::new(policy)));
     }
 
-    /// Injects `fault` into the links in `grudge`.
+    /// Injects `fault` into the directed links listed in `grudge`.
     pub(super) fn inject(&mut self, fault: LinkFault, grudge: &Grudge, now: u64) {
         self.links.inject(fault, grudge, now);
     }
 
-    /// Returns `true` if the link between two nodes is cut or held in either direction.
+    /// Returns `true` if the link between two nodes drops or queues all messages in either
+    /// direction.
     pub(super) fn is_partitioned(&self, one: NodeId, other: NodeId) -> bool {
         !self.is_open(one, other) || !self.is_open(other, one)
     }
 
-    /// Heals all links and returns the held messages.
+    /// Heals all links, and returns the messages that they had queued.
     pub(super) fn heal(&mut self) -> Vec<(NodeId, NodeId, Packet<M>)> {
-        self.links = Links::default();
+        self.links = LinkFaults::default();
         std::mem::take(&mut self.held_messages)
     }
 
-    /// Returns `false`, and counts the loss, if an arriving message must be dropped. A cut also
-    /// drops messages that are already in flight.
-    pub(super) fn admit(&mut self, from: NodeId, to: NodeId) -> bool {
+    /// Returns whether a message that arrives now can be delivered. If its link was cut while it
+    /// was in flight, counts it as lost and returns `false`.
+    pub(super) fn admit_arrival(&mut self, from: NodeId, to: NodeId) -> bool {
         let open = !self.links.is_cut(from, to);
         self.traffic.stopped += u64::from(!open);
         open
     }
 
-    /// Returns `true` if an arriving message must be held. A hold also applies to messages that are
-    /// already in flight.
+    /// Returns `true` if the link queues messages until it heals. This also applies to messages
+    /// that are already in flight.
     pub(super) fn is_held(&self, from: NodeId, to: NodeId) -> bool {
         self.links.is_held(from, to)
     }
 
-    /// Returns `true` if the link is neither cut nor held.
+    /// Returns `true` if the link neither drops nor queues all messages.
     pub(super) fn is_open(&self, from: NodeId, to: NodeId) -> bool {
         !self.links.is_cut(from, to) && !self.links.is_held(from, to)
     }
 
-    /// Holds a message until its link heals.
-    pub(super) fn hold(&mut self, from: NodeId, to: NodeId, packet: Packet<M>) {
+    /// Queues a message until its link heals.
+    pub(super) fn hold_message(&mut self, from: NodeId, to: NodeId, packet: Packet<M>) {
         self.traffic.waited += 1;
         self.held_messages.push((from, to, packet));
     }
 
     /// Counts a message that is delivered to a running node.
-    pub(super) fn delivered(&mut self, to: NodeId, message: &M) {
+    pub(super) fn on_delivered(&mut self, to: NodeId, message: &M) {
         self.traffic.delivered += 1;
         if let Some(policy) = &mut self.policy {
-            policy.borrow_mut().delivered(to, message);
+            policy.borrow_mut().on_delivered(to, message);
         }
     }
 
     /// Decides whether and when a message is delivered.
-    pub(super) fn send(
+    pub(super) fn decide_delivery(
         &mut self,
         (from, to): (NodeId, NodeId),
         message: &M,
@@ -209,15 +210,16 @@ impl<M: Serialize> Network<M> {
             self.traffic.lost += 1;
             return Delivery::Lost;
         }
-        let factor = self.latency_factors.get_or_draw(from, to, environment.uneven, &mut self.rng);
-        let mut delay = environment.latency.draw(&mut self.rng) * factor + extra_delay;
+        let factor =
+            self.latency_factors.get_or_choose(from, to, environment.uneven, &mut self.rng);
+        let mut delay = environment.latency.sample(&mut self.rng) * factor + extra_delay;
         self.traffic.slowed += u64::from(extra_delay > 0);
         if happens(16, environment.holding) {
             self.traffic.held += 1;
             delay += self.rng.random_range(0..=environment.held_max);
         }
         let duplicate = happens(32, environment.duplication)
-            .then(|| environment.latency.draw(&mut self.rng) * factor);
+            .then(|| environment.latency.sample(&mut self.rng) * factor);
         self.traffic.duplicated += u64::from(duplicate.is_some());
         Delivery::Arrives(delay, duplicate)
     }
@@ -229,7 +231,7 @@ impl<M: Serialize> Network<M> {
     pub(super) fn client_delay(&mut self, environment: &Environment) -> Option<u64> {
         let bits = self.rng.next_u64();
         let lost = bits & 0xf == 0 && environment.loss.happens((bits >> 16) as u16);
-        (!lost).then(|| environment.latency.local().draw(&mut self.rng))
+        (!lost).then(|| environment.latency.capped_to_local_network().sample(&mut self.rng))
     }
 }
 
@@ -254,16 +256,19 @@ mod tests {
     fn cut_is_one_way_and_drops_messages_in_flight() {
         let mut network = network();
         network.inject(LinkFault::Cut, &one_way(1, 2), 0);
-        assert_eq!(network.send((A, B), &1, 0, &Environment::FAULT_FREE), Delivery::Lost);
-        assert!(!network.admit(A, B));
+        assert_eq!(
+            network.decide_delivery((A, B), &1, 0, &Environment::FAULT_FREE),
+            Delivery::Lost
+        );
+        assert!(!network.admit_arrival(A, B));
         assert!(matches!(
-            network.send((B, A), &1, 0, &Environment::FAULT_FREE),
+            network.decide_delivery((B, A), &1, 0, &Environment::FAULT_FREE),
             Delivery::Arrives(_, None)
         ));
-        assert!(network.admit(B, A));
+        assert!(network.admit_arrival(B, A));
         assert_eq!(network.traffic.stopped, 2);
         network.heal();
-        assert!(network.admit(A, B));
+        assert!(network.admit_arrival(A, B));
     }
 
     #[test]
@@ -271,13 +276,16 @@ mod tests {
         let mut network = network();
         network.inject(LinkFault::Hold, &one_way(2, 1), 0);
         for message in 1..=3 {
-            assert_eq!(network.send((B, A), &1, 0, &Environment::FAULT_FREE), Delivery::Held);
-            network.hold(B, A, Packet { message, envelope: None });
+            assert_eq!(
+                network.decide_delivery((B, A), &1, 0, &Environment::FAULT_FREE),
+                Delivery::Held
+            );
+            network.hold_message(B, A, Packet { message, envelope: None });
         }
         let messages: Vec<u8> = network.heal().into_iter().map(|(_, _, it)| it.message).collect();
         assert_eq!(messages, [1, 2, 3]);
         assert!(matches!(
-            network.send((B, A), &1, 0, &Environment::FAULT_FREE),
+            network.decide_delivery((B, A), &1, 0, &Environment::FAULT_FREE),
             Delivery::Arrives(_, None)
         ));
         assert!(network.heal().is_empty());
@@ -294,7 +302,7 @@ mod tests {
             ..Environment::FAULT_FREE
         };
         for _ in 0..10_000 {
-            network.send((A, B), &1, 0, &environment);
+            network.decide_delivery((A, B), &1, 0, &environment);
         }
         let Traffic { sent, lost, duplicated, held, .. } = network.traffic;
         assert_eq!(sent, 10_000);

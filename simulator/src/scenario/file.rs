@@ -11,12 +11,13 @@ use serde_json::{Map, Value};
 
 use super::{Scenario, ScenarioError};
 
-/// Prefix of the comment that names the version. A key would make the file unreadable for earlier
-/// releases.
-const HEADER: &str = "# rashomon ";
+/// Prefix of the header comment that records Rashomon's version. It is a comment because earlier
+/// releases would reject an unknown key.
+const VERSION_HEADER_PREFIX: &str = "# rashomon ";
 
-/// The keys of a scenario, and of its table `environment`, which older files call `climate`.
-const KEYS: &str = "store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
+/// The valid top-level keys of a scenario file, separated by spaces. Older files call the table
+/// `environment` by the name `climate`.
+const SCENARIO_KEYS: &str = "store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
     schedule operations roam client_links values sessionless small_limits environment \
     climate";
 const ENVIRONMENT_KEYS: &str =
@@ -30,7 +31,7 @@ pub struct ScenarioFile {
     pub scenario: Scenario,
     /// The version of Rashomon that wrote the file, if its header names one.
     pub version: Option<String>,
-    /// Keys from another release, which were ignored.
+    /// Keys that were ignored because they belong to another release.
     pub ignored: Vec<String>,
 }
 
@@ -50,7 +51,8 @@ impl ScenarioFile {
 
     fn parse(text: &str) -> Result<Self, toml::de::Error> {
         let mut comments = text.lines().take_while(|line| line.starts_with('#'));
-        let version = comments.find_map(|line| line.strip_prefix(HEADER)).map(str::to_owned);
+        let version =
+            comments.find_map(|line| line.strip_prefix(VERSION_HEADER_PREFIX)).map(str::to_owned);
         let version = version.filter(|it| it.starts_with(|first: char| first.is_ascii_digit()));
         let error = match toml::from_str(text) {
             Ok(scenario) => return Ok(ScenarioFile { scenario, version, ignored: Vec::new() }),
@@ -70,10 +72,15 @@ impl ScenarioFile {
         format1::upgrade_scenario(&mut fields);
         let mut ignored = Vec::from_iter(fields.remove("luck").map(|_| "luck".to_owned()));
         if is_newer {
-            remove_unknown(&mut fields, KEYS, "", &mut ignored);
+            remove_unknown_keys(&mut fields, SCENARIO_KEYS, "", &mut ignored);
             for key in ["environment", "climate"] {
                 if let Some(Value::Object(environment)) = fields.get_mut(key) {
-                    remove_unknown(environment, ENVIRONMENT_KEYS, &format!("{key}."), &mut ignored);
+                    remove_unknown_keys(
+                        environment,
+                        ENVIRONMENT_KEYS,
+                        &format!("{key}."),
+                        &mut ignored,
+                    );
                 }
             }
         }
@@ -83,12 +90,13 @@ impl ScenarioFile {
 
     /// Returns the text of a file for `scenario`, with a header that names the current version.
     pub fn text(scenario: &Scenario) -> String {
-        format!("{HEADER}{}\n{}", version::current(), scenario.to_toml())
+        format!("{VERSION_HEADER_PREFIX}{}\n{}", version::current(), scenario.to_toml())
     }
 }
 
-/// Removes the fields that are not among the `known` words, and adds their names to `removed`.
-fn remove_unknown(
+/// Removes the fields whose names are not in the space-separated list `known`, and adds their names
+/// to `removed`.
+fn remove_unknown_keys(
     fields: &mut Map<String, Value>,
     known: &str,
     prefix: &str,
@@ -111,10 +119,13 @@ mod tests {
     #[test]
     fn unknown_keys_are_errors_unless_a_later_release_wrote_the_file() {
         let body = format!("colour = 1\n{SCENARIO}[climate]\nwind = 2\n");
-        let file = ScenarioFile::parse(&format!("{HEADER}99.0.0+abcdef0\n{body}")).unwrap();
+        let file =
+            ScenarioFile::parse(&format!("{VERSION_HEADER_PREFIX}99.0.0+abcdef0\n{body}")).unwrap();
         assert_eq!(file.ignored, ["colour", "climate.wind"]);
         assert_eq!(file.scenario, ScenarioFile::parse(SCENARIO).unwrap().scenario);
-        for header in ["", "# rashomon 0.1.0\n", &format!("{HEADER}{}\n", version::current())] {
+        for header in
+            ["", "# rashomon 0.1.0\n", &format!("{VERSION_HEADER_PREFIX}{}\n", version::current())]
+        {
             let error = ScenarioFile::parse(&format!("{header}{body}")).unwrap_err();
             assert!(error.to_string().contains("unknown field"), "{error}");
         }
@@ -144,16 +155,18 @@ mod tests {
             let error = parse(&both).unwrap_err().to_string();
             assert!(error.contains("both [environment] and its older name [climate]"), "{error}");
         }
-        let later = format!("{HEADER}99.0.0\n{SCENARIO}[environment]\ndrift_ppm = 7\nwind = 2\n");
+        let later = format!(
+            "{VERSION_HEADER_PREFIX}99.0.0\n{SCENARIO}[environment]\ndrift_ppm = 7\nwind = 2\n"
+        );
         let later = ScenarioFile::parse(&later).unwrap();
         assert_eq!(later.ignored, ["environment.wind"]);
         assert_eq!(later.scenario.climate.drift_ppm, 7);
     }
 
-    /// Serde lists the expected keys when it meets an unknown one.
+    /// Compares our lists of keys with those that serde prints in its error for an unknown key.
     #[test]
-    fn the_lists_of_keys_are_complete() {
-        for (text, known) in [("x = 1", KEYS), ("[climate]\nx = 1", ENVIRONMENT_KEYS)] {
+    fn known_key_lists_match_the_serde_fields() {
+        for (text, known) in [("x = 1", SCENARIO_KEYS), ("[climate]\nx = 1", ENVIRONMENT_KEYS)] {
             let error = toml::from_str::<Scenario>(text).unwrap_err();
             let expected = error.message().split('`').skip(3).step_by(2);
             let mut expected: Vec<&str> = expected.filter(|key| *key != "contract").collect();

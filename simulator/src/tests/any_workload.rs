@@ -61,8 +61,8 @@ fn correct_stores_have_no_violations() {
     }
 }
 
-/// Freshly restarted nodes may agree with each other and still lack data that they will serve
-/// shortly afterwards.
+/// Regression test. Freshly restarted nodes may agree with each other while they still lack data
+/// that they will serve shortly afterwards.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn killing_all_nodes_at_the_end_causes_no_false_violation() {
@@ -79,7 +79,7 @@ fn killing_all_nodes_at_the_end_causes_no_false_violation() {
 }
 
 #[test]
-fn run_without_operations_is_untested() {
+fn run_without_operations_is_reported_as_untested() {
     for store in ["raft", "paxos", "eventual", "single"] {
         let settings =
             Settings { time_limit: Duration::from_micros(1), ..any_settings(store, None) };
@@ -94,7 +94,7 @@ fn run_without_operations_is_untested() {
 }
 
 #[test]
-fn shrinking_keeps_only_the_choices_that_a_bug_needs() {
+fn shrinking_resets_the_parameters_that_a_bug_does_not_need() {
     let bug = Some("sessionless-twice");
     let settings = Settings {
         time_limit: Duration::from_secs(1),

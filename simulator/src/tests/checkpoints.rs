@@ -5,12 +5,12 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_harness::script::{Planned, Script};
 use rashomon_nemesis::{Schedule, Step};
 
-use super::choices::any_settings;
+use super::any_workload::any_settings;
 use super::*;
 use crate::checkpoints::Checkpoints;
 
 /// Returns the scenario with some steps or operations removed, or with an earlier time limit.
-fn mutated(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {
+fn randomly_reduced(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {
     let from = scenario.time_limit.mul_f64(rng.random_range(0.2..1.0));
     let gap = from..from + Duration::from_millis(rng.random_range(50..700));
     let (mut steps, mut operations) =
@@ -21,21 +21,25 @@ fn mutated(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {
         2..4 => operations.retain(|it| !gap.contains(&it.at)),
         _ => time_limit = from,
     }
-    Scenario { time_limit, ..with_parts(scenario, steps, operations) }
+    Scenario { time_limit, ..with_steps_and_operations(scenario, steps, operations) }
 }
 
-fn with_parts(scenario: &Scenario, steps: Vec<Step>, operations: Vec<Planned>) -> Scenario {
+fn with_steps_and_operations(
+    scenario: &Scenario,
+    steps: Vec<Step>,
+    operations: Vec<Planned>,
+) -> Scenario {
     let schedule = Schedule::new(scenario.schedule.seed(), steps);
     Scenario { schedule, operations: Script::new(operations), ..scenario.clone() }
 }
 
 /// Rounds the scenario's times, so that many events coincide with a checkpoint.
-fn rounded(scenario: &Scenario) -> Scenario {
+fn with_rounded_times(scenario: &Scenario) -> Scenario {
     let down = |at: Duration| Duration::from_millis(at.as_millis() as u64 / 100 * 100);
     let steps = scenario.schedule.steps().iter().map(|it| Step { at: down(it.at), ..it.clone() });
     let operations =
         scenario.operations.operations().iter().map(|it| Planned { at: down(it.at), ..it.clone() });
-    with_parts(scenario, steps.collect(), operations.collect())
+    with_steps_and_operations(scenario, steps.collect(), operations.collect())
 }
 
 #[test]
@@ -45,9 +49,10 @@ fn resumed_run_equals_a_run_from_the_start() {
     for (seed, store) in (1..=8).zip(stores) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let base = Scenario::generate(seed, &any_settings(store, None));
-        let mut checkpoints = Checkpoints::new(if seed <= 4 { rounded(&base) } else { base });
+        let mut checkpoints =
+            Checkpoints::new(if seed <= 4 { with_rounded_times(&base) } else { base });
         for _ in 0..8 {
-            let scenario = mutated(&checkpoints.base, &mut rng);
+            let scenario = randomly_reduced(&checkpoints.base, &mut rng);
             let whole =
                 Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the run completes");
             let resumed = Stores.resume(&scenario, &mut checkpoints).expect("the run completes");

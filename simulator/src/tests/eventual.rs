@@ -15,7 +15,7 @@ use crate::system::StoresWithoutInvariants;
 use crate::verdict::{CheckedRun, run_scenario, run_seed};
 use crate::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
 
-fn eventual(store: &str, workload_name: &str, nemesis: &str) -> Settings {
+fn eventual_settings(store: &str, workload_name: &str, nemesis: &str) -> Settings {
     let settings = settings(workload(workload_name), nemesis, None);
     Settings { profile: profile(store, 3), nodes: 3, ..settings }
 }
@@ -24,7 +24,8 @@ fn eventual(store: &str, workload_name: &str, nemesis: &str) -> Settings {
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn every_variant_satisfies_its_guarantees_and_converges() {
     let all = &["register", "delete", "set", "counter"][..];
-    // Sets and counters have no siblings.
+    // Sets and counters never return concurrent versions (siblings), so test that setting only with
+    // registers.
     let values = &all[..2];
     let (mut crashes, mut sometimes) = (0, BTreeMap::new());
     for (store, workload_names) in [
@@ -37,7 +38,8 @@ fn every_variant_satisfies_its_guarantees_and_converges() {
         ("eventual:siblings,r=2,w=2", values),
     ] {
         for workload_name in workload_names {
-            let found = explore_seeds(&eventual(store, workload_name, "all"), seeds(12), 2, true);
+            let found =
+                explore_seeds(&eventual_settings(store, workload_name, "all"), seeds(12), 2, true);
             let why = found.first.map(|run| run.judged.results.why);
             assert_eq!((found.violations.len(), why), (0, None), "{store}, {workload_name}");
             assert!(found.unknown.is_empty(), "{store}, {workload_name}: {:?}", found.unknown);
@@ -80,11 +82,12 @@ fn missed_writes(events: &[Event]) -> (Vec<String>, usize) {
     (missed, reads)
 }
 
-/// The property must hold regardless of which client wrote and which node serves the read.
+/// Reads must see all acknowledged writes, regardless of which client wrote and which node serves
+/// the read.
 #[test]
 fn overlapping_quorums_read_all_acknowledged_writes() {
     let run = |store: &str, seed: u64| {
-        let settings = eventual(store, "set", "partition,kill,link");
+        let settings = eventual_settings(store, "set", "partition,kill,link");
         let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
         missed_writes(&run.recorded.events)
     };
@@ -169,8 +172,10 @@ fn digests_are_equal_exactly_when_the_data_is_equal() {
     for (seed, workload_name) in
         (1..=12).zip(["register", "delete", "set", "counter"].iter().cycle())
     {
-        let scenario =
-            Scenario::generate(seed, &eventual("eventual", workload_name, "partition,kill,link"));
+        let scenario = Scenario::generate(
+            seed,
+            &eventual_settings("eventual", workload_name, "partition,kill,link"),
+        );
         let recorded =
             DigestSubject.simulate(&scenario, RecordOptions::NOTHING).expect("the run completes");
         assert_eq!(recorded.breach, None, "seed {seed}, {workload_name}");
@@ -181,11 +186,11 @@ fn digests_are_equal_exactly_when_the_data_is_equal() {
     assert!(seen["alike"] > 20 && seen["different"] > 20, "{seen:?}");
 }
 
-/// Returns the settings that the catalogue recommends for finding `mutant`.
+/// Returns the settings that the bug catalogue recommends for finding the planted bug `mutant`.
 fn settings_for(mutant: &Mutant) -> Settings {
     let store = Store::Eventual(Default::default()).with_settings_for(mutant).to_string();
     let nodes = mutant.hunt.nodes;
-    let settings = eventual(&store, mutant.hunt.workload, mutant.hunt.nemesis);
+    let settings = eventual_settings(&store, mutant.hunt.workload, mutant.hunt.nemesis);
     let bug = Some(mutant.name.to_owned());
     Settings { profile: profile(&store, nodes), nodes, bug, ..settings }
 }
@@ -199,7 +204,7 @@ fn violated_guarantees(run: &CheckedRun) -> Vec<&str> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn mutants_violate_their_guarantee_and_controls_violate_none() {
+fn planted_bugs_violate_their_guarantee_and_harmless_mutations_do_not() {
     for mutant in mutants::table() {
         let settings = settings_for(mutant);
         let run = |seed: u64| {

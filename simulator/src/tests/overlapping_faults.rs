@@ -8,7 +8,7 @@ use crate::verdict::run_scenario;
 use crate::{RecordOptions, Scenario, Stores};
 
 /// Returns `true` if five Raft nodes acknowledge a write between 5 s and 8 s under `schedule`.
-fn serves_after(schedule: &str) -> bool {
+fn accepts_writes_later(schedule: &str) -> bool {
     let mut settings = settings(workload("register"), "none", None);
     settings.schedule = Some(schedule.parse().expect(schedule));
     let scenario =
@@ -30,10 +30,10 @@ fn serves_after(schedule: &str) -> bool {
 fn healing_one_node_leaves_other_nodes_faulty() {
     for (fault, undo) in [("kill", "restart"), ("pause", "resume"), ("fill", "clear")] {
         let majority = format!("at 1s {fault} n1, n2, n3");
-        assert!(!serves_after(&format!("{majority}; at 2s {fault} n4 for 1s")), "{fault}");
-        assert!(!serves_after(&format!("{majority}; at 2s {undo} n4")), "{fault}");
-        assert!(serves_after(&format!("{majority}; at 2s {undo} n3")), "{fault}");
-        assert!(serves_after(&format!("{majority} for 1s; at 1.5s {fault} n4")), "{fault}");
+        assert!(!accepts_writes_later(&format!("{majority}; at 2s {fault} n4 for 1s")), "{fault}");
+        assert!(!accepts_writes_later(&format!("{majority}; at 2s {undo} n4")), "{fault}");
+        assert!(accepts_writes_later(&format!("{majority}; at 2s {undo} n3")), "{fault}");
+        assert!(accepts_writes_later(&format!("{majority} for 1s; at 1.5s {fault} n4")), "{fault}");
     }
-    assert!(!serves_after("at 1s pause everyone; at 2s throttle everyone at 90% for 1s"));
+    assert!(!accepts_writes_later("at 1s pause everyone; at 2s throttle everyone at 90% for 1s"));
 }

@@ -8,7 +8,7 @@ use rashomon_stores::replica::{
     Effects, Input, NodeId, RecoverError, Replica, Request, RequestId, Setup, Slot, Status, Time,
 };
 
-use super::{Idle, history, settings, workload};
+use super::{IdleReplica, history, settings, workload};
 use crate::environment::{Environment, Latency};
 use crate::random_faults::{RandomFault, RandomFaults};
 use crate::scenario::InvalidScenario;
@@ -19,7 +19,7 @@ use rashomon_harness::results::VerdictKind;
 
 /// Runs `seed` with scheduled kills and the given random faults, each with its mean interval in
 /// milliseconds.
-fn run(seed: u64, faults: &[(RandomFault, u64)]) -> CheckedRun {
+fn run_with_faults(seed: u64, faults: &[(RandomFault, u64)]) -> CheckedRun {
     let settings = settings(workload("register"), "kill", None);
     let mut scenario = Scenario::generate(seed, &settings);
     for (random_fault, every_ms) in faults {
@@ -34,7 +34,8 @@ fn run(seed: u64, faults: &[(RandomFault, u64)]) -> CheckedRun {
 fn random_faults_appear_in_the_history() {
     let mut kinds = BTreeSet::new();
     for seed in 1..=6 {
-        let run = run(seed, &RandomFault::ALL.map(|random_fault| (random_fault, 3_000)));
+        let run =
+            run_with_faults(seed, &RandomFault::ALL.map(|random_fault| (random_fault, 3_000)));
         let coverage = &run.judged.results.coverage;
         for fault in &coverage.faults {
             kinds.insert(fault.kind.clone());
@@ -53,7 +54,7 @@ fn random_faults_appear_in_the_history() {
     }
 }
 
-/// Requires a valid run, or one in which the faults let too few operations succeed.
+/// Asserts that the run is valid, or that the faults let too few operations succeed for a verdict.
 fn assert_no_violation(results: &rashomon_harness::results::Results) {
     let is_ok = results.verdict == VerdictKind::Valid || results.untested;
     assert!(is_ok, "seed {}: {}", results.plan.seed, results.why);
@@ -65,7 +66,10 @@ fn assert_no_violation(results: &rashomon_harness::results::Results) {
 fn node_stays_down_between_disk_failure_and_restart() {
     let (mut failures, mut repeated) = (0, 0);
     for seed in 1..=12 {
-        let run = run(seed, &[(RandomFault::FsyncFailure, 900), (RandomFault::FullDisk, 2_500)]);
+        let run = run_with_faults(
+            seed,
+            &[(RandomFault::FsyncFailure, 900), (RandomFault::FullDisk, 2_500)],
+        );
         assert_no_violation(&run.judged.results);
         let story = run.recorded.story.as_deref().expect("the event log was recorded");
         let mut down: BTreeSet<String> = BTreeSet::new();
@@ -100,7 +104,10 @@ fn node_stays_down_between_disk_failure_and_restart() {
 fn bit_rot_destroys_at_most_a_minority() {
     let mut losses: BTreeMap<u64, u64> = BTreeMap::new();
     for seed in 1..=16 {
-        let run = run(seed, &[(RandomFault::BitRot, 1_000), (RandomFault::FsyncFailure, 2_000)]);
+        let run = run_with_faults(
+            seed,
+            &[(RandomFault::BitRot, 1_000), (RandomFault::FsyncFailure, 2_000)],
+        );
         let results = &run.judged.results;
         assert_no_violation(results);
         let story = run.recorded.story.as_deref().expect("the event log was recorded");
@@ -130,9 +137,9 @@ fn excessive_clock_drift_is_rejected() {
     assert_eq!(scenario.check(), Err(InvalidScenario::Drift));
 }
 
-/// A core that logs the ID of every request.
+/// A node implementation that logs the ID of every request.
 #[derive(Clone, Debug)]
-struct RequestLogger(Idle);
+struct RequestLogger(IdleReplica);
 
 impl Replica for RequestLogger {
     type Message = ();
@@ -148,7 +155,7 @@ impl Replica for RequestLogger {
         _: Time,
         _: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
-        Ok(RequestLogger(Idle(setup.id)))
+        Ok(RequestLogger(IdleReplica(setup.id)))
     }
 
     fn step(&mut self, _: Time, input: Input<Self>, out: &mut Effects<Self>) {

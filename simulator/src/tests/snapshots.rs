@@ -1,4 +1,5 @@
-//! Tests that validate snapshots against the node traces of the same runs.
+//! Tests that check distributed snapshots against the events that each node recorded in the same
+//! run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -16,22 +17,25 @@ use crate::verdict::run_seed;
 use crate::{RecordOptions, Recorded, Scenario, Settings, Simulated, Snapshots, Subject};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
-const PERIODIC: Snapshots = Snapshots { every: Duration::from_millis(300), bug: None };
-const ALL: RecordOptions =
-    RecordOptions { node_traces: true, snapshots: Some(PERIODIC), ..RecordOptions::NOTHING };
+const PERIODIC_SNAPSHOTS: Snapshots = Snapshots { every: Duration::from_millis(300), bug: None };
+const TRACES_AND_SNAPSHOTS: RecordOptions = RecordOptions {
+    node_traces: true,
+    snapshots: Some(PERIODIC_SNAPSHOTS),
+    ..RecordOptions::NOTHING
+};
 
 /// Summary of a snapshot: each node's incarnation and vector clock, and each link's recorded
 /// messages.
 #[derive(Clone, Debug, Default)]
 struct CutSummary {
     nodes: BTreeMap<NodeId, (u64, Vector)>,
-    links: BTreeMap<(NodeId, NodeId), Recording>,
+    links: BTreeMap<(NodeId, NodeId), LinkRecording>,
 }
 
 /// The messages recorded on a link, as (incarnation, number), and the number of missing messages.
-type Recording = (Vec<(u64, u64)>, u64);
+type LinkRecording = (Vec<(u64, u64)>, u64);
 
-/// A subject and invariant checker for the eventual store that saves every snapshot.
+/// Simulates the eventual store, and acts as an invariant checker that saves every snapshot.
 #[derive(Clone, Debug, Default)]
 struct CutRecorder(Arc<Mutex<Vec<CutSummary>>>);
 
@@ -87,7 +91,7 @@ impl Subject for CutRecorder {
     }
 }
 
-fn eventual(seed: u64, nemesis: &str) -> Scenario {
+fn eventual_scenario(seed: u64, nemesis: &str) -> Scenario {
     let settings = settings(workload("register"), nemesis, None);
     Scenario::generate(seed, &Settings { profile: profile("eventual", 3), nodes: 3, ..settings })
 }
@@ -95,9 +99,9 @@ fn eventual(seed: u64, nemesis: &str) -> Scenario {
 /// A sender, its incarnation, and a receiver.
 type Link = (NodeId, u64, NodeId);
 
-/// Extracts all messages from the traces. For each link, maps a message's number to the event
-/// numbers of its send and of its first receipt.
-fn traffic(recorded: &Recorded) -> BTreeMap<Link, BTreeMap<u64, (u64, Option<u64>)>> {
+/// Extracts all messages from the nodes' recorded events. For each link, maps a message's number to
+/// the event numbers of its send and of its first receipt.
+fn messages_by_link(recorded: &Recorded) -> BTreeMap<Link, BTreeMap<u64, (u64, Option<u64>)>> {
     let events: Vec<_> = recorded
         .traces
         .iter()
@@ -129,8 +133,10 @@ fn every_cut_is_consistent_and_includes_messages_in_flight() {
     for seed in 1..=16 {
         let nemesis = if seed % 2 == 0 { "all" } else { "link,partition" };
         let recorder = CutRecorder::default();
-        let recorded = recorder.simulate(&eventual(seed, nemesis), ALL).expect("the run completes");
-        let traffic = traffic(&recorded);
+        let recorded = recorder
+            .simulate(&eventual_scenario(seed, nemesis), TRACES_AND_SNAPSHOTS)
+            .expect("the run completes");
+        let traffic = messages_by_link(&recorded);
         for CutSummary { nodes, links } in
             recorder.0.lock().expect("the lock is not poisoned").iter()
         {
@@ -187,7 +193,7 @@ fn snapshots_and_traces_do_not_affect_a_run() {
         let settings = settings(workload("register"), "all", None);
         let settings = Settings { profile: profile(store, 5), ..settings };
         for seed in 1..=seeds(6) {
-            let [watched, plain] = [ALL, RecordOptions::NOTHING].map(|record| {
+            let [watched, plain] = [TRACES_AND_SNAPSHOTS, RecordOptions::NOTHING].map(|record| {
                 run_seed(&settings, seed, record).expect("the run completes").recorded
             });
             assert!(watched.events == plain.events, "{store}, seed {seed}: histories differ");

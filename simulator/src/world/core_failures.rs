@@ -1,4 +1,5 @@
-//! Reports cores that panic, loop within a step, or generate events without end.
+//! Reports nodes whose protocol code panics, loops while handling one input, or generates events
+//! without end.
 
 use std::fmt;
 
@@ -6,7 +7,7 @@ use rashomon_stores::replica::{Effects, Input, NodeId, Replica};
 
 use rashomon_stores::witness::InvariantViolation;
 
-/// The input that a core was handling when it failed.
+/// The input that a node was handling when it failed.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum InputKind<Timer> {
     /// Recovery from the disk at startup.
@@ -46,8 +47,8 @@ impl<Timer: fmt::Debug> fmt::Display for InputKind<Timer> {
 /// Maximum number of characters of an effect to include in a message.
 const MAX_EFFECT_CHARS: usize = 300;
 
-/// Converts a panic in a core into an invariant violation. A panic caused by too many effects is
-/// reported as an endless loop.
+/// Converts a panic in a node's protocol code into an invariant violation. If the node panicked
+/// because it emitted too many effects in one step, this is reported as an endless loop.
 pub(super) fn panic_violation<R: Replica>(
     id: NodeId,
     input_kind: InputKind<R::Timer>,
@@ -78,8 +79,8 @@ pub(super) struct LivelockDetector {
 impl LivelockDetector {
     /// Number of events between checks.
     const CHECK_EVENTS: u64 = 1_000_000;
-    /// Minimum virtual time that must pass between checks, in nanoseconds. A busy run takes a
-    /// hundred times as long.
+    /// Minimum virtual time that [`Self::CHECK_EVENTS`] events must take, in nanoseconds. Even in a
+    /// busy run they take a hundred times as long.
     const MIN_ELAPSED: u64 = 100_000_000;
 
     /// Returns `true` if a check is due after a total of `events` events.
@@ -127,11 +128,11 @@ mod tests {
     use crate::environment::Environment;
     use crate::verdict::run_scenario;
     use crate::world::{World, WorldEvent};
-    use crate::{RecordOptions, Subject, guard};
+    use crate::{RecordOptions, Subject, panic_guard};
 
-    /// The way in which a test core loops after a client request.
+    /// The way in which a test node loops after a client request.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    enum Loop {
+    enum LoopKind {
         /// Sends messages forever within one step.
         Sends,
         /// Spins forever without any effect.
@@ -143,40 +144,40 @@ mod tests {
     }
 
     #[derive(Clone, Debug)]
-    struct Looping(NodeId, Loop);
+    struct LoopingReplica(NodeId, LoopKind);
 
-    impl Replica for Looping {
+    impl Replica for LoopingReplica {
         type Message = u8;
         type Record = ();
         type Timer = u8;
         type Note = String;
-        type Options = Loop;
+        type Options = LoopKind;
 
         fn recover(
             setup: Setup,
-            options: Loop,
+            options: LoopKind,
             _: Vec<(Slot, ())>,
             _: Time,
             _: &mut Effects<Self>,
         ) -> Result<Self, RecoverError> {
-            Ok(Looping(setup.id, options))
+            Ok(LoopingReplica(setup.id, options))
         }
 
         fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
             match (self.1, input) {
-                (Loop::Sends, _) => loop {
+                (LoopKind::Sends, _) => loop {
                     out.send(NodeId(2), 7);
                 },
-                (Loop::Silent, _) => loop {
+                (LoopKind::Silent, _) => loop {
                     thread::yield_now();
                 },
-                (Loop::Timer, _) => out.set_timer(5, now),
-                (Loop::Storm, Input::Message { from, .. }) => {
+                (LoopKind::Timer, _) => out.set_timer(5, now),
+                (LoopKind::Storm, Input::Message { from, .. }) => {
                     for _ in 0..2 {
                         out.send(from, 7);
                     }
                 }
-                (Loop::Storm, _) => out.send(NodeId(2), 7),
+                (LoopKind::Storm, _) => out.send(NodeId(2), 7),
             }
         }
 
@@ -186,8 +187,8 @@ mod tests {
     }
 
     /// Sends a request to the first of two looping nodes, and returns the resulting violation.
-    fn run_until_violation(mode: Loop) -> InvariantViolation {
-        let mut world = World::<Looping, ()>::new(2, mode, Environment::FAULT_FREE, 17);
+    fn run_until_violation(mode: LoopKind) -> InvariantViolation {
+        let mut world = World::<LoopingReplica, ()>::new(2, mode, Environment::FAULT_FREE, 17);
         for id in world.ids() {
             world.start(id).expect("the node starts");
         }
@@ -206,28 +207,28 @@ mod tests {
     fn endless_steps_and_livelocks_are_reported_as_violations() {
         for (mode, invariant, words) in [
             (
-                Loop::Sends,
+                LoopKind::Sends,
                 "no endless step",
                 "n1 is in an endless loop, which began with a client's request",
             ),
-            (Loop::Timer, "no livelock", "the next is for n1"),
-            (Loop::Storm, "no livelock", "the next is for n"),
+            (LoopKind::Timer, "no livelock", "the next is for n1"),
+            (LoopKind::Storm, "no livelock", "the next is for n"),
         ] {
             let violation = run_until_violation(mode);
             assert_eq!(violation.invariant, invariant, "{violation}");
             assert!(violation.what.contains(words), "{violation}");
         }
         assert!(
-            run_until_violation(Loop::Sends).what.contains("message: 7"),
+            run_until_violation(LoopKind::Sends).what.contains("message: 7"),
             "the effect is shown"
         );
     }
 
-    impl Subject for Loop {
-        type Core = Looping;
+    impl Subject for LoopKind {
+        type Core = LoopingReplica;
         type Witness = NoInvariants;
 
-        fn options(&self) -> Loop {
+        fn options(&self) -> LoopKind {
             *self
         }
 
@@ -244,7 +245,7 @@ mod tests {
         let scenario = "store = 'storm'\nworkload = 'register'\nnodes = 2\nseed = 1\ntime_limit = '60s'\n\
                         operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nclimate.latency = '1s..2s'";
         let scenario = toml::from_str(scenario).expect("a scenario");
-        let run = run_scenario(&Loop::Storm, scenario, RecordOptions::NOTHING)
+        let run = run_scenario(&LoopKind::Storm, scenario, RecordOptions::NOTHING)
             .expect("the run completes");
         let results = run.judged.results;
         assert_eq!((results.verdict, results.untested), (VerdictKind::Unknown, false));
@@ -253,11 +254,11 @@ mod tests {
 
     /// The test reruns itself in a child process, which hangs until the watchdog exits it.
     #[test]
-    fn watchdog_exits_and_names_the_seed_when_a_core_hangs() {
+    fn watchdog_exits_and_names_the_seed_when_a_node_hangs() {
         const HANGS: &str = "RASHOMON_TEST_HANGS";
         if env::var_os(HANGS).is_some() {
-            guard::speed_up_watchdog();
-            run_until_violation(Loop::Silent);
+            panic_guard::speed_up_watchdog();
+            run_until_violation(LoopKind::Silent);
         }
         let name = thread::current().name().expect("test threads are named").to_owned();
         let mut test = Command::new(env::current_exe().expect("the test binary has a path"));
@@ -266,7 +267,7 @@ mod tests {
         assert_eq!(output.status.code(), Some(70), "{output:?}");
         let stderr_text = String::from_utf8_lossy(&output.stderr);
         assert!(
-            stderr_text.contains("seed 17 hangs: the core of n1 does not return"),
+            stderr_text.contains("seed 17 hangs: node n1 never finishes handling"),
             "{stderr_text}"
         );
     }

@@ -21,20 +21,21 @@ pub(super) enum Event<R: Replica, W> {
     StartRandomFault { node: NodeId, fault: RandomFault },
     EndRandomFault { node: NodeId, fault: RandomFault },
     Strobe { node: NodeId },
-    // The next phase of a scheduled throttle or strobe. Ignored if `generation` is stale.
+    // The next phase of a scheduled slow-CPU or clock-strobe fault. Ignored if `generation` is
+    // stale.
     NextPhase { node: NodeId, generation: u64, slow: bool },
     // A supervisor restarts the node.
     Restart { node: NodeId },
     PowerLoss { node: NodeId, incarnation: u64 },
     DeliverMarker { from: NodeId, to: NodeId, marker: Marker },
-    // A deadline of the node's observer is due.
+    // A timer of the node's snapshot observer is due.
     Tick { node: NodeId },
     Wake(W),
 }
 
 impl<R: Replica, W> Event<R, W> {
-    /// Returns the node that receives this event as an input. The event waits while that node is
-    /// busy.
+    /// Returns the node that receives this event as an input, if any. Such an event is deferred
+    /// while that node is busy.
     pub(super) fn node(&self) -> Option<NodeId> {
         match self {
             Event::Deliver { to: node, .. }

@@ -9,13 +9,13 @@ pub struct FaultStats {
     pub crashes: u64,
     /// Number of crashes that lost unsynced writes.
     pub crashes_with_loss: u64,
-    /// Number of unsynced batches lost in crashes.
+    /// Number of unsynced write batches lost in crashes.
     pub lost_batches: u64,
     /// Number of random pauses.
     pub pauses: u64,
     /// Number of random clock jumps.
     pub clock_jumps: u64,
-    /// Number of timer deadlines that those jumps skipped over.
+    /// Number of timer deadlines that random clock jumps skipped over.
     pub deadlines_jumped: u64,
     /// Number of random changes of a clock's rate.
     pub rate_changes: u64,
@@ -23,7 +23,7 @@ pub struct FaultStats {
     pub slow_cpus: u64,
     /// Number of times that a node stopped because of an fsync failure or a full disk.
     pub disk_failures: u64,
-    /// Number of those stops that were caused by a random full-disk fault.
+    /// Number of times that a node stopped because of a random full-disk fault.
     pub writes_without_room: u64,
     /// Number of nodes lost to a corrupted record on their disk.
     pub lost_nodes: u64,
@@ -51,7 +51,7 @@ impl FaultStats {
         self.syncs += other.syncs;
     }
 
-    /// Returns the coverage counters that apply to every core.
+    /// Returns the coverage counters for faults, which apply to every store.
     pub(crate) fn coverage_counters(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("crashes that lost unsynced data", self.crashes_with_loss),

@@ -1,9 +1,9 @@
-//! Passes the events of a world to an invariant checker.
+//! Passes the events of a simulated cluster to an invariant checker.
 
 use rashomon_stores::kv::{Key, Output};
 use rashomon_stores::replica::{NodeId, Replica, Reply, Request, RequestId};
 
-use super::{World, index};
+use super::{World, node_index};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
 
 /// The progress of a read.
@@ -16,7 +16,8 @@ pub(super) enum ReadStage {
 }
 
 impl<R: Replica, W> World<R, W> {
-    /// Starts collecting the promises and reads that `checker` needs.
+    /// Starts collecting the reads and the durability-dependent messages, such as votes, that
+    /// `checker` needs.
     pub(crate) fn enable_tracking_for<T: InvariantChecker<R>>(&mut self, checker: &T) {
         self.is_promise = T::is_promise;
         self.watches_reads = checker.watches_reads();
@@ -60,8 +61,8 @@ impl<R: Replica, W> World<R, W> {
         result
     }
 
-    /// Checks a node's invariants after a step, along with the notes, reads and promises since the
-    /// last call.
+    /// Checks a node's invariants after a step. Also passes `checker` the protocol events, reads
+    /// and durability-dependent messages since the last call.
     ///
     /// # Errors
     /// Returns the first invariant violation.
@@ -104,7 +105,7 @@ impl<R: Replica, W> World<R, W> {
         for promise in &self.promises {
             checker.said(promise);
             if let Some(core) = self.core(promise.from) {
-                let disk = self.nodes[index(promise.from)].disk.synced();
+                let disk = self.nodes[node_index(promise.from)].disk.synced();
                 result = result.and_then(|()| checker.promised(promise, core, disk));
             }
         }

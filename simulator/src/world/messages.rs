@@ -50,7 +50,7 @@ impl<R: Replica, W> World<R, W> {
         self.log(|| match fate {
             DeliveryStatus::Arrived => format!("{from} -> {to}  {message:?}"),
             DeliveryStatus::Lost => format!("{from} -> {to}  lost: {message:?}"),
-            DeliveryStatus::Cut => format!("{from} -> {to}  lost in the cut: {message:?}"),
+            DeliveryStatus::Cut => format!("{from} -> {to}  lost in a partition: {message:?}"),
             DeliveryStatus::Held => format!("{from} -> {to}  held: {message:?}"),
         });
         let now = self.now();

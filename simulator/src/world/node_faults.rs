@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_nemesis::{FileFault, KeptFaults, Node, NodeFault, Part, Percent};
 use rashomon_stores::replica::{NodeId, Replica};
 
-use super::{Corruption, Event, World, WorldEvent, index};
+use super::{DiskCorruption, Event, World, WorldEvent, node_index};
 use crate::random_faults::RandomFault;
 use rashomon_stores::witness::InvariantViolation;
 
@@ -25,8 +25,8 @@ pub(super) struct ScheduledFaults {
     clock_rate: Percent,
     /// Duration of each fast or slow phase of a strobing clock, in nanoseconds.
     strobe: Option<u64>,
-    /// Generation counter, used to ignore stale phase events. A throttle and a strobe share one
-    /// chain of events, which each new injection replaces.
+    /// Generation counter, used to ignore stale phase events. Slow-CPU and clock-strobe faults
+    /// share one sequence of phase events, and each new injection starts a new sequence.
     generation: u64,
     /// Extra duration of each fsync, in nanoseconds.
     pub(super) fsync_delay: u64,
@@ -63,7 +63,7 @@ impl<R: Replica, W> World<R, W> {
     /// Injects a fault. Returns `false` if the node is down.
     pub(crate) fn inject_node_fault(&mut self, id: NodeId, fault: NodeFault) -> bool {
         let now = self.now;
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         if node.running.is_none() {
             return false;
         }
@@ -83,7 +83,7 @@ impl<R: Replica, W> World<R, W> {
             NodeFault::Leap(by) => node.clock.jump(now, ns(by)),
             NodeFault::Drift(clock_rate) => {
                 (node.faults.clock_rate, node.faults.strobe) = (clock_rate, None);
-                node.clock.change_rate(now, ppm(clock_rate));
+                node.clock.change_rate(now, rate_error_ppm(clock_rate));
             }
             NodeFault::Strobe(by) => {
                 node.faults.strobe = Some(ns(by).max(1));
@@ -99,8 +99,9 @@ impl<R: Replica, W> World<R, W> {
         true
     }
 
-    /// Heals the faults of `part` on every node, except those in `kept`. Restarts the nodes that
-    /// these faults stopped, and returns their number.
+    /// Heals the faults of the component `part` (process, clock or disk) on every node, except
+    /// those in `kept`. Restarts the nodes that the healed faults had stopped, and returns their
+    /// number.
     ///
     /// # Errors
     /// See [`World::start`].
@@ -112,7 +113,7 @@ impl<R: Replica, W> World<R, W> {
         let mut restarted = 0;
         for id in self.ids() {
             let now = self.now;
-            let node = &mut self.nodes[index(id)];
+            let node = &mut self.nodes[node_index(id)];
             let is_kept = |fault| kept.contains(Node(id.0), fault);
             match part {
                 Part::Process => {
@@ -142,7 +143,7 @@ impl<R: Replica, W> World<R, W> {
                     node.faults.fsync_fails &= is_kept(NodeFault::Balk);
                 }
             }
-            let lacked = &mut self.nodes[index(id)].faults.lacked_resource;
+            let lacked = &mut self.nodes[node_index(id)].faults.lacked_resource;
             let still_lacks = is_kept(NodeFault::Squeeze) || is_kept(NodeFault::Fill);
             if lacked.take_if(|resource| *resource == part && !still_lacks).is_some() {
                 restarted += 1;
@@ -153,9 +154,9 @@ impl<R: Replica, W> World<R, W> {
     }
 
     /// Starts the next phase of a throttled node or a strobing clock.
-    pub(super) fn next_phase(&mut self, id: NodeId, generation: u64, slow: bool) {
+    pub(super) fn start_next_fault_phase(&mut self, id: NodeId, generation: u64, slow: bool) {
         let now = self.now;
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         let (throttle, strobe) = (node.faults.throttle, node.faults.strobe);
         if node.faults.generation != generation || (throttle, strobe) == (None, None) {
             return;
@@ -178,26 +179,26 @@ impl<R: Replica, W> World<R, W> {
     /// Applies a file fault to a node that is down. Returns `false` if the node is running or there
     /// is no data to apply it to. Corruption is detected at the next start.
     pub(crate) fn inject_file_fault(&mut self, id: NodeId, fault: FileFault) -> bool {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         if node.running.is_some() {
             return false;
         }
         match fault {
             FileFault::Flip | FileFault::Truncate => {
                 let has_records = node.disk.random_slot(&mut self.fault_rng).is_some();
-                if has_records && node.corruption == Corruption::Intact {
-                    node.corruption = Corruption::Undetected;
+                if has_records && node.corruption == DiskCorruption::Intact {
+                    node.corruption = DiskCorruption::Undetected;
                 }
                 has_records
             }
             FileFault::Save => {
-                node.disk.save();
+                node.disk.save_backup();
                 true
             }
             FileFault::Rollback => {
-                let is_restored = node.disk.roll_back();
-                if is_restored && node.corruption == Corruption::Detected {
-                    self.record_end(
+                let is_restored = node.disk.restore_backup();
+                if is_restored && node.corruption == DiskCorruption::Detected {
+                    self.record_fault_end(
                         id,
                         RandomFault::BitRot,
                         true,
@@ -205,7 +206,7 @@ impl<R: Replica, W> World<R, W> {
                     );
                 }
                 if is_restored {
-                    self.nodes[index(id)].corruption = Corruption::Intact;
+                    self.nodes[node_index(id)].corruption = DiskCorruption::Intact;
                 }
                 is_restored
             }
@@ -214,8 +215,8 @@ impl<R: Replica, W> World<R, W> {
 
     /// Stops a node that is out of memory or cannot sync its disk. It restarts when the fault
     /// heals.
-    pub(super) fn stop_for_lack_of(&mut self, id: NodeId, part: Part) -> WorldEvent<W> {
-        let faults = &mut self.nodes[index(id)].faults;
+    pub(super) fn stop_on_resource_failure(&mut self, id: NodeId, part: Part) -> WorldEvent<W> {
+        let faults = &mut self.nodes[node_index(id)].faults;
         faults.lacked_resource = Some(part);
         let resource = match part {
             Part::Disk if faults.disk_full => "room on its disk",
@@ -230,6 +231,6 @@ impl<R: Replica, W> World<R, W> {
 }
 
 /// Converts a clock rate in per cent into its error in parts per million.
-fn ppm(clock_rate: Percent) -> i64 {
+fn rate_error_ppm(clock_rate: Percent) -> i64 {
     (i64::from(clock_rate.get()) - 100) * 10_000
 }

@@ -1,5 +1,6 @@
-//! Attaches observers to nodes, for traces and snapshots; see [`rashomon_stores::observe`].
-//! Observers affect neither the events of a run nor its random draws.
+//! Attaches an observer to each node. An observer records the node's events and takes part in
+//! distributed snapshots; see [`rashomon_stores::observe`]. It affects neither the events of a run
+//! nor its random numbers.
 
 use std::time::Duration;
 
@@ -10,14 +11,15 @@ use rashomon_stores::observe::snapshot::{Marker, Part, SnapshotOptions, View};
 use rashomon_stores::observe::trace::Tracer;
 use rashomon_stores::replica::{NodeId, Replica, Time};
 
-use super::{Event, World, index};
+use super::{Event, World, node_index};
 
-/// Time after which an undelivered message counts as lost: the longest random hold, plus a margin.
+/// Time after which a distributed snapshot treats an undelivered message as lost: the longest
+/// random delay, plus a margin.
 const MESSAGE_TIMEOUT: Duration = Duration::from_millis(2_100);
-/// Time after which an unacknowledged marker is resent.
+/// Time after which an unacknowledged snapshot marker is resent.
 const RESEND_INTERVAL: Duration = Duration::from_millis(40);
 
-/// Settings of the nodes' observers.
+/// Settings for node traces and distributed snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ObserverOptions {
     /// Whether to record node traces.
@@ -27,7 +29,7 @@ pub(crate) struct ObserverOptions {
 }
 
 impl<R: Replica, W> World<R, W> {
-    /// Attaches an observer to every node, unless nodes are already observed.
+    /// Attaches an observer (for traces and snapshots) to every node, unless that was already done.
     pub(crate) fn observe_nodes(&mut self, options: ObserverOptions) {
         if self.observer_options.is_none() {
             self.observer_options = Some(options);
@@ -37,17 +39,17 @@ impl<R: Replica, W> World<R, W> {
         }
     }
 
-    /// Attaches an observer to a node if observation is enabled, and introduces it to the other
-    /// observers.
+    /// Attaches an observer to a node if traces or snapshots are enabled, and registers the node as
+    /// a peer of all other observers.
     pub(super) fn observe_node(&mut self, id: NodeId) {
         let Some(ObserverOptions { traced, bug }) = self.observer_options else { return };
         let config = SnapshotOptions { patience: MESSAGE_TIMEOUT, resend: RESEND_INTERVAL, bug };
         let mut observer = Observer::new(id, traced.then(|| Tracer::new(id)), config);
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         if node.running.is_some() {
             observer.started(node.clock.read(self.now), node.incarnations);
         }
-        self.nodes[index(id)].observer = Some(Box::new(observer));
+        self.nodes[node_index(id)].observer = Some(Box::new(observer));
         for other in self.ids() {
             self.observe(other, |observer, _| observer.add_peer(id));
             self.observe(id, |observer, _| observer.add_peer(other));
@@ -70,8 +72,8 @@ impl<R: Replica, W> World<R, W> {
     }
 
     /// Returns a node's part of the latest snapshot that it has joined.
-    pub(crate) fn part(&self, id: NodeId) -> Option<&Part<R, R::Message>> {
-        self.nodes[index(id)].observer.as_ref()?.part()
+    pub(crate) fn snapshot_part(&self, id: NodeId) -> Option<&Part<R, R::Message>> {
+        self.nodes[node_index(id)].observer.as_ref()?.part()
     }
 
     /// Calls `notify` with the node's observer, if it has one, and the node's clock reading.
@@ -80,19 +82,20 @@ impl<R: Replica, W> World<R, W> {
         id: NodeId,
         notify: impl FnOnce(&mut Observer<R>, Time) -> T,
     ) -> Option<T> {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         let observer = node.observer.as_mut()?;
         Some(notify(observer, node.clock.read(self.now)))
     }
 
     /// Like [`Self::observe`], but only for a running node, and with access to its state.
-    /// Afterwards sends the observer's markers and schedules its next tick.
+    /// Afterwards sends any snapshot markers that the observer produced, and sets the observer's
+    /// timer.
     pub(super) fn observe_running<T>(
         &mut self,
         id: NodeId,
         notify: impl FnOnce(&mut Observer<R>, Time, &dyn Fn() -> View<R, R::Message>) -> T,
     ) -> Option<T> {
-        let node = &mut self.nodes[index(id)];
+        let node = &mut self.nodes[node_index(id)];
         let (observer, running) = (node.observer.as_mut()?, node.running.as_ref()?);
         let view = || {
             let held = running.gate.messages().map(|(to, message)| (to, message.clone()));
@@ -112,15 +115,16 @@ impl<R: Replica, W> World<R, W> {
         Some(result)
     }
 
-    /// Notifies an observer that its deadline is due. The tick may be early if the deadline or the
-    /// clock has changed.
-    pub(super) fn tick(&mut self, id: NodeId) {
-        self.nodes[index(id)].tick = None;
+    /// Handles the timer of a node's observer. The timer may fire early if the deadline or the
+    /// node's clock has changed.
+    pub(super) fn on_observer_timer(&mut self, id: NodeId) {
+        self.nodes[node_index(id)].tick = None;
         self.observe_running(id, |observer, now, view| observer.tick(now, view));
     }
 
     /// Sends a snapshot marker, subject to the same random loss, duplication and delay as a
-    /// message. A held link drops markers instead of queueing them; the observer resends them.
+    /// message. A link that queues ordinary messages drops markers instead; the observer resends
+    /// them.
     fn send_marker(&mut self, from: NodeId, to: NodeId, marker: Marker) {
         let environment = &self.environment;
         let rng = &mut self.marker_rng;
@@ -132,17 +136,17 @@ impl<R: Replica, W> World<R, W> {
         for _ in 0..copies {
             let held = environment.holding.happens(rng.random());
             let held = if held { rng.random_range(0..=environment.held_max) } else { 0 };
-            let at = self.now + environment.latency.draw(rng) + held;
+            let at = self.now + environment.latency.sample(rng) + held;
             self.queue.push(at, Event::DeliverMarker { from, to, marker });
         }
     }
 
-    /// Delivers a marker if its link is open, deferring it while the receiver is busy.
+    /// Delivers a snapshot marker if its link is open, deferring it while the receiver is busy.
     pub(super) fn deliver_marker(&mut self, from: NodeId, to: NodeId, marker: Marker) {
         if !self.network.is_open(from, to) {
             return;
         }
-        let busy_until = self.nodes[index(to)].busy_until;
+        let busy_until = self.nodes[node_index(to)].busy_until;
         if busy_until > self.now {
             self.queue.push(busy_until, Event::DeliverMarker { from, to, marker });
             return;

@@ -17,13 +17,13 @@ pub(crate) enum Response {
 /// The result of processing one event, which the driver may have to handle.
 #[derive(Clone, Debug)]
 pub(crate) enum WorldEvent<W> {
-    /// A core took a step. [`super::World::check_step`] checks its invariants.
+    /// A node processed an input. [`super::World::check_step`] checks its invariants.
     Step(NodeId),
     /// A response reached a client.
     Response(RequestId, Response),
     /// One of the driver's timers fired.
     Wake(W),
-    /// A core panicked, failed to restart or livelocked, so the run cannot continue.
+    /// A node panicked, failed to restart or livelocked, so the run cannot continue.
     Broken(InvariantViolation),
     /// A node went down outside the schedule's steps, for example after a failed fsync.
     Stopped(NodeId),
