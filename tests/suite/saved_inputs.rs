@@ -73,7 +73,7 @@ fn a_run_finds_its_project_after_either_was_moved() {
     let restored = restore(&RunDir::open(new.join("runs").join(other.name())), &store).unwrap();
     assert_eq!(project_directory(&restored.store), new);
     assert!(
-        matches!(&*restored.warnings, [only] if only.contains("it is repeated in")),
+        matches!(&*restored.warnings, [only] if only.contains("for the original run, and is now")),
         "{restored:?}"
     );
 }

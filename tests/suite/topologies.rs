@@ -105,7 +105,7 @@ fn killing_a_role_causes_a_violation_of_a_built_in_model() {
 fn invalid_topologies_are_rejected_before_anything_starts() {
     let dir = TestDir::new();
     for (right, wrong, schedule, words) in [
-        ("", "", "at 1s kill role:master", "no role `master`; it has server, gateway"),
+        ("", "", "at 1s kill role:master", "no role `master`; available: server, gateway"),
         ("", "", "at 1s inject other on n1", "mark"),
         ("{role:server}", "{role:master}", "at 1s heal", "line 19: unknown role `master`"),
         ("count = 2", "count = 0", "at 1s heal", "store.toml, line 16"),

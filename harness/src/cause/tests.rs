@@ -180,11 +180,7 @@ fn reports_every_kind_of_fault_while_it_is_active() {
     // The list above must cover every kind of shutdown. It omits file faults, which are one-off
     // events rather than node states.
     for shutdown in Shutdown::ALL {
-        assert!(
-            faults
-                .iter()
-                .any(|it| it.starts_with(rashomon_nemesis::verbs::original(shutdown.name())))
-        );
+        assert!(faults.iter().any(|it| it.starts_with(shutdown.name())));
     }
     assert!(FileFault::ALL.iter().all(|it| format!("{} n2", it.name()).parse::<Action>().is_ok()));
 }

@@ -92,7 +92,7 @@ impl FaultSpan {
         // under the current ones. So `fill n1` is scheduled, whereas `full-disk n1` is random.
         // `power-loss` is always scheduled, because no random fault has that name.
         let verb = self.done.split_whitespace().next().unwrap_or_default();
-        if (verbs::original(verb) == verb || verb == Shutdown::Unplug.name())
+        if (verbs::original(verb) == verb || verb == Shutdown::Unplug.verb())
             && let Some(action) = self.done.parse().ok().or_else(|| link_fault_with_n0(&self.done))
         {
             return Injected::Action(action);
@@ -165,7 +165,7 @@ pub fn injected(id: u64, resolved: &Resolved) -> Entry {
         ("done", Value::text(verbs::to_original(&resolved.action.to_string()))),
         ("sentence", Value::text(resolved.sentence())),
     ]);
-    non_client_entry("nemesis", verbs::original(resolved.asked.name()), value)
+    non_client_entry("nemesis", resolved.asked.name(), value)
 }
 
 /// Returns the history entry for a random node fault that is not part of the schedule.

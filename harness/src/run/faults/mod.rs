@@ -140,7 +140,7 @@ impl HealStep {
     fn describe(&self) -> String {
         match &self.only {
             Some(nodes) => {
-                format!("{}: {}", self.resolved.asked.name(), NodeSet::nodes(nodes.iter().copied()))
+                format!("{}: {}", self.resolved.asked.verb(), NodeSet::nodes(nodes.iter().copied()))
             }
             None => describe_step(&self.resolved),
         }
@@ -644,7 +644,7 @@ impl FaultScheduler {
 
 /// Describes a resolved step for progress messages.
 fn describe_step(resolved: &Resolved) -> String {
-    format!("{}: {}", resolved.asked.name(), resolved.sentence())
+    format!("{}: {}", resolved.asked.verb(), resolved.sentence())
 }
 
 /// Returns whether `action` heals `fault`. A kill of several nodes counts as healed as soon as the
