@@ -75,12 +75,12 @@ fn commands_of(page: &str) -> Vec<Documented> {
 }
 
 /// Returns `command` with parsers that accept any value, so that only its syntax is checked.
-fn with_any_values(command: Command) -> Command {
+fn without_value_parsers(command: Command) -> Command {
     let any_value = |argument: Arg| match argument.get_action().takes_values() {
         true => argument.value_parser(value_parser!(OsString)),
         false => argument,
     };
-    command.mut_args(any_value).mut_subcommands(with_any_values)
+    command.mut_args(any_value).mut_subcommands(without_value_parsers)
 }
 
 /// Returns whether `value` stands for something of the reader's: a placeholder or a file.
@@ -88,8 +88,9 @@ fn is_readers_own(value: &str) -> bool {
     let has_placeholder = value
         .split([':', '=', '.'])
         .any(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_uppercase() || c == '_'));
-    let is_file =
-        [".toml", ".txt", "./", "config=", "program="].iter().any(|sign| value.contains(sign));
+    let is_file = [".toml", ".txt", "./", "config=", "program=", "upgrade="]
+        .iter()
+        .any(|sign| value.contains(sign));
     has_placeholder || is_file || value.contains(['$', '…', '{']) || value == "auto"
 }
 
@@ -110,7 +111,8 @@ fn check(documented: &Documented) -> Result<(), clap::Error> {
         }
     };
     // clap stops at the first error, so a tolerated value could hide an unknown flag after it.
-    let syntax = with_any_values(Arguments::command()).try_get_matches_from(&documented.words);
+    let syntax =
+        without_value_parsers(Arguments::command()).try_get_matches_from(&documented.words);
     let values = parse_arguments(documented.words.iter().map(Into::into));
     let mut errors = [syntax.err(), values.err()].into_iter().flatten();
     errors.find(|error| !is_tolerated(error)).map_or(Ok(()), Err)
