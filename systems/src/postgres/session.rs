@@ -174,8 +174,8 @@ impl sql::Session for Session {
     };
 
     /// Opens a connection. `level` is either an isolation level, or an isolation level and a URL
-    /// from [`sql::url_settings`]. Without a URL, connecting to a replica fails, because its data
-    /// may be stale.
+    /// from [`sql::pack_level_and_url`]. Without a URL, connecting to a replica fails, because its
+    /// data may be stale.
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
         if let Some((level, url)) = sql::unpack_level_and_url(level) {
             let session = Session::from_config(&url.parse()?).await?;
