@@ -36,3 +36,29 @@ fn every_page_that_is_named_exists() {
     }
     assert!(named > 50, "only {named} were found");
 }
+
+/// Returns whether `code` looks like the path of a source file or directory. Placeholders and build
+/// output do not count.
+fn is_repository_path(code: &str) -> bool {
+    const ENDINGS: [&str; 9] = ["/", ".rs", ".toml", ".md", ".sh", ".py", ".js", ".css", ".yml"];
+    code.contains('/')
+        && code.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
+        && ENDINGS.iter().any(|ending| code.ends_with(ending))
+        && !["NAME", "STORE"].iter().any(|placeholder| code.contains(placeholder))
+        && !code.starts_with("target/")
+}
+
+#[test]
+fn every_path_in_the_contributor_guides_exists() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for page in ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/extend.md"] {
+        let text = fs::read_to_string(root.join(page)).expect("the page is readable");
+        // Every second piece is code. This also holds for fences, which have three backticks.
+        let code = text.split('`').skip(1).step_by(2);
+        let paths: Vec<&str> = code.filter(|code| is_repository_path(code)).collect();
+        assert!(!paths.is_empty(), "found no paths in {page}");
+        let missing: Vec<&str> =
+            paths.into_iter().filter(|path| !root.join(path).exists()).collect();
+        assert!(missing.is_empty(), "{page} names paths that do not exist: {missing:?}");
+    }
+}
