@@ -40,9 +40,9 @@ struct Arguments {
 /// A stub system that completes every operation immediately. Reads return nil, so no write is ever
 /// observed.
 #[derive(Clone, Copy)]
-struct Stub;
+struct StubSystem;
 
-impl System for Stub {
+impl System for StubSystem {
     fn name(&self) -> String {
         "idle".into()
     }
@@ -71,15 +71,16 @@ impl System for Stub {
         _plan: &'a Plan,
         _directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(async { Ok(Box::new(Stub) as Box<dyn Cluster>) })
+        Box::pin(async { Ok(Box::new(StubSystem) as Box<dyn Cluster>) })
     }
 }
 
-impl Cluster for Stub {
+impl Cluster for StubSystem {
     fn client(&self, _number: u16, _process: u64) -> Result<Box<dyn Client>, SystemError> {
-        Ok(Box::new(Stub))
+        Ok(Box::new(StubSystem))
     }
 
+    /// Ignores the fault action, because this benchmark injects no faults.
     fn apply<'a>(
         &'a mut self,
         _action: &'a Action,
@@ -102,7 +103,7 @@ impl Cluster for Stub {
     }
 }
 
-impl Client for Stub {
+impl Client for StubSystem {
     fn home(&self) -> Node {
         Node(1)
     }
@@ -125,12 +126,16 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("|---:|---:|---:|---:|---:|");
     for clients in arguments.clients {
         let time = Duration::from_secs_f64(arguments.seconds);
-        // The rate is unreachable, so clients never wait.
-        let plan =
-            Plan { concurrency: clients, rate: 1e6, ..Plan::new(Stub.profile(1)?, 1, 7, time) };
+        // Set the target rate higher than the harness can reach, so that clients are never
+        // throttled.
+        let plan = Plan {
+            concurrency: clients,
+            rate: 1e6,
+            ..Plan::new(StubSystem.profile(1)?, 1, 7, time)
+        };
         let temporary = tempfile::tempdir()?;
         let directory = RunDir::create(temporary.path(), "idle", SystemTime::now())?;
-        let recovery = run_to_end(&Stub, &plan, &directory).await?;
+        let recovery = run_to_end(&StubSystem, &plan, &directory).await?;
         let history = load_file(&directory.history(), ReadOptions::default())?.history;
         let mut latencies: Vec<u64> = history
             .operations()

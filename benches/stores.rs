@@ -71,7 +71,7 @@ struct Arguments {
 
 /// Marker line before and after the tables in `docs/performance.md`. It must differ from the
 /// markers of the other benchmarks that write to that page.
-const MARKER: &str = "<!-- stores -->";
+const TABLE_MARKER: &str = "<!-- stores -->";
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     // Built-in nodes are started by running this binary with the `node` subcommand.
@@ -98,7 +98,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             for clients in &arguments.clients {
                 let Arguments { reads, bytes, .. } = arguments;
                 let mix = OperationMix { keys: *keys, reads, bytes };
-                let case = Case { store, mix, clients: *clients };
+                let case = BenchmarkCase { store, mix, clients: *clients };
                 eprintln!("{}, {keys} keys, {clients} clients", store.name());
                 let row = case.measure(&arguments, &runtime)?;
                 writeln!(tables, "{row}")?;
@@ -108,13 +108,15 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     println!("{tables}");
     if let Some(page) = &arguments.docs {
         let text = fs::read_to_string(page)?;
-        let parts: Vec<&str> = text.split(MARKER).collect();
+        let parts: Vec<&str> = text.split(TABLE_MARKER).collect();
         let [before, _, after] = parts[..] else {
-            return Err(
-                format!("{} must contain exactly two {MARKER} lines", page.display()).into()
-            );
+            return Err(format!(
+                "{} must contain exactly two {TABLE_MARKER} lines",
+                page.display()
+            )
+            .into());
         };
-        fs::write(page, format!("{before}{MARKER}\n{tables}\n{MARKER}{after}"))?;
+        fs::write(page, format!("{before}{TABLE_MARKER}\n{tables}\n{TABLE_MARKER}{after}"))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -138,7 +140,7 @@ const SANDBOX_VARIABLE: &str = "RASHOMON_SANDBOX";
 #[cfg(target_os = "linux")]
 fn rerun_in_sandbox() -> Result<Option<ExitCode>, Box<dyn Error>> {
     if std::env::var_os(SANDBOX_VARIABLE).is_some() {
-        // Redirect the data to disk. Tests keep it in memory, where fsync is free.
+        // Store the databases' data on disk. By default it is in memory, where fsync costs nothing.
         let data = data_directory().join("databases");
         fs::create_dir_all(&data)?;
         std::os::unix::fs::symlink(data, "/run/rashomon")?;
@@ -157,7 +159,7 @@ fn rerun_in_sandbox() -> Result<Option<ExitCode>, Box<dyn Error>> {
 
 /// Parameters of one measurement, which is one row of the table.
 #[derive(Clone, Copy)]
-struct Case<'a> {
+struct BenchmarkCase<'a> {
     store: &'a Arc<dyn System>,
     mix: OperationMix,
     clients: u16,
@@ -187,22 +189,22 @@ impl OperationMix {
 
 /// Latencies and errors observed by one or more clients.
 #[derive(Default)]
-struct Samples {
+struct ClientSamples {
     latencies: Vec<Duration>,
     failures: Vec<String>,
 }
 
 /// Counters summed over all nodes.
 #[derive(Clone, Copy, Default)]
-struct Counters {
+struct NodeCounters {
     messages: u64,
     commits: u64,
 }
 
-impl Case<'_> {
+impl BenchmarkCase<'_> {
     /// Starts a cluster, measures it, stops it, and returns a table row.
     fn measure(self, arguments: &Arguments, runtime: &Runtime) -> Result<String, Box<dyn Error>> {
-        let Case { store, clients, .. } = self;
+        let BenchmarkCase { store, clients, .. } = self;
         let nodes = arguments.nodes.min(*store.nodes().0.end());
         let directory = RunDir::create(&data_directory(), "stores", SystemTime::now())?;
         let before = cpu_time();
@@ -232,7 +234,7 @@ impl Case<'_> {
             }
             _ => "–".to_owned(),
         };
-        let per_operation = |count: fn(Counters) -> u64| match counters {
+        let per_operation = |count: fn(NodeCounters) -> u64| match counters {
             Some(counters) => format!("{:.1}", count(counters) as f64 / f64::from(total.max(1))),
             None => "–".to_owned(),
         };
@@ -267,7 +269,7 @@ impl Case<'_> {
         nodes: u16,
         directory: &RunDir,
         seconds: f64,
-    ) -> Result<(Samples, Option<Counters>, u32), Box<dyn Error>> {
+    ) -> Result<(ClientSamples, Option<NodeCounters>, u32), Box<dyn Error>> {
         let leader = cluster.leader().await;
         let begin = Instant::now() + Duration::from_secs_f64(seconds / 5.0);
         let end = begin + Duration::from_secs_f64(seconds);
@@ -279,7 +281,7 @@ impl Case<'_> {
             let client = cluster.client(home, u64::from(number) + 1)?;
             clients.push(tokio::spawn(run_client(client, number, self.mix, begin, end)));
         }
-        let (mut combined, mut total) = (Samples::default(), 0);
+        let (mut combined, mut total) = (ClientSamples::default(), 0);
         for client in clients {
             let (samples, count) = client.await?;
             combined.latencies.extend(samples.latencies);
@@ -287,7 +289,7 @@ impl Case<'_> {
             total += count;
         }
         let after = read_counters(nodes, directory).await?;
-        let counters = before.zip(after).map(|(before, after)| Counters {
+        let counters = before.zip(after).map(|(before, after)| NodeCounters {
             messages: after.messages - before.messages,
             commits: after.commits - before.commits,
         });
@@ -306,9 +308,9 @@ async fn run_client(
     mix: OperationMix,
     begin: Instant,
     end: Instant,
-) -> (Samples, u32) {
+) -> (ClientSamples, u32) {
     let mut rng = ChaCha8Rng::seed_from_u64(u64::from(number));
-    let (mut samples, mut count) = (Samples::default(), 0);
+    let (mut samples, mut count) = (ClientSamples::default(), 0);
     loop {
         let operation = mix.generate((i64::from(number) << 32) | i64::from(count), &mut rng);
         let invoked = Instant::now();
@@ -327,9 +329,12 @@ async fn run_client(
 }
 
 /// Sums the counters of all nodes. Returns `None` if the store has none.
-async fn read_counters(nodes: u16, directory: &RunDir) -> Result<Option<Counters>, Box<dyn Error>> {
+async fn read_counters(
+    nodes: u16,
+    directory: &RunDir,
+) -> Result<Option<NodeCounters>, Box<dyn Error>> {
     let http = reqwest::Client::builder().no_proxy().build()?;
-    let mut sum = Counters::default();
+    let mut sum = NodeCounters::default();
     for node in 1..=nodes {
         let file = address_file(&directory.node(&format!("n{node}")));
         // Only the built-in stores write an address file.

@@ -45,25 +45,25 @@ fn main() {
 }
 
 /// Returns every combination of model and history size.
-fn cases() -> impl Iterator<Item = Case> {
-    MODELS
-        .into_iter()
-        .flat_map(|model| sizes(MAX_OPERATIONS).map(move |operations| Case { model, operations }))
+fn cases() -> impl Iterator<Item = BenchmarkCase> {
+    MODELS.into_iter().flat_map(|model| {
+        sizes(MAX_OPERATIONS).map(move |operations| BenchmarkCase { model, operations })
+    })
 }
 
-struct Case {
+struct BenchmarkCase {
     model: &'static str,
     operations: usize,
 }
 
-impl fmt::Display for Case {
+impl fmt::Display for BenchmarkCase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.model, self.operations)
     }
 }
 
 #[divan::bench(args = cases(), sample_count = 3, sample_size = 1)]
-fn structures(bencher: Bencher<'_, '_>, case: &Case) {
+fn structures(bencher: Bencher<'_, '_>, case: &BenchmarkCase) {
     let events = simulate(Structure::new(case.model), case.operations, CLIENTS);
     let file = write(Vec::new(), events, Format::Rash).expect("writing to a Vec cannot fail");
     let history = load_reader(&*file, "history", ReadOptions::default())

@@ -34,7 +34,7 @@ fn main() {
 
 /// Generates a history in which each process has its own replica. A replica never moves backwards,
 /// and always includes the writes of its process.
-fn history(operations: usize) -> History {
+fn generate_history(operations: usize) -> History {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut log: Vec<(usize, i64)> = Vec::new();
     let mut applied = [0; PROCESSES];
@@ -78,30 +78,30 @@ fn history(operations: usize) -> History {
 
 #[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn all_models(bencher: Bencher<'_, '_>, operations: usize) {
-    let history = history(operations);
+    let history = generate_history(operations);
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| check(&history, Guarantee::hierarchy(), &Options::default()));
 }
 
 /// A consistency model and a history size.
-struct Case(Guarantee, usize);
+struct BenchmarkCase(Guarantee, usize);
 
-impl fmt::Display for Case {
+impl fmt::Display for BenchmarkCase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.0, self.1)
     }
 }
 
-fn cases() -> impl Iterator<Item = Case> {
+fn cases() -> impl Iterator<Item = BenchmarkCase> {
     Guarantee::hierarchy()
         .iter()
-        .flat_map(|model| sizes(MAX_OPERATIONS).map(move |size| Case(*model, size)))
+        .flat_map(|model| sizes(MAX_OPERATIONS).map(move |size| BenchmarkCase(*model, size)))
 }
 
 #[divan::bench(args = cases(), sample_count = 3, sample_size = 1)]
-fn one_model(bencher: Bencher<'_, '_>, &Case(model, operations): &Case) {
-    let history = history(operations);
+fn one_model(bencher: Bencher<'_, '_>, &BenchmarkCase(model, operations): &BenchmarkCase) {
+    let history = generate_history(operations);
     let rows = check(&history, &[model], &Options::default());
     // This store violates only the models that depend on real time.
     let uses_real_time = matches!(model, Guarantee::Regular | Guarantee::Safe);
@@ -113,7 +113,7 @@ fn one_model(bencher: Bencher<'_, '_>, &Case(model, operations): &Case) {
 
 #[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn read_staleness(bencher: Bencher<'_, '_>, operations: usize) {
-    let history = history(operations);
+    let history = generate_history(operations);
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| staleness(&history, &Options::default()));
@@ -121,7 +121,7 @@ fn read_staleness(bencher: Bencher<'_, '_>, operations: usize) {
 
 #[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn k_atomicity(bencher: Bencher<'_, '_>, operations: usize) {
-    let history = history(operations);
+    let history = generate_history(operations);
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| atomicity::atomicity(&history, &Options::default()));

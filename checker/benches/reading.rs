@@ -23,19 +23,20 @@ fn main() {
 }
 
 /// Generates reads and writes of one register.
-fn events(operations: usize) -> Simulation<Registers> {
+fn generate_events(operations: usize) -> Simulation<Registers> {
     simulate(Registers::new(1, None, 0), operations, CLIENTS)
 }
 
-fn file(operations: usize, format: Format) -> Vec<u8> {
-    simulation::write(Vec::new(), events(operations), format).expect("writing to a Vec cannot fail")
+fn encoded_history(operations: usize, format: Format) -> Vec<u8> {
+    simulation::write(Vec::new(), generate_events(operations), format)
+        .expect("writing to a Vec cannot fail")
 }
 
-fn load(bencher: Bencher<'_, '_>, operations: usize, format: Format) {
-    load_file(bencher, operations, &file(operations, format));
+fn bench_loading_format(bencher: Bencher<'_, '_>, operations: usize, format: Format) {
+    bench_loading_bytes(bencher, operations, &encoded_history(operations, format));
 }
 
-fn load_file(bencher: Bencher<'_, '_>, operations: usize, file: &[u8]) {
+fn bench_loading_bytes(bencher: Bencher<'_, '_>, operations: usize, file: &[u8]) {
     let load = || {
         load_reader(file, "history", ReadOptions::default()).expect("the generated history loads")
     };
@@ -60,28 +61,28 @@ fn load_jsonl_in_another_order(bencher: Bencher<'_, '_>, operations: usize) {
             event.index
         )
     };
-    let file: String = events(operations).map(line).collect();
-    load_file(bencher, operations, file.as_bytes());
+    let file: String = generate_events(operations).map(line).collect();
+    bench_loading_bytes(bencher, operations, file.as_bytes());
 }
 
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn load_rash(bencher: Bencher<'_, '_>, operations: usize) {
-    load(bencher, operations, Format::Rash);
+    bench_loading_format(bencher, operations, Format::Rash);
 }
 
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn load_jsonl(bencher: Bencher<'_, '_>, operations: usize) {
-    load(bencher, operations, Format::Jsonl);
+    bench_loading_format(bencher, operations, Format::Jsonl);
 }
 
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn load_edn(bencher: Bencher<'_, '_>, operations: usize) {
-    load(bencher, operations, Format::Edn);
+    bench_loading_format(bencher, operations, Format::Edn);
 }
 
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn read_events_of_jsonl(bencher: Bencher<'_, '_>, operations: usize) {
-    let file = file(operations, Format::Jsonl);
+    let file = encoded_history(operations, Format::Jsonl);
     bencher
         .counter(ItemsCount::new(operations))
         .counter(BytesCount::of_slice(&file))
@@ -90,7 +91,7 @@ fn read_events_of_jsonl(bencher: Bencher<'_, '_>, operations: usize) {
 
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn pair_events(bencher: Bencher<'_, '_>, operations: usize) {
-    let events: Vec<Event> = events(operations).collect();
+    let events: Vec<Event> = generate_events(operations).collect();
     bencher
         .counter(ItemsCount::new(operations))
         .bench(|| black_box(History::from_events(black_box(&events))));
@@ -99,7 +100,7 @@ fn pair_events(bencher: Bencher<'_, '_>, operations: usize) {
 /// Baseline: parses each line into a generic JSON value without interpreting it.
 #[divan::bench(args = OPERATIONS, sample_count = 20)]
 fn serde_json_of_jsonl(bencher: Bencher<'_, '_>, operations: usize) {
-    let file = file(operations, Format::Jsonl);
+    let file = encoded_history(operations, Format::Jsonl);
     let parse = || -> serde_json::Result<Vec<serde_json::Value>> {
         file.split(|byte| *byte == b'\n')
             .filter(|line| !line.is_empty())

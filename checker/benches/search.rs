@@ -31,7 +31,7 @@ fn main() {
 
 /// Parameters of a generated history.
 #[derive(Clone, Copy)]
-struct Case {
+struct HistoryParameters {
     operations: usize,
     clients: usize,
     /// Number of distinct register values; `None` selects a key-value store with ten keys.
@@ -42,9 +42,9 @@ struct Case {
     is_stale: bool,
 }
 
-impl fmt::Display for Case {
+impl fmt::Display for HistoryParameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Case { operations, clients, values, crashed, is_stale } = self;
+        let HistoryParameters { operations, clients, values, crashed, is_stale } = self;
         write!(f, "{operations} operations, {clients} clients, ")?;
         match values {
             Some(values) => write!(f, "{values} values, {crashed} % crashed")?,
@@ -54,11 +54,11 @@ impl fmt::Display for Case {
     }
 }
 
-impl Case {
+impl HistoryParameters {
     fn history(self) -> History {
-        let Case { operations, clients, .. } = self;
+        let HistoryParameters { operations, clients, .. } = self;
         let events: Vec<Event> = match self.values {
-            None => simulate(Store::default(), operations, clients).collect(),
+            None => simulate(KvStore::default(), operations, clients).collect(),
             Some(values) => {
                 // 30 % of the operations are compare-and-set; half of the rest are reads.
                 simulate(Registers::new(1, Some(values), 30), operations, clients).collect()
@@ -122,11 +122,11 @@ impl Case {
 /// A key-value store with ten string values, as in Porcupine's logs. Half of the operations are
 /// appends.
 #[derive(Debug, Default)]
-struct Store {
+struct KvStore {
     values: [String; 10],
 }
 
-impl Object for Store {
+impl Object for KvStore {
     fn request(&mut self, client: usize, fresh: i64, rng: &mut ChaCha8Rng) -> Request {
         let key = Some(Value::Int(rng.random_range(0..10)));
         let text = Value::text(format!("x {client} {fresh} y"));
@@ -150,74 +150,88 @@ impl Object for Store {
 }
 
 /// Register histories with repeated values, in which a write can be linearized at many positions.
-const REGISTERS: [Case; 8] = {
-    let small =
-        Case { operations: 10_000, clients: 60, values: Some(5), crashed: 0, is_stale: false };
-    let large = Case { operations: 100_000, clients: 30, ..small };
-    let crashed = Case { clients: 20, crashed: 5, ..small };
-    let many = Case { values: Some(100), ..crashed };
+const REGISTER_CASES: [HistoryParameters; 8] = {
+    let small = HistoryParameters {
+        operations: 10_000,
+        clients: 60,
+        values: Some(5),
+        crashed: 0,
+        is_stale: false,
+    };
+    let large = HistoryParameters { operations: 100_000, clients: 30, ..small };
+    let crashed = HistoryParameters { clients: 20, crashed: 5, ..small };
+    let many = HistoryParameters { values: Some(100), ..crashed };
     [
         small,
-        Case { is_stale: true, ..small },
+        HistoryParameters { is_stale: true, ..small },
         large,
-        Case { is_stale: true, ..large },
+        HistoryParameters { is_stale: true, ..large },
         crashed,
-        Case { is_stale: true, ..crashed },
+        HistoryParameters { is_stale: true, ..crashed },
         many,
-        Case { is_stale: true, ..many },
+        HistoryParameters { is_stale: true, ..many },
     ]
 };
 
-#[divan::bench(args = REGISTERS, sample_count = 5, sample_size = 1)]
-fn register(bencher: Bencher<'_, '_>, case: Case) {
-    measure(bencher, &case.history(), "cas-register(0)", !case.is_stale, true);
+#[divan::bench(args = REGISTER_CASES, sample_count = 5, sample_size = 1)]
+fn register(bencher: Bencher<'_, '_>, case: HistoryParameters) {
+    bench_check(bencher, &case.history(), "cas-register(0)", !case.is_stale, true);
 }
 
-const STORES: [Case; 4] = {
-    let small = Case { operations: 340, clients: 10, values: None, ..REGISTERS[0] };
-    let large = Case { operations: 2_000, clients: 50, ..small };
-    [small, Case { is_stale: true, ..small }, large, Case { is_stale: true, ..large }]
+const KV_CASES: [HistoryParameters; 4] = {
+    let small =
+        HistoryParameters { operations: 340, clients: 10, values: None, ..REGISTER_CASES[0] };
+    let large = HistoryParameters { operations: 2_000, clients: 50, ..small };
+    [
+        small,
+        HistoryParameters { is_stale: true, ..small },
+        large,
+        HistoryParameters { is_stale: true, ..large },
+    ]
 };
 
-/// Checks the ten keys as one object, which needs the general engine.
-#[divan::bench(args = STORES, sample_count = 5, sample_size = 1)]
-fn keys_as_one_object(bencher: Bencher<'_, '_>, case: Case) {
-    measure(bencher, &case.history(), "kv", !case.is_stale, false);
+/// Checks a ten-key store as one object, without partitioning by key. This needs the
+/// general-purpose search.
+#[divan::bench(args = KV_CASES, sample_count = 5, sample_size = 1)]
+fn keys_as_one_object(bencher: Bencher<'_, '_>, case: HistoryParameters) {
+    bench_check(bencher, &case.history(), "kv", !case.is_stale, false);
 }
 
-/// Checks the ten keys separately.
-#[divan::bench(args = STORES, sample_count = 5, sample_size = 1)]
-fn keys_separately(bencher: Bencher<'_, '_>, case: Case) {
-    measure(bencher, &case.history(), "kv", !case.is_stale, true);
+/// Checks each key of a ten-key store separately.
+#[divan::bench(args = KV_CASES, sample_count = 5, sample_size = 1)]
+fn keys_separately(bencher: Bencher<'_, '_>, case: HistoryParameters) {
+    bench_check(bencher, &case.history(), "kv", !case.is_stale, true);
 }
 
-/// Returns Porcupine's ten-client logs, if `RASHOMON_HISTORIES` is set.
-fn logs() -> Vec<Log> {
-    let folder = std::env::var_os("RASHOMON_HISTORIES").map(PathBuf::from);
-    let log = |folder: &PathBuf| {
-        ["c10-ok.txt", "c10-bad.txt"].map(|name| Log(folder.join("porcupine").join(name)))
+/// Returns the paths of Porcupine's test histories with ten clients, if `RASHOMON_HISTORIES` is
+/// set.
+fn porcupine_logs() -> Vec<PorcupineLog> {
+    let directory = std::env::var_os("RASHOMON_HISTORIES").map(PathBuf::from);
+    let log = |directory: &PathBuf| {
+        ["c10-ok.txt", "c10-bad.txt"]
+            .map(|name| PorcupineLog(directory.join("porcupine").join(name)))
     };
-    folder.iter().flat_map(log).collect()
+    directory.iter().flat_map(log).collect()
 }
 
-/// Path of a log, displayed as its file name.
+/// Path of one of Porcupine's test histories, displayed as its file name.
 #[derive(Clone)]
-struct Log(PathBuf);
+struct PorcupineLog(PathBuf);
 
-impl fmt::Display for Log {
+impl fmt::Display for PorcupineLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.file_name().unwrap_or_default().display())
     }
 }
 
-/// Checks all keys of a log as one object.
-#[divan::bench(args = logs(), sample_count = 5, sample_size = 1)]
-fn porcupine_log_as_one_object(bencher: Bencher<'_, '_>, log: &Log) {
+/// Checks all keys of one of Porcupine's test histories as one object.
+#[divan::bench(args = porcupine_logs(), sample_count = 5, sample_size = 1)]
+fn porcupine_log_as_one_object(bencher: Bencher<'_, '_>, log: &PorcupineLog) {
     let history = load_file(&log.0, ReadOptions::default()).expect("the log loads").history;
-    measure(bencher, &history, "kv", log.to_string().contains("ok"), false);
+    bench_check(bencher, &history, "kv", log.to_string().contains("ok"), false);
 }
 
-fn measure(
+fn bench_check(
     bencher: Bencher<'_, '_>,
     history: &History,
     model: &str,

@@ -32,15 +32,15 @@ fn main() {
 
 #[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn one_register(bencher: Bencher<'_, '_>, operations: usize) {
-    measure(bencher, operations, 1);
+    bench_register_check(bencher, operations, 1);
 }
 
 #[divan::bench(args = sizes(MAX_OPERATIONS), sample_count = 3, sample_size = 1)]
 fn thousand_registers(bencher: Bencher<'_, '_>, operations: usize) {
-    measure(bencher, operations, 1000);
+    bench_register_check(bencher, operations, 1000);
 }
 
-fn measure(bencher: Bencher<'_, '_>, operations: usize, keys: usize) {
+fn bench_register_check(bencher: Bencher<'_, '_>, operations: usize, keys: usize) {
     let events = simulate(Registers::new(keys, None, 0), operations, CLIENTS);
     let file = write(Vec::new(), events, Format::Rash).expect("writing to a Vec cannot fail");
     let history = load_reader(&*file, "history", ReadOptions::default())

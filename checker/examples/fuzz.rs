@@ -95,52 +95,52 @@ impl fmt::Display for Generator {
 
 /// The engine configuration with which a history is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Strategy {
-    /// The checker selects the engines.
-    Chosen,
+enum EngineConfig {
+    /// The checker selects its algorithms automatically.
+    Automatic,
     /// Only this engine is used.
     Only(Engine),
     /// All keys are checked as one object.
-    Joined,
+    Unpartitioned,
 }
 
-impl Strategy {
-    const ALL: [Strategy; 6] = [
-        Strategy::Chosen,
-        Strategy::Only(Engine::Zones),
-        Strategy::Only(Engine::Elements),
-        Strategy::Only(Engine::Lazy),
-        Strategy::Only(Engine::General),
-        Strategy::Joined,
+impl EngineConfig {
+    const ALL: [EngineConfig; 6] = [
+        EngineConfig::Automatic,
+        EngineConfig::Only(Engine::Zones),
+        EngineConfig::Only(Engine::Elements),
+        EngineConfig::Only(Engine::Lazy),
+        EngineConfig::Only(Engine::General),
+        EngineConfig::Unpartitioned,
     ];
 
     fn as_str(self) -> &'static str {
         match self {
-            Strategy::Chosen => "chosen",
-            Strategy::Only(engine) => engine.as_str(),
-            Strategy::Joined => "joined",
+            EngineConfig::Automatic => "chosen",
+            EngineConfig::Only(engine) => engine.as_str(),
+            EngineConfig::Unpartitioned => "joined",
         }
     }
 
-    /// Returns the checker's options. Violations get an explanation budget only if `explain` is
+    /// Returns the checker's options. The checker minimises counterexamples only if `explain` is
     /// set.
     fn options(self, explain: bool) -> Options {
         let defaults = Options::default();
-        let engine = if let Strategy::Only(engine) = self { Some(engine) } else { None };
+        let engine = if let EngineConfig::Only(engine) = self { Some(engine) } else { None };
         Options {
             engine,
-            partition: self != Strategy::Joined,
+            partition: self != EngineConfig::Unpartitioned,
             explanation_limit: if explain { defaults.explanation_limit } else { Limit::Steps(0) },
             ..defaults
         }
     }
 }
 
-impl FromStr for Strategy {
+impl FromStr for EngineConfig {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let strategy = Strategy::ALL.into_iter().find(|strategy| strategy.as_str() == name);
+        let strategy = EngineConfig::ALL.into_iter().find(|strategy| strategy.as_str() == name);
         strategy.ok_or_else(|| format!("unknown engine `{name}`"))
     }
 }
@@ -154,7 +154,7 @@ struct Arguments {
     /// Use only this engine: chosen (automatic), zones, elements, lazy, general, or joined (all
     /// keys as one object)
     #[arg(long = "engine")]
-    engines: Vec<Strategy>,
+    engines: Vec<EngineConfig>,
     /// Use only this model, such as register or kv; `own` selects random user-defined models
     #[arg(long)]
     model: Option<String>,
@@ -171,7 +171,7 @@ const USER_MODELS: &str = "own";
 
 /// Outcome counts for one engine configuration.
 #[derive(Clone, Copy, Debug, Default)]
-struct Counts {
+struct OutcomeCounts {
     cases: u64,
     applicable: u64,
     valid: u64,
@@ -180,9 +180,9 @@ struct Counts {
     disagreements: u64,
 }
 
-impl Counts {
-    fn join(self, other: Counts) -> Counts {
-        Counts {
+impl OutcomeCounts {
+    fn merge_counts(self, other: OutcomeCounts) -> OutcomeCounts {
+        OutcomeCounts {
             cases: self.cases + other.cases,
             applicable: self.applicable + other.applicable,
             valid: self.valid + other.valid,
@@ -193,14 +193,14 @@ impl Counts {
     }
 }
 
-type Table = BTreeMap<Strategy, Counts>;
+type CountsByConfig = BTreeMap<EngineConfig, OutcomeCounts>;
 
 /// Checks one history with every requested engine configuration.
-fn check_history(generator: Generator, seed: u64, arguments: &Arguments) -> Table {
+fn check_history(generator: Generator, seed: u64, arguments: &Arguments) -> CountsByConfig {
     let (history, name) = generator.generate(seed);
     let model: Model = name.parse().expect(name);
     let expected = rule(&history, &model);
-    let decide = |&strategy: &Strategy| {
+    let decide = |&strategy: &EngineConfig| {
         let explain = seed.is_multiple_of(arguments.explain);
         let context = format!("{generator} seed {seed} as {name}, {}", strategy.as_str());
         let result = panic::catch_unwind(AssertUnwindSafe(|| {
@@ -209,33 +209,35 @@ fn check_history(generator: Generator, seed: u64, arguments: &Arguments) -> Tabl
         (strategy, to_counts(result.ok(), explain, &expected))
     };
     let strategies =
-        if arguments.engines.is_empty() { &Strategy::ALL[..] } else { &arguments.engines };
+        if arguments.engines.is_empty() { &EngineConfig::ALL[..] } else { &arguments.engines };
     strategies.iter().map(decide).collect()
 }
 
-/// Converts one check to counts. `result` is `None` if the engine disagreed, and `Some(None)` if it
-/// did not apply.
-fn to_counts(result: Option<Option<bool>>, explain: bool, expected: &Ruling) -> Counts {
-    let one = Counts { cases: 1, ..Counts::default() };
+/// Returns the outcome counts of a single check. `result` is `None` if the engine disagreed with
+/// the brute-force search, and `Some(None)` if the engine does not support the history.
+fn to_counts(result: Option<Option<bool>>, explain: bool, expected: &Ruling) -> OutcomeCounts {
+    let one = OutcomeCounts { cases: 1, ..OutcomeCounts::default() };
     match result {
-        None => Counts { disagreements: 1, ..one },
+        None => OutcomeCounts { disagreements: 1, ..one },
         Some(None) => one,
-        Some(Some(_)) if expected.linearizable => Counts { applicable: 1, valid: 1, ..one },
-        Some(Some(_)) => Counts { applicable: 1, invalid: 1, explained: u64::from(explain), ..one },
+        Some(Some(_)) if expected.linearizable => OutcomeCounts { applicable: 1, valid: 1, ..one },
+        Some(Some(_)) => {
+            OutcomeCounts { applicable: 1, invalid: 1, explained: u64::from(explain), ..one }
+        }
     }
 }
 
 /// Checks one history of a random user-defined model.
-fn check_user_model(seed: u64) -> Counts {
-    let one = Counts { cases: 1, ..Counts::default() };
+fn check_user_model(seed: u64) -> OutcomeCounts {
+    let one = OutcomeCounts { cases: 1, ..OutcomeCounts::default() };
     match panic::catch_unwind(|| machines::hold(seed)) {
-        Err(_) => Counts { disagreements: 1, ..one },
-        Ok(true) => Counts { applicable: 1, valid: 1, ..one },
-        Ok(false) => Counts { applicable: 1, invalid: 1, explained: 1, ..one },
+        Err(_) => OutcomeCounts { disagreements: 1, ..one },
+        Ok(true) => OutcomeCounts { applicable: 1, valid: 1, ..one },
+        Ok(false) => OutcomeCounts { applicable: 1, invalid: 1, explained: 1, ..one },
     }
 }
 
-fn print_row(generator: &dyn fmt::Display, engine: &str, counts: &Counts) {
+fn print_row(generator: &dyn fmt::Display, engine: &str, counts: &OutcomeCounts) {
     println!(
         "{generator:25} {engine:9} {:>9} {:>10} {:>9} {:>9} {:>9} {:>13}",
         counts.cases,
@@ -247,10 +249,10 @@ fn print_row(generator: &dyn fmt::Display, engine: &str, counts: &Counts) {
     );
 }
 
-fn join(mut one: Table, other: Table) -> Table {
+fn merge_counts(mut one: CountsByConfig, other: CountsByConfig) -> CountsByConfig {
     for (strategy, counts) in other {
         let joined = one.entry(strategy).or_default();
-        *joined = joined.join(counts);
+        *joined = joined.merge_counts(counts);
     }
     one
 }
@@ -273,24 +275,26 @@ fn main() -> ExitCode {
         "model", "engine", "cases", "applicable", "valid", "invalid", "explained", "disagreements"
     );
     let started = Instant::now();
-    let mut total = Counts::default();
+    let mut total = OutcomeCounts::default();
     for generator in generators {
         let seeds = arguments.seed..arguments.seed.saturating_add(arguments.cases);
         let table = seeds
             .into_par_iter()
             .map(|seed| check_history(generator, seed, &arguments))
-            .reduce(Table::new, join);
+            .reduce(CountsByConfig::new, merge_counts);
         for (strategy, counts) in table {
             print_row(&generator, strategy.as_str(), &counts);
-            total = total.join(counts);
+            total = total.merge_counts(counts);
         }
     }
     if with_user_models {
         let seeds = arguments.seed..arguments.seed.saturating_add(arguments.cases);
-        let counts =
-            seeds.into_par_iter().map(check_user_model).reduce(Counts::default, Counts::join);
+        let counts = seeds
+            .into_par_iter()
+            .map(check_user_model)
+            .reduce(OutcomeCounts::default, OutcomeCounts::merge_counts);
         print_row(&USER_MODELS, Engine::General.as_str(), &counts);
-        total = total.join(counts);
+        total = total.merge_counts(counts);
     }
     println!(
         "{} checks in {:.1} s, {} valid and verified, {} invalid, {} of these explained \

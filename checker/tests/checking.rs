@@ -198,8 +198,8 @@ fn an_operation_that_the_model_cannot_decode_is_an_error_with_its_line() {
 }
 
 /// Appends `count` concurrent writes of different values, and a read of a value that none of them
-/// wrote. The search has to rule out every order of every subset.
-fn push_hard_key(key: &str, first_process: u64, count: u32, events: &mut Vec<Event>) {
+/// wrote. To reject this, the search has to try every order of every subset of the writes.
+fn push_expensive_to_check_key(key: &str, first_process: u64, count: u32, events: &mut Vec<Event>) {
     let txn = |f: &str, value: u32| {
         let value = if f == "read" { Value::Nil } else { Value::Int(value.into()) };
         Value::list([Value::list([Value::from(f), Value::from("x"), value])])
@@ -229,7 +229,7 @@ fn check_multi_register(events: &[Event], options: &Options) -> Verdict {
 #[test]
 fn hitting_a_limit_reports_the_location_and_the_remedy() {
     let mut events = Vec::new();
-    push_hard_key("k", 0, 40, &mut events);
+    push_expensive_to_check_key("k", 0, 40, &mut events);
     let little_memory = Options { memory: 1 << 20, ..Options::default() };
     let Verdict::Unknown(bound) = check_multi_register(&events, &little_memory) else {
         panic!("no bound")
@@ -251,8 +251,8 @@ fn hitting_a_limit_reports_the_location_and_the_remedy() {
 #[test]
 fn a_violation_is_reported_even_if_another_key_is_undecided() {
     let mut events = Vec::new();
-    push_hard_key("hard", 0, 40, &mut events);
-    push_hard_key("easy", 100, 2, &mut events);
+    push_expensive_to_check_key("hard", 0, 40, &mut events);
+    push_expensive_to_check_key("easy", 100, 2, &mut events);
     let options = Options { memory: 1 << 20, ..Options::default() };
     let Verdict::Invalid(explanation) = check_multi_register(&events, &options) else {
         panic!("no violation")
@@ -261,8 +261,9 @@ fn a_violation_is_reported_even_if_another_key_is_undecided() {
 }
 
 /// Returns a history that is not linearizable and whose search space is too large to exhaust. It
-/// has 1,000 concurrent writes of 1, 200 compare-and-sets that never return, and a client that
-/// alternately reads 1 and another value, once more than the compare-and-sets can explain.
+/// has 1,000 concurrent writes of 1 and 200 compare-and-sets that never return. One client
+/// alternately reads 1 and another value, and sees one more change than the compare-and-sets can
+/// cause.
 fn pathological_history() -> History {
     let mut events = Vec::new();
     let mut push = |process, kind, f: &str, value| {
@@ -338,12 +339,12 @@ fn the_result_is_independent_of_the_number_of_threads() {
 }
 
 /// Naive oracle for whether `order` is a valid witness for `history`.
-struct IsWitness<'a> {
+struct WitnessOracle<'a> {
     history: &'a History,
     order: &'a [OpId],
 }
 
-impl Visitor for IsWitness<'_> {
+impl Visitor for WitnessOracle<'_> {
     type Output = bool;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> bool {
@@ -398,7 +399,7 @@ fn the_verifier_accepts_exactly_the_valid_witnesses() {
             3 => order.extend(order.first().copied()),
             _ => {}
         }
-        let expected = model.decode(&history, IsWitness { history: &history, order: &order });
+        let expected = model.decode(&history, WitnessOracle { history: &history, order: &order });
         let accepted = certify(&history, &model, &Witness { order }).is_ok();
         assert_eq!(Ok(accepted), expected, "seed {seed} of {workload:?}");
         counts[usize::from(accepted)] += 1;

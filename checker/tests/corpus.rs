@@ -12,7 +12,7 @@ use rashomon_checker::history::{History, Place, read_file};
 use rashomon_checker::linearizability::{Options, Verdict, certify, check};
 use rashomon_checker::model::Model;
 
-struct Row {
+struct IndexRow {
     file: PathBuf,
     format: String,
     model: String,
@@ -21,11 +21,11 @@ struct Row {
     first_bad: Option<u32>,
 }
 
-fn rows(directory: &Path) -> Vec<Row> {
+fn rows(directory: &Path) -> Vec<IndexRow> {
     let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
     let row = |line: &str| {
         let column: Vec<&str> = line.split('\t').collect();
-        Row {
+        IndexRow {
             file: directory.join(column[0]),
             format: column[1].to_owned(),
             model: column[2].split(" (").next().expect("a model").to_owned(),
@@ -38,7 +38,7 @@ fn rows(directory: &Path) -> Vec<Row> {
 }
 
 /// Checks one file, and returns a one-line summary of the result.
-fn check_row(row: &Row) -> String {
+fn check_row(row: &IndexRow) -> String {
     let name = row.file.file_name().and_then(|name| name.to_str()).expect("a file name");
     let recording = read_file(&row.file).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(recording.format.as_str(), row.format, "{name}");

@@ -212,14 +212,14 @@ fn verdict(model: &str, history: &str) -> VerdictKind {
 }
 
 #[test]
-fn long_fork_looks_for_long_forks_only() {
+fn the_long_fork_checker_reports_only_long_forks() {
     let stale = concurrent(&["[:w :x 1]"]) + &concurrent(&["[:r :x nil]"]);
     assert_eq!(verdict("long-fork", &stale), VerdictKind::Valid);
     assert_eq!(verdict("long-fork", &concurrent(ANOMALIES[7].1)), VerdictKind::Violation);
 }
 
 #[test]
-fn comments_are_visible_in_real_time_order() {
+fn the_comments_checker_requires_real_time_order() {
     let ordered = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 2\n1 :info :write 2\n";
     let overlapping = "0 :invoke :write 1\n1 :invoke :write 2\n0 :ok :write 1\n1 :ok :write 2\n";
     for (writes, seen, expected) in [

@@ -54,7 +54,7 @@ fn roles(explanation: &Explanation) -> Vec<(u32, Role)> {
 }
 
 #[test]
-fn a_stale_read() {
+fn explains_a_stale_read() {
     let explanation = explain(
         "register",
         "0 invoke write 1
@@ -84,7 +84,7 @@ fn a_stale_read() {
 }
 
 #[test]
-fn a_stale_read_shown_by_another_read() {
+fn explains_a_stale_read_revealed_by_another_read() {
     let explanation = explain(
         "register",
         "0 invoke write 1
@@ -101,7 +101,8 @@ fn a_stale_read_shown_by_another_read() {
     assert_eq!(explanation.minimal.len(), 4);
 }
 
-/// The HTML report lets the user step through this order.
+/// The explanation includes the longest valid partial linearization, which the HTML report lets the
+/// user step through.
 #[test]
 fn the_longest_order_shows_why_it_cannot_be_extended() {
     let explanation = explain(
@@ -130,7 +131,7 @@ fn the_longest_order_shows_why_it_cannot_be_extended() {
 }
 
 #[test]
-fn a_value_from_nowhere() {
+fn explains_a_read_of_a_value_never_written() {
     let explanation = explain("cas-register", "0 invoke cas [4, 5]\n 0 ok cas [4, 5]");
     assert_eq!(explanation.cause, Cause::ValueFromNowhere);
     assert_eq!(
@@ -141,7 +142,7 @@ fn a_value_from_nowhere() {
 }
 
 #[test]
-fn a_value_from_the_future() {
+fn explains_a_read_of_a_value_written_later() {
     let explanation = explain(
         "register",
         "0 invoke read
@@ -154,7 +155,7 @@ fn a_value_from_the_future() {
 }
 
 #[test]
-fn a_read_of_a_failed_write() {
+fn explains_a_read_of_a_failed_write() {
     let explanation = explain(
         "register(0)",
         "0 invoke write 1
@@ -171,7 +172,7 @@ fn a_read_of_a_failed_write() {
 }
 
 #[test]
-fn two_updates_of_one_value() {
+fn explains_two_updates_of_the_same_value() {
     let explanation = explain(
         "cas-register",
         "0 invoke write 1
@@ -192,7 +193,7 @@ fn two_updates_of_one_value() {
 }
 
 #[test]
-fn two_values_that_each_come_first() {
+fn explains_two_values_that_must_each_precede_the_other() {
     let explanation = explain(
         "register",
         "0 invoke write 1
@@ -229,7 +230,7 @@ fn two_values_that_each_come_first() {
 }
 
 #[test]
-fn two_owners_of_a_lock() {
+fn explains_two_owners_of_a_lock() {
     let explanation = explain(
         "mutex",
         "0 invoke acquire
@@ -254,7 +255,7 @@ fn two_owners_of_a_lock() {
 }
 
 #[test]
-fn a_lost_append() {
+fn explains_a_lost_append() {
     let explanation = explain(
         "kv",
         r#"0 invoke append "a"
@@ -273,7 +274,7 @@ fn a_lost_append() {
 }
 
 #[test]
-fn a_list_that_loses_repeats_or_reorders_elements() {
+fn explains_lost_repeated_and_reordered_list_elements() {
     let loses = "0 invoke append 1
          0 ok append 1
          1 invoke get
@@ -305,7 +306,7 @@ fn a_list_that_loses_repeats_or_reorders_elements() {
 }
 
 #[test]
-fn a_set_that_lacks_an_element_or_has_one_too_many() {
+fn explains_missing_and_extra_set_elements() {
     let add = |end: &str| format!("0 invoke add 1\n0 {end} add 1\n");
     let read = |all: &str| format!("1 invoke read\n1 ok read {all}\n");
     for (lines, cause, first) in [
@@ -322,7 +323,7 @@ fn a_set_that_lacks_an_element_or_has_one_too_many() {
 }
 
 #[test]
-fn one_register_of_several() {
+fn explains_a_violation_on_one_of_several_registers() {
     let explanation = explain(
         "multi-register",
         r#"0 invoke txn [["write", "x", 1], ["write", "y", 1]]
@@ -345,7 +346,7 @@ fn one_register_of_several() {
 }
 
 /// A get misses the last appends of a long list. A counterexample from the initial state would need
-/// every append, so it starts from a later state that is certain.
+/// every append, so it starts from a later state that the list is known to have had.
 #[test]
 fn a_long_prefix_is_summarised_as_a_state() {
     let mut lines = String::new();

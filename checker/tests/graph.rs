@@ -1,5 +1,6 @@
-//! Tests the conflict graph. Every certain edge holds in every valid linearization, so a cycle
-//! proves a violation. Also checks that the Graphviz output is well-formed.
+//! Tests the conflict graph. An edge that is marked as certain must hold in every valid
+//! linearization, so a cycle of such edges proves a violation. Also checks that the Graphviz output
+//! is well-formed.
 
 #[path = "support/structures.rs"]
 mod structures;
@@ -26,12 +27,12 @@ use support::{WORKLOADS, history};
 use unique::{Unique, unique};
 
 /// Maximum number of operations in a history whose orders are all enumerated.
-const OPERATIONS: usize = 5;
+const MAX_OPERATIONS: usize = 5;
 
 /// Visitor that returns every valid linearization of each object in a history.
-struct Orders;
+struct AllLinearizations;
 
-impl Visitor for Orders {
+impl Visitor for AllLinearizations {
     type Output = Vec<Vec<Vec<OpId>>>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output {
@@ -70,16 +71,16 @@ fn extend<S: Specification>(
 
 /// Numbers of the edges, cycles and violations that were compared with all linearizations.
 #[derive(Debug, Default)]
-struct Counts {
+struct ComparisonCounts {
     edges: usize,
     cycles: usize,
     violations: usize,
 }
 
-fn check_edges(history: &History, model: &Model, context: &str, counts: &mut Counts) {
+fn check_edges(history: &History, model: &Model, context: &str, counts: &mut ComparisonCounts) {
     let all: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
     let graph = ConflictGraph::of_operations(history, model, &all, &[]).expect(context);
-    let orders = model.decode(history, Orders).expect(context);
+    let orders = model.decode(history, AllLinearizations).expect(context);
     let is_violation = orders.iter().any(Vec::is_empty);
     counts.violations += usize::from(is_violation);
     if !graph.cycles().is_empty() {
@@ -105,21 +106,21 @@ fn check_edges(history: &History, model: &Model, context: &str, counts: &mut Cou
 
 #[test]
 fn certain_edges_hold_in_every_order() {
-    let mut counts = Counts::default();
+    let mut counts = ComparisonCounts::default();
     for seed in 0..cases(2_000) {
         for workload in WORKLOADS {
-            let (history, mut rng) = history(workload, seed, OPERATIONS);
+            let (history, mut rng) = history(workload, seed, MAX_OPERATIONS);
             let model: Model = workload.model(&mut rng).parse().expect("a model");
             check_edges(&history, &model, &format!("seed {seed} of {workload:?}"), &mut counts);
         }
         use Unique::{CasRegister, KvList, KvText, KvWhole, Register};
         for object in [Register, CasRegister, KvWhole, KvText, KvList] {
-            let (history, mut rng) = unique(object, seed, OPERATIONS);
+            let (history, mut rng) = unique(object, seed, MAX_OPERATIONS);
             let model: Model = object.model(&mut rng).parse().expect("a model");
             check_edges(&history, &model, &format!("seed {seed} of {object:?}"), &mut counts);
         }
         for of in STRUCTURES {
-            let (history, name) = structure(of, seed, OPERATIONS);
+            let (history, name) = structure(of, seed, MAX_OPERATIONS);
             let model: Model = name.parse().expect("a model");
             check_edges(&history, &model, &format!("seed {seed} as {name}"), &mut counts);
         }
@@ -168,7 +169,7 @@ fn explain(history: &History, model: &Model) -> Explanation {
     }
 }
 
-const STALE: &str = r#"
+const STALE_READ_HISTORY: &str = r#"
     {:process 0 :type :invoke :f :write :value "one \"two\""}
     {:process 0 :type :ok :f :write :value "one \"two\""}
     {:process 1 :type :invoke :f :write :value 2}
@@ -179,7 +180,7 @@ const STALE: &str = r#"
 
 #[test]
 fn a_stale_read_is_a_cycle() {
-    let (history, model) = (read(STALE), "register".parse().expect("a model"));
+    let (history, model) = (read(STALE_READ_HISTORY), "register".parse().expect("a model"));
     let explanation = explain(&history, &model);
     assert_eq!(explanation.cause, Cause::StaleRead);
     let graph = ConflictGraph::of(&history, &model, &explanation).expect("decodes");
@@ -228,7 +229,7 @@ fn statement(line: &str) -> (Vec<usize>, Vec<(String, String)>) {
 
 #[test]
 fn the_dot_output_is_well_formed() {
-    let (history, model) = (read(STALE), "register".parse().expect("a model"));
+    let (history, model) = (read(STALE_READ_HISTORY), "register".parse().expect("a model"));
     let graph = ConflictGraph::of(&history, &model, &explain(&history, &model)).expect("decodes");
     let dot = graph.to_dot();
     let lines: Vec<&str> = dot.lines().filter(|line| !line.trim().is_empty()).collect();
@@ -249,11 +250,11 @@ fn the_dot_output_is_well_formed() {
 fn verdicts_round_trip_through_json() {
     let model: Model = "register".parse().expect("a model");
     let no_time = Options::within(std::time::Duration::ZERO);
-    let good = STALE.lines().take(5).collect::<Vec<_>>().join("\n");
+    let good = STALE_READ_HISTORY.lines().take(5).collect::<Vec<_>>().join("\n");
     for (text, options, word, field) in [
         (&*good, Options::default(), "valid", "order"),
-        (STALE, Options::default(), "violation", "minimal"),
-        (STALE, no_time, "unknown", "resource"),
+        (STALE_READ_HISTORY, Options::default(), "violation", "minimal"),
+        (STALE_READ_HISTORY, no_time, "unknown", "resource"),
     ] {
         let examined = examine(&read(text), &model, &options).expect("decodes");
         let json = serde_json::to_value(&examined).expect("to JSON");

@@ -19,12 +19,12 @@ use rashomon_checker::verdict::ModelChoice;
 use script::{HistoryBuilder, Placement};
 use workloads::Anomaly;
 
-/// Checks 1,000 register transactions with 500 bytes of memory each, and verifies the witnesses for
-/// prefix consistency and stronger levels.
+/// Checks 1,000 register transactions under a memory limit of 500 bytes per transaction. Verifies
+/// the witnesses for prefix consistency and stronger levels.
 fn check(plant: Placement, anomaly: Anomaly, crashes: bool, up_to: Isolation) -> Report {
     let mut script = HistoryBuilder::new(1_000, plant);
     script.crashes = crashes;
-    workloads::store(&mut script, false, anomaly);
+    workloads::transaction_workload(&mut script, false, anomaly);
     let history = transactions::read_bytes(script.finish().as_bytes(), "history").unwrap();
     let report =
         transactions::check(&history, &Options { up_to, memory: 500_000, ..Options::default() });
@@ -39,7 +39,7 @@ fn answer(report: &Report, level: &str) -> Answer {
 }
 
 #[test]
-fn stale_reads_leave_plain_serializability_decided() {
+fn serializability_is_decided_despite_stale_reads() {
     for (plant, crashes) in [(Placement::Many, true), (Placement::ManyOld, false)] {
         let stale = Anomaly::StaleRead { in_session: true };
         let report = check(plant, stale, crashes, Isolation::Serializable);
@@ -64,7 +64,7 @@ fn plain_causal_consistency_needs_no_vector_clocks() {
 #[test]
 fn a_late_violation_of_a_lock_has_a_short_counterexample() {
     let mut script = HistoryBuilder::new(2_000, Placement::Late);
-    models::lock(&mut script);
+    models::lock_workload(&mut script);
     let history = script.finish();
     for model in ["mutex", "owner-lock"] {
         let spec = Spec::new().model(model.parse::<ModelChoice>().unwrap());
@@ -81,7 +81,7 @@ fn a_late_violation_of_a_lock_has_a_short_counterexample() {
 fn a_late_stale_read_among_crashes_has_a_short_counterexample() {
     let mut script = HistoryBuilder::new(8_000, Placement::Late);
     script.crashes = true;
-    models::register(&mut script, true);
+    models::register_workload(&mut script, true);
     let limits = linearizability::Options {
         limit: Limit::Steps(100_000),
         explanation_limit: Limit::Steps(40_000),

@@ -19,7 +19,7 @@ fn operation(process: usize, f: &str, value: &str) -> String {
 }
 
 /// Returns `count` transactions that ran one after the other, and read or blindly write registers.
-fn serial(count: usize) -> Vec<String> {
+fn serial_transactions(count: usize) -> Vec<String> {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut state = std::collections::BTreeMap::new();
     let transaction = |number: usize| {
@@ -40,11 +40,11 @@ fn serial(count: usize) -> Vec<String> {
     (0..count).map(transaction).collect()
 }
 
-fn no_time() -> Options {
+fn zero_time_limit() -> Options {
     Options::within(Duration::ZERO)
 }
 
-fn no_memory() -> Options {
+fn zero_memory_limit() -> Options {
     Options { memory: 0, ..Options::default() }
 }
 
@@ -60,19 +60,19 @@ fn assert_undecided(report: &Report, flag: &str) {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_search_for_the_order_of_writes_stops_at_either_limit() {
-    let mut transactions = serial(1000);
+    let mut transactions = serial_transactions(1000);
     transactions.shuffle(&mut ChaCha8Rng::seed_from_u64(2));
     let history = transactions.concat();
     let spec = || Spec::new().levels(["serializable".parse::<Level>().unwrap()]);
-    assert_undecided(&check(spec(), no_time(), &history), "--time-limit");
-    assert_undecided(&check(spec(), no_memory(), &history), "--memory-limit");
+    assert_undecided(&check(spec(), zero_time_limit(), &history), "--time-limit");
+    assert_undecided(&check(spec(), zero_memory_limit(), &history), "--memory-limit");
     assert_eq!(check(spec(), Options::default(), &history).verdict(), VerdictKind::Valid);
 }
 
 #[test]
-fn a_stale_read_is_found_without_time_or_memory() {
-    let history = serial(2000).concat() + &operation(0, "txn", r#"[["r",0,null]]"#);
-    for limits in [no_time(), no_memory()] {
+fn a_stale_read_is_found_even_with_zero_time_and_memory_limits() {
+    let history = serial_transactions(2000).concat() + &operation(0, "txn", r#"[["r",0,null]]"#);
+    for limits in [zero_time_limit(), zero_memory_limit()] {
         let report = check(Spec::new(), limits, &history);
         assert_eq!(report.verdict(), VerdictKind::Violation);
         assert!(report.why().contains("stale read"), "{}", report.why());
@@ -98,7 +98,7 @@ fn comparing_every_watch_with_every_change_stops_at_the_deadline() {
         )
     };
     let history: String = (0..600).flat_map(|key| [watch(key), watch(key)]).collect();
-    assert_undecided(&check(Spec::new(), no_time(), &history), "--time-limit");
+    assert_undecided(&check(Spec::new(), zero_time_limit(), &history), "--time-limit");
     assert_eq!(check(Spec::new(), Options::default(), &history).verdict(), VerdictKind::Valid);
 }
 
@@ -116,16 +116,19 @@ fn guarantees(names: &str) -> Spec {
 }
 
 #[test]
-fn guarantees_that_take_a_pass_for_each_session_stop_at_the_deadline() {
+fn per_session_checks_stop_at_the_deadline() {
     let history = many_sessions();
     for name in ["sequential", "causal", "causal-memory", "causal-convergence", "pram"] {
-        assert_undecided(&check(guarantees(name), no_time(), &history), "--time-limit");
+        assert_undecided(&check(guarantees(name), zero_time_limit(), &history), "--time-limit");
         assert_eq!(
             check(guarantees(name), Options::default(), &history).verdict(),
             VerdictKind::Valid
         );
     }
-    assert_eq!(check(guarantees("coherence"), no_time(), &history).verdict(), VerdictKind::Valid);
+    assert_eq!(
+        check(guarantees("coherence"), zero_time_limit(), &history).verdict(),
+        VerdictKind::Valid
+    );
 }
 
 #[test]
@@ -133,7 +136,7 @@ fn a_violation_found_before_the_deadline_is_reported() {
     let history = operation(0, "write", "0") + &operation(0, "read", "null") + &many_sessions();
     for name in ["sequential", "causal", "causal-memory", "causal-convergence", "pram"] {
         assert_eq!(
-            check(guarantees(name), no_time(), &history).verdict(),
+            check(guarantees(name), zero_time_limit(), &history).verdict(),
             VerdictKind::Violation,
             "{name}"
         );

@@ -28,10 +28,15 @@ use unique::{Unique, unique};
 const CASES: u64 = cases(15_000);
 
 /// Number of random histories per workload for each search engine.
-const SEARCHES: u64 = cases(100_000);
+const CASES_PER_ENGINE: u64 = cases(100_000);
 
 /// Asserts that the check agrees with the oracle. Returns whether `history` is linearizable.
-fn compare(history: &History, model: &Model, options: &Options, context: &str) -> bool {
+fn assert_matches_oracle(
+    history: &History,
+    model: &Model,
+    options: &Options,
+    context: &str,
+) -> bool {
     let expected = rule(history, model);
     let decided = hold(history, model, options, &expected, context);
     let searches = [Some(Engine::Lazy), Some(Engine::General)];
@@ -50,7 +55,7 @@ fn check_workload(workload: Workload) {
         let name = workload.model(&mut rng);
         let model: Model = name.parse().expect(name);
         let context = format!("seed {seed} of {workload:?} as {name}");
-        let is_valid = compare(&history, &model, &Options::default(), &context);
+        let is_valid = assert_matches_oracle(&history, &model, &Options::default(), &context);
         verdicts[usize::from(is_valid)] += 1;
     }
     let min_count = CASES / 10;
@@ -62,7 +67,7 @@ fn check_workload(workload: Workload) {
 
 /// Checks histories with unique values, with automatic engine selection and with forced engines.
 #[test]
-fn unique_values() {
+fn unique_value_histories_match_the_oracle() {
     use Unique::{CasRegister, KvList, KvText, KvWhole, Register};
     let engines = [None, Some(Engine::Zones), Some(Engine::General)];
     for object in [Register, CasRegister, KvWhole, KvText, KvList] {
@@ -73,7 +78,7 @@ fn unique_values() {
             let engine = engines[seed as usize % engines.len()];
             let options = Options { engine, ..Options::default() };
             let context = format!("seed {seed} of {object:?} as {name} with {engine:?}");
-            compare(&history, &model, &options, &context);
+            assert_matches_oracle(&history, &model, &options, &context);
         }
     }
 }
@@ -81,7 +86,7 @@ fn unique_values() {
 /// Checks histories of data structures, with automatic engine selection and with the general
 /// engine.
 #[test]
-fn structures_of_all_kinds() {
+fn data_structure_histories_match_the_oracle() {
     let engines = [None, Some(Engine::General)];
     for kind in STRUCTURES {
         for seed in 0..CASES / 3 {
@@ -89,7 +94,12 @@ fn structures_of_all_kinds() {
             let model: Model = name.parse().expect(name);
             let engine = engines[seed as usize % engines.len()];
             let options = Options { engine, ..Options::default() };
-            compare(&history, &model, &options, &format!("seed {seed} as {name} with {engine:?}"));
+            assert_matches_oracle(
+                &history,
+                &model,
+                &options,
+                &format!("seed {seed} as {name} with {engine:?}"),
+            );
         }
     }
 }
@@ -100,52 +110,52 @@ fn check_engine(workload: Workload, engine: Engine) {
     let explanation_limit = Limit::Steps(0);
     let options = Options { engine: Some(engine), explanation_limit, ..Options::default() };
     let mut verdicts = [0, 0];
-    for seed in 0..SEARCHES {
+    for seed in 0..CASES_PER_ENGINE {
         let (history, mut rng) = history(workload, CASES + seed, brute::LIMIT);
         let name = workload.model(&mut rng);
         let model: Model = name.parse().expect(name);
         let context = format!("seed {} of {workload:?} as {name} with {engine}", CASES + seed);
-        verdicts[usize::from(compare(&history, &model, &options, &context))] += 1;
+        verdicts[usize::from(assert_matches_oracle(&history, &model, &options, &context))] += 1;
     }
-    assert!(verdicts.iter().all(|&count| count > SEARCHES / 10), "one-sided: {verdicts:?}");
+    assert!(verdicts.iter().all(|&count| count > CASES_PER_ENGINE / 10), "one-sided: {verdicts:?}");
 }
 
 #[test]
-fn lazy_register() {
+fn lazy_engine_matches_the_oracle_on_registers() {
     check_engine(Workload::Register, Engine::Lazy);
 }
 
 #[test]
-fn lazy_cas_register() {
+fn lazy_engine_matches_the_oracle_on_cas_registers() {
     check_engine(Workload::CasRegister, Engine::Lazy);
 }
 
 #[test]
-fn lazy_kv() {
+fn lazy_engine_matches_the_oracle_on_kv() {
     check_engine(Workload::KvWhole, Engine::Lazy);
 }
 
 #[test]
-fn general_cas_register() {
+fn general_engine_matches_the_oracle_on_cas_registers() {
     check_engine(Workload::CasRegister, Engine::General);
 }
 
 #[test]
-fn general_multi_register() {
+fn general_engine_matches_the_oracle_on_multi_registers() {
     check_engine(Workload::MultiRegister, Engine::General);
 }
 
 #[test]
-fn general_kv_text() {
+fn general_engine_matches_the_oracle_on_kv_text() {
     check_engine(Workload::KvText, Engine::General);
 }
 
 /// Checks histories of several keys without partitioning them.
 #[test]
-fn keys_without_partitioning() {
+fn unpartitioned_keys_match_the_oracle() {
     let options = Options { partition: false, ..Options::default() };
     let mut verdicts = [0, 0];
-    for seed in 0..SEARCHES / 2 {
+    for seed in 0..CASES_PER_ENGINE / 2 {
         let workload = WORKLOADS[seed as usize % WORKLOADS.len()];
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut all = Vec::new();
@@ -159,50 +169,50 @@ fn keys_without_partitioning() {
         let name = workload.model(&mut rng);
         let model: Model = name.parse().expect(name);
         let context = format!("seed {seed} of {workload:?} as {name}, keys together");
-        verdicts[usize::from(compare(&history, &model, &options, &context))] += 1;
+        verdicts[usize::from(assert_matches_oracle(&history, &model, &options, &context))] += 1;
         let examined = examine(&history, &model, &options).expect("decodes");
         assert_eq!(examined.parts, 1, "{context}");
     }
-    assert!(verdicts.iter().all(|&count| count > SEARCHES / 40), "one-sided: {verdicts:?}");
+    assert!(verdicts.iter().all(|&count| count > CASES_PER_ENGINE / 40), "one-sided: {verdicts:?}");
 }
 
 #[test]
-fn register() {
+fn register_matches_the_oracle() {
     check_workload(Workload::Register);
 }
 
 #[test]
-fn cas_register() {
+fn cas_register_matches_the_oracle() {
     check_workload(Workload::CasRegister);
 }
 
 #[test]
-fn multi_register() {
+fn multi_register_matches_the_oracle() {
     check_workload(Workload::MultiRegister);
 }
 
 #[test]
-fn kv_whole() {
+fn kv_with_whole_values_matches_the_oracle() {
     check_workload(Workload::KvWhole);
 }
 
 #[test]
-fn kv_text() {
+fn kv_with_text_values_matches_the_oracle() {
     check_workload(Workload::KvText);
 }
 
 #[test]
-fn kv_list() {
+fn kv_with_list_values_matches_the_oracle() {
     check_workload(Workload::KvList);
 }
 
 #[test]
-fn mutex() {
+fn mutex_matches_the_oracle() {
     check_workload(Workload::Mutex);
 }
 
 #[test]
-fn ranks_match_real_time_order() {
+fn event_positions_match_real_time_order() {
     for seed in 0..2_000 {
         let workload = WORKLOADS[seed as usize % WORKLOADS.len()];
         let (history, _) = history(workload, seed, brute::LIMIT);

@@ -166,7 +166,7 @@ fn anomaly(txns: &[&str]) -> (Anomaly, Isolation) {
 }
 
 #[test]
-fn anomalies_have_the_names_of_the_literature() {
+fn anomalies_have_their_standard_names() {
     let cases: [(&[&str], Anomaly, Isolation); 15] = [
         (&["r x 1"], Anomaly::ThinAirRead, Isolation::ReadUncommitted),
         (&["w x 1, r x nil"], Anomaly::Internal, Isolation::ReadUncommitted),
@@ -411,7 +411,7 @@ fn a_stale_read_violates_only_strict_levels() {
 }
 
 #[test]
-fn steps_of_one_session_are_joined() {
+fn consecutive_session_edges_are_merged_in_explanations() {
     let report = check_and_verify(
         &sequential(&["w x 1", "w y 1", "w z 1", "r x nil"])
             .replace(":process 1", ":process 0")

@@ -1,5 +1,6 @@
-//! Tests the checker's entry point on random register histories. A stream has the same verdict as
-//! the whole file wherever its input pauses, and the claims of explanations and hints are true.
+//! Tests the checker's entry point on random register histories. Streaming a history must give the
+//! same verdict as checking the whole file, wherever the input pauses. Explanations and hints must
+//! be true.
 #![cfg(feature = "stream")]
 
 use std::collections::BTreeSet;
@@ -14,13 +15,13 @@ use rashomon_checker::{History, Model, Options, Report, Spec, Verdict, VerdictKi
 use serde_json::{Value, json};
 
 /// The key of an operation, its value to write, and its result once it has taken effect.
-type Pending = (usize, Option<i64>, Option<i64>);
+type PendingOperation = (usize, Option<i64>, Option<i64>);
 
 /// Generates the events of three clients on `keys` registers. Some reads are wrong, and time
 /// advances by at most `tick` per event.
 fn events(rng: &mut ChaCha8Rng, keys: usize, tick: u64) -> Vec<Value> {
     let (mut events, mut values, mut time) = (Vec::new(), vec![0; keys], 0);
-    let mut pending: [Option<Pending>; 3] = [None; 3];
+    let mut pending: [Option<PendingOperation>; 3] = [None; 3];
     let (wrong, mut written) = ([0.0, 0.3][rng.random_range(0..2)], 0);
     for _ in 0..24 {
         let process = rng.random_range(0..3);

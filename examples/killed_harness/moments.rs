@@ -19,7 +19,7 @@ pub(crate) struct KillReport {
     pub(crate) after: Duration,
     /// Number of the run's processes just before the kill.
     pub(crate) processes: usize,
-    /// Number of their listening sockets.
+    /// Number of listening sockets that the run's processes had just before the kill.
     pub(crate) sockets: usize,
     /// Number of processes that survived the kill.
     pub(crate) left: usize,
@@ -60,20 +60,20 @@ pub(crate) fn kill_and_heal(
         .spawn()
         .map_err(|error| format!("cannot run {}: {error}", rashomon.display()))?;
     thread::sleep(after);
-    let processes = run_processes(directory);
-    let sockets = listening(&processes);
+    let processes = processes_of_run(directory);
+    let sockets = listening_socket_inodes(&processes);
     harness.kill().map_err(|error| format!("cannot kill the harness: {error}"))?;
     let status = harness.wait().map_err(|error| format!("cannot wait for the harness: {error}"))?;
     if status.code().is_some() {
         return Err(format!("the harness exited before the kill at {after:?}: {status}"));
     }
-    let left = run_processes(directory).len();
-    let healed = heal(rashomon, directory)?;
-    let leftovers = wait_for_cleanup(|| leftovers(directory, &sockets));
+    let left = processes_of_run(directory).len();
+    let healed = run_heal_command(rashomon, directory)?;
+    let leftovers = wait_for_cleanup(|| find_leftovers(directory, &sockets));
     if !leftovers.is_empty() {
         return Err(format!("leftovers after a kill at {after:?}:\n{}", leftovers.join("\n")));
     }
-    let second_output = heal(rashomon, directory)?;
+    let second_output = run_heal_command(rashomon, directory)?;
     if !second_output.starts_with("nothing to clean up") {
         return Err(format!("a second heal found more to clean up: {second_output}"));
     }
@@ -81,7 +81,7 @@ pub(crate) fn kill_and_heal(
     Ok(KillReport { after, processes, sockets, left, healed })
 }
 
-fn heal(rashomon: &Path, directory: &Path) -> Result<String, String> {
+fn run_heal_command(rashomon: &Path, directory: &Path) -> Result<String, String> {
     let output = Command::new(rashomon).arg("heal").current_dir(directory).output();
     let Output { status, stdout, stderr } = output.map_err(|error| error.to_string())?;
     let [printed, errors] =
@@ -108,8 +108,8 @@ fn wait_for_cleanup(leftovers: impl Fn() -> Vec<String>) -> Vec<String> {
 
 /// Lists the processes, ports, mounts, loop devices and lease files that remain from runs in
 /// `directory`.
-fn leftovers(directory: &Path, sockets: &BTreeSet<u64>) -> Vec<String> {
-    let mut left: Vec<String> = run_processes(directory)
+fn find_leftovers(directory: &Path, sockets: &BTreeSet<u64>) -> Vec<String> {
+    let mut left: Vec<String> = processes_of_run(directory)
         .into_iter()
         .map(|process| {
             let line = process.cmdline().unwrap_or_default().join(" ");
@@ -140,7 +140,7 @@ fn leftovers(directory: &Path, sockets: &BTreeSet<u64>) -> Vec<String> {
 
 /// Returns the live processes that refer to `directory` in their arguments, environment, working
 /// directory or open files.
-fn run_processes(directory: &Path) -> Vec<Process> {
+fn processes_of_run(directory: &Path) -> Vec<Process> {
     let name = directory.to_str().expect("temporary directories have UTF-8 names");
     let belongs_to_run = |process: &Process| {
         let words = process.cmdline().unwrap_or_default();
@@ -161,9 +161,9 @@ fn run_processes(directory: &Path) -> Vec<Process> {
     processes.filter(|process| is_alive(process) && belongs_to_run(process)).collect()
 }
 
-/// Returns the inodes of the listening TCP sockets of `processes`. Unlike ports, inodes identify a
-/// socket.
-fn listening(processes: &[Process]) -> BTreeSet<u64> {
+/// Returns the inodes of the listening TCP sockets of `processes`. Inodes are used because another
+/// process may reuse a port.
+fn listening_socket_inodes(processes: &[Process]) -> BTreeSet<u64> {
     let open = |process: &Process| {
         let open = process.fd().into_iter().flatten().filter_map(Result::ok);
         let sockets = open.filter_map(|open| match open.target {

@@ -25,8 +25,8 @@ pub(crate) type Violations = Vec<(u64, String)>;
 /// Cluster size.
 pub(crate) const NODES: u16 = 4;
 
-/// Adapter that lets the simulator run the accounts, with or without faults.
-struct Bank {
+/// Adapter that lets the simulator run the token-transfer nodes, with or without faults.
+struct TokenSubject {
     fault_free: bool,
 }
 
@@ -56,8 +56,8 @@ impl Auditor {
         total
     }
 
-    /// Returns the sum of all balances and of the uncredited transfers in flight, and the amount in
-    /// flight.
+    /// Returns two sums: all balances plus the uncredited transfers in flight, and those transfers
+    /// alone.
     fn total_from_channels(cut: &Cut<Tokens, Message>) -> (u64, u64) {
         let balances: u64 = cut.parts.values().map(|part| part.state.account.balance).sum();
         let mut seen = BTreeSet::new();
@@ -115,7 +115,7 @@ impl InvariantChecker<Tokens> for Auditor {
     }
 }
 
-impl Subject for Bank {
+impl Subject for TokenSubject {
     type Core = Tokens;
     type Witness = Auditor;
 
@@ -144,7 +144,7 @@ pub(crate) fn is_fault_free(seed: u64) -> bool {
 pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
     let fault_free = is_fault_free(seed);
     let settings = Settings {
-        profile: Subject::profile(&Bank { fault_free }, "tokens", NODES),
+        profile: Subject::profile(&TokenSubject { fault_free }, "tokens", NODES),
         bug: None,
         workload: Default::default(),
         nemesis: if fault_free { "none" } else { "partition,kill,pause,link,disk,clock,cpu" }
@@ -158,11 +158,11 @@ pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
         time_limit: Duration::from_secs(8),
     };
     let mut scenario = Scenario::generate(seed, &settings);
-    // Bit rot would destroy tokens permanently, so disable it.
+    // Disable bit rot, because corrupting an account on disk would destroy tokens permanently.
     scenario.climate.every.set(RandomFault::BitRot, None);
     let snapshots = Some(Snapshots { every: Duration::from_millis(400), bug });
     let options = RecordOptions { snapshots, ..RecordOptions::NOTHING };
-    let recorded = Bank { fault_free }.simulate(&scenario, options)?;
+    let recorded = TokenSubject { fault_free }.simulate(&scenario, options)?;
     let violation = recorded.breach.map(|it| it.to_string());
     Ok(Audit { violation, seen: recorded.sightings })
 }

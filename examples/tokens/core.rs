@@ -111,7 +111,7 @@ impl Tokens {
 
     /// Sends a random amount to a random node, unless the balance is zero or too many transfers to
     /// that node are pending.
-    fn transfer(&mut self, out: &mut Effects<Self>) {
+    fn send_random_transfer(&mut self, out: &mut Effects<Self>) {
         let to = self.others[self.rng.random_range(0..self.others.len())];
         let amount = self.rng.random_range(1..=100).min(self.account.balance);
         let open = self.account.open.entry(to).or_default();
@@ -127,7 +127,7 @@ impl Tokens {
         out.send(to, Message::Transfer { number, amount });
     }
 
-    fn resend(&self, out: &mut Effects<Self>) {
+    fn resend_pending_transfers(&self, out: &mut Effects<Self>) {
         for (to, open) in &self.account.open {
             for (number, amount) in open {
                 out.send(*to, Message::Transfer { number: *number, amount: *amount });
@@ -135,14 +135,14 @@ impl Tokens {
         }
     }
 
-    fn credit(&mut self, from: NodeId, number: u64, amount: u64, out: &mut Effects<Self>) {
+    fn on_transfer(&mut self, from: NodeId, number: u64, amount: u64, out: &mut Effects<Self>) {
         if !self.account.has_credited(from, number) {
             self.account.taken.entry(from).or_default().insert(number);
             self.account.balance += amount;
             self.persist_account(out);
         }
-        // The sender forgets an acknowledged transfer, so this message is held until the credit is
-        // on disk.
+        // The runtime holds this acknowledgement until the credit is on disk. That is necessary
+        // because the sender stops resending an acknowledged transfer.
         out.send(from, Message::Confirmed { number });
     }
 }
@@ -176,7 +176,7 @@ impl Replica for Tokens {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {
             Input::Message { from, message: Message::Transfer { number, amount } } => {
-                self.credit(from, number, amount, out);
+                self.on_transfer(from, number, amount, out);
             }
             Input::Message { from, message: Message::Confirmed { number } } => {
                 let open = self.account.open.get_mut(&from);
@@ -185,11 +185,11 @@ impl Replica for Tokens {
                 }
             }
             Input::Timer(Timer::Transfer) => {
-                self.transfer(out);
+                self.send_random_transfer(out);
                 self.schedule_transfer(now, out);
             }
             Input::Timer(Timer::Resend) => {
-                self.resend(out);
+                self.resend_pending_transfers(out);
                 out.set_timer(Timer::Resend, now + RESEND_INTERVAL);
             }
             // Respond to reads, so that the harness can see that the node is up.

@@ -30,7 +30,8 @@ fn main() {
     for (name, is_list) in [("rw-register", false), ("list-append", true)] {
         for count in [largest / 10, largest] {
             let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
-            std::fs::write(&file, history(count, is_list)).expect("the history can be written");
+            std::fs::write(&file, generate_history(count, is_list))
+                .expect("the history can be written");
             let check = best_of_three(|| {
                 let report = Spec::new()
                     .check_file(file.path())
@@ -38,7 +39,7 @@ fn main() {
                 assert_eq!(report.verdict(), VerdictKind::Valid);
             });
             let mut bytes = 0;
-            let report = best_of_three(|| bytes = page(file.path()).len());
+            let report = best_of_three(|| bytes = check_and_render(file.path()).len());
             let (ratio, megabytes) = (report / check, bytes as f64 / 1e6);
             println!(
                 "{name:12} {count:12} {check:7.2}s {report:7.2}s {ratio:5.1}x {megabytes:5.1} MB"
@@ -61,7 +62,7 @@ fn best_of_three(mut work: impl FnMut()) -> f64 {
 }
 
 /// Checks `file` and renders its page, as `rashomon report` does.
-fn page(file: &Path) -> String {
+fn check_and_render(file: &Path) -> String {
     let report = Spec::new()
         .keep_operations()
         .check_file(file)
@@ -88,8 +89,8 @@ fn page(file: &Path) -> String {
 }
 
 /// Generates `count` transactions of 1 to 4 operations by 5 clients, with two pending at a time.
-/// They use 5 keys, one of which is replaced after every 50 transactions.
-fn history(count: usize, is_list: bool) -> String {
+/// They use a sliding window of 5 keys, which advances by one key every 50 transactions.
+fn generate_history(count: usize, is_list: bool) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut state: HashMap<usize, Vec<usize>> = HashMap::new();
     let (mut text, mut time, mut last_value) = (String::new(), 0, 0);

@@ -26,16 +26,16 @@ fn main() {
             continue;
         }
         let settings = settings(store);
-        measure(&format!("{store}, simulated"), |seed| {
+        measure_speed(&format!("{store}, simulated"), |seed| {
             let scenario = Scenario::generate(seed, &settings);
             Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the store is built in")
         });
-        measure(&format!("{store}, with check"), |seed| {
+        measure_speed(&format!("{store}, with check"), |seed| {
             run_seed(&settings, seed, RecordOptions::NOTHING)
                 .expect("the run can be checked")
                 .recorded
         });
-        println!("{store}, digest {}", digest(store));
+        println!("{store}, digest {}", digest_of_runs(store));
     }
     if filters.is_empty() || filters.iter().any(|it| it == "shrink") {
         ["stale-read", "tail-forgotten", "ack-before-fsync"]
@@ -44,8 +44,8 @@ fn main() {
     }
 }
 
-/// Wraps the built-in stores to count simulated events. The fields are whether to use checkpoints,
-/// and the number of events not skipped by a checkpoint.
+/// Wraps the built-in stores to count simulated events. Field 0 enables resuming from checkpoints.
+/// Field 1 counts the events that were actually simulated, not skipped by resuming.
 struct EventCounter(bool, AtomicU64);
 
 impl Simulated for EventCounter {
@@ -107,7 +107,7 @@ fn settings(store: &str) -> Settings {
 }
 
 /// Returns a hash of everything that the store's runs record. An optimisation must not change it.
-fn digest(store: &str) -> String {
+fn digest_of_runs(store: &str) -> String {
     let mut hasher = std::hash::DefaultHasher::new();
     let settings = Settings { swarm: true, time_limit: Duration::from_secs(5), ..settings(store) };
     for seed in SEEDS {
@@ -120,7 +120,7 @@ fn digest(store: &str) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-fn measure(label: &str, run: impl Fn(u64) -> Recorded) {
+fn measure_speed(label: &str, run: impl Fn(u64) -> Recorded) {
     let (wall, cpu) = (Instant::now(), cpu_time());
     let (mut seconds, mut events) = (0.0, 0);
     for seed in SEEDS {

@@ -7,8 +7,10 @@ use rashomon_checker::Spec;
 use rashomon_checker::verdict::ModelChoice;
 use rashomon_checker::verdict::guarantees::Guarantees;
 
-use crate::guarantees::{self, Bug, FLIP, STORE_BUFFER, THIN_AIR, TWO_ORDERS};
-use crate::models::{self, Next};
+use crate::guarantees::{
+    self, Bug, CLIENTS_DISAGREE_ON_ORDER, READS_BOTH_ORDERS, READS_UNWRITTEN_VALUE, STORE_BUFFER,
+};
+use crate::models::{self, RemovalOrder};
 use crate::script::{HistoryBuilder, Placement};
 use crate::transactions::{self, Anomaly};
 use crate::txn_store;
@@ -18,7 +20,7 @@ pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) spec: Spec,
     pub(crate) is_valid: bool,
-    /// For transactions, the weakest level that is violated.
+    /// For transaction workloads, the weakest isolation level that is violated.
     pub(crate) violated_level: Option<&'static str>,
     /// Generates a history with roughly the given number of operations.
     pub(crate) generate: Box<dyn Fn(usize) -> String>,
@@ -26,12 +28,14 @@ pub(crate) struct Case {
 
 type Workload = Rc<dyn Fn(&mut HistoryBuilder)>;
 
-/// Placements for workloads whose valid history another case covers.
-const VIOLATIONS: &[Placement] = &[Placement::Early, Placement::Late, Placement::Many];
-/// All placements except stale reads of values from the start of the history.
-const WITHOUT_OLD: &[Placement] =
+/// Violation positions without the valid history, for workloads whose valid history is already
+/// measured by another case.
+const VIOLATING_PLACEMENTS: &[Placement] = &[Placement::Early, Placement::Late, Placement::Many];
+/// All violation positions except those in which a stale read returns a value from the start of the
+/// history.
+const WITHOUT_OLDEST_READS: &[Placement] =
     &[Placement::Valid, Placement::Early, Placement::Late, Placement::Many];
-const ALL: &[Placement] = &[
+const ALL_PLACEMENTS: &[Placement] = &[
     Placement::Valid,
     Placement::Early,
     Placement::Late,
@@ -41,92 +45,106 @@ const ALL: &[Placement] = &[
 ];
 
 pub(crate) fn all() -> Vec<Case> {
-    let mut cases = Cases(Vec::new());
-    cases.models();
-    cases.guarantees();
-    cases.levels();
+    let mut cases = CaseList(Vec::new());
+    cases.add_model_cases();
+    cases.add_guarantee_cases();
+    cases.add_isolation_level_cases();
     cases.0
 }
 
-struct Cases(Vec<Case>);
+struct CaseList(Vec<Case>);
 
-impl Cases {
-    fn add(
+impl CaseList {
+    fn add_case_per_placement(
         &mut self,
         name: &str,
         (spec, violated_level): (&Spec, Option<&'static str>),
-        plants: &[Placement],
+        placements: &[Placement],
         workload: &Workload,
     ) {
-        for &plant in plants {
+        for &placement in placements {
             let workload = Rc::clone(workload);
             let generate = move |steps| {
-                let mut script = HistoryBuilder::new(steps, plant);
+                let mut script = HistoryBuilder::new(steps, placement);
                 workload(&mut script);
                 script.finish()
             };
             self.0.push(Case {
-                name: format!("{name}/{}", plant.name()),
+                name: format!("{name}/{}", placement.name()),
                 spec: spec.clone(),
-                is_valid: plant == Placement::Valid,
-                violated_level: violated_level.filter(|_| plant != Placement::Valid),
+                is_valid: placement == Placement::Valid,
+                violated_level: violated_level.filter(|_| placement != Placement::Valid),
                 generate: Box::new(generate),
             });
         }
     }
 
-    fn models(&mut self) {
+    fn add_model_cases(&mut self) {
         // A case name is the model's name, optionally followed by `+` and a variant.
-        let mut add = |name: &str, plants, workload: fn(&mut HistoryBuilder)| {
+        let mut add = |name: &str, placements, workload: fn(&mut HistoryBuilder)| {
             let model: ModelChoice = base_name(name).parse().expect("the model name is valid");
             let spec = Spec::new().model(model);
-            self.add(
+            self.add_case_per_placement(
                 &format!("model/{name}"),
                 (&spec, None),
-                plants,
+                placements,
                 &with_variant(name, workload),
             );
         };
-        add("register", ALL, |it| models::register(it, false));
-        add("register+crashes", ALL, |it| models::register(it, false));
-        add("cas-register", ALL, |it| models::register(it, true));
-        add("cas-register+crashes", ALL, |it| models::register(it, true));
-        add("multi-register", ALL, models::multi_register);
-        add("kv", ALL, models::kv);
-        add("mutex", WITHOUT_OLD, models::lock);
-        add("owner-lock", WITHOUT_OLD, models::lock);
-        add("set", WITHOUT_OLD, models::set);
-        add("grow-only-set", WITHOUT_OLD, |it| models::growing_set(it, "add"));
-        add("counter", ALL, |it| models::counter(it, false));
-        add("queue", WITHOUT_OLD, |it| models::container(it, ["enqueue", "dequeue"], Next::Oldest));
-        add("stack", WITHOUT_OLD, |it| models::container(it, ["push", "pop"], Next::Newest));
-        add("priority-queue", WITHOUT_OLD, |it| {
-            models::container(it, ["insert", "poll"], Next::Smallest);
+        add("register", ALL_PLACEMENTS, |it| models::register_workload(it, false));
+        add("register+crashes", ALL_PLACEMENTS, |it| models::register_workload(it, false));
+        add("cas-register", ALL_PLACEMENTS, |it| models::register_workload(it, true));
+        add("cas-register+crashes", ALL_PLACEMENTS, |it| models::register_workload(it, true));
+        add("multi-register", ALL_PLACEMENTS, models::multi_register_workload);
+        add("kv", ALL_PLACEMENTS, models::kv_workload);
+        add("mutex", WITHOUT_OLDEST_READS, models::lock_workload);
+        add("owner-lock", WITHOUT_OLDEST_READS, models::lock_workload);
+        add("set", WITHOUT_OLDEST_READS, models::set_workload);
+        add("grow-only-set", WITHOUT_OLDEST_READS, |it| models::growing_set_workload(it, "add"));
+        add("counter", ALL_PLACEMENTS, |it| models::counter_workload(it, false));
+        add("queue", WITHOUT_OLDEST_READS, |it| {
+            models::container_workload(it, ["enqueue", "dequeue"], RemovalOrder::Oldest)
         });
-        add("fencing-token", ALL, |it| models::tokens(it, "acquire"));
-        add("etcd", ALL, models::etcd);
-        add("bank", WITHOUT_OLD, models::bank);
-        add("set-full", WITHOUT_OLD, |it| models::growing_set(it, "add"));
-        add("total-queue", WITHOUT_OLD, models::total_queue);
-        add("unique-ids", WITHOUT_OLD, |it| models::tokens(it, "generate"));
-        add("echo", WITHOUT_OLD, models::echo);
-        add("monotonic", ALL, |it| models::tokens(it, "increment"));
-        add("log", WITHOUT_OLD, models::log);
-        add("watch", WITHOUT_OLD, models::watch);
-        add("lease-ttl", WITHOUT_OLD, models::lease);
-        add("comments", WITHOUT_OLD, |it| models::growing_set(it, "write"));
-        add("sequential", WITHOUT_OLD, models::subkeys);
+        add("stack", WITHOUT_OLDEST_READS, |it| {
+            models::container_workload(it, ["push", "pop"], RemovalOrder::Newest)
+        });
+        add("priority-queue", WITHOUT_OLDEST_READS, |it| {
+            models::container_workload(it, ["insert", "poll"], RemovalOrder::Smallest);
+        });
+        add("fencing-token", ALL_PLACEMENTS, |it| {
+            models::increasing_numbers_workload(it, "acquire")
+        });
+        add("etcd", ALL_PLACEMENTS, models::etcd_workload);
+        add("bank", WITHOUT_OLDEST_READS, models::bank_workload);
+        add("set-full", WITHOUT_OLDEST_READS, |it| models::growing_set_workload(it, "add"));
+        add("total-queue", WITHOUT_OLDEST_READS, models::total_queue_workload);
+        add("unique-ids", WITHOUT_OLDEST_READS, |it| {
+            models::increasing_numbers_workload(it, "generate")
+        });
+        add("echo", WITHOUT_OLDEST_READS, models::echo_workload);
+        add("monotonic", ALL_PLACEMENTS, |it| models::increasing_numbers_workload(it, "increment"));
+        add("log", WITHOUT_OLDEST_READS, models::log_workload);
+        add("watch", WITHOUT_OLDEST_READS, models::watch_workload);
+        add("lease-ttl", WITHOUT_OLDEST_READS, models::lease_workload);
+        add("comments", WITHOUT_OLDEST_READS, |it| models::growing_set_workload(it, "write"));
+        add("sequential", WITHOUT_OLDEST_READS, models::sequential_subkeys_workload);
     }
 
-    fn guarantees(&mut self) {
-        let mut add = |name: &str, plants, workload: fn(&mut HistoryBuilder)| {
+    fn add_guarantee_cases(&mut self) {
+        let mut add = |name: &str, placements, workload: fn(&mut HistoryBuilder)| {
             let guarantees: Guarantees =
                 base_name(name).parse().expect("the guarantee name is valid");
             let spec = Spec::new().guarantees(guarantees);
             let workload = with_variant(name, workload);
-            self.add(&format!("guarantee/{name}"), (&spec, None), plants, &workload);
+            self.add_case_per_placement(
+                &format!("guarantee/{name}"),
+                (&spec, None),
+                placements,
+                &workload,
+            );
         };
-        let stale_read = |it: &mut HistoryBuilder| guarantees::replicas(it, Bug::StaleRead);
+        let stale_read =
+            |it: &mut HistoryBuilder| guarantees::lagging_replicas_workload(it, Bug::StaleRead);
         for name in [
             "sequential",
             "causal-memory",
@@ -138,70 +156,103 @@ impl Cases {
             "read-your-writes",
             "monotonic-reads",
         ] {
-            add(name, ALL, stale_read);
+            add(name, ALL_PLACEMENTS, stale_read);
         }
-        // A crashed process never reads again, so it cannot see its own old write.
-        add("pram+crashes", WITHOUT_OLD, stale_read);
-        add("sequential+store-buffer", VIOLATIONS, |it| guarantees::replicas(it, STORE_BUFFER));
-        add("causal-memory+flip", VIOLATIONS, |it| guarantees::replicas(it, FLIP));
-        add("causal-convergence+two-orders", VIOLATIONS, |it| guarantees::replicas(it, TWO_ORDERS));
+        // Skip stale reads of the oldest values: the process that wrote them crashes and never
+        // reads again, so such a read would be legal.
+        add("pram+crashes", WITHOUT_OLDEST_READS, stale_read);
+        add("sequential+store-buffer", VIOLATING_PLACEMENTS, |it| {
+            guarantees::lagging_replicas_workload(it, STORE_BUFFER)
+        });
+        add("causal-memory+flip", VIOLATING_PLACEMENTS, |it| {
+            guarantees::lagging_replicas_workload(it, READS_BOTH_ORDERS)
+        });
+        add("causal-convergence+two-orders", VIOLATING_PLACEMENTS, |it| {
+            guarantees::lagging_replicas_workload(it, CLIENTS_DISAGREE_ON_ORDER)
+        });
         for name in ["regular", "safe"] {
-            add(name, ALL, |it| models::register(it, false));
+            add(name, ALL_PLACEMENTS, |it| models::register_workload(it, false));
         }
         for name in ["regular+cas", "causal+cas", "read-your-writes+cas", "monotonic-reads+cas"] {
-            add(name, &[Placement::Late], |it| models::register(it, true));
+            add(name, &[Placement::Late], |it| models::register_workload(it, true));
         }
         for name in ["no-lost-writes", "monotonic-writes", "writes-follow-reads"] {
-            add(name, WITHOUT_OLD, |it| guarantees::replicas(it, Bug::LostWrite));
+            add(name, WITHOUT_OLDEST_READS, |it| {
+                guarantees::lagging_replicas_workload(it, Bug::LostWrite)
+            });
         }
-        add("convergence", WITHOUT_OLD, |it| guarantees::replicas(it, Bug::Divergence));
-        add("no-resurrection", WITHOUT_OLD, |it| guarantees::replicas(it, Bug::Resurrection));
-        add("no-values-from-nowhere", WITHOUT_OLD, |it| guarantees::replicas(it, THIN_AIR));
-        add("no-values-from-nowhere+counter", WITHOUT_OLD, |it| models::counter(it, true));
+        add("convergence", WITHOUT_OLDEST_READS, |it| {
+            guarantees::lagging_replicas_workload(it, Bug::Divergence)
+        });
+        add("no-resurrection", WITHOUT_OLDEST_READS, |it| {
+            guarantees::lagging_replicas_workload(it, Bug::Resurrection)
+        });
+        add("no-values-from-nowhere", WITHOUT_OLDEST_READS, |it| {
+            guarantees::lagging_replicas_workload(it, READS_UNWRITTEN_VALUE)
+        });
+        add("no-values-from-nowhere+counter", WITHOUT_OLDEST_READS, |it| {
+            models::counter_workload(it, true)
+        });
         for name in [
             "no-false-concurrency",
             "read-your-writes+siblings",
             "monotonic-reads+siblings",
             "no-lost-writes+siblings",
         ] {
-            add(name, WITHOUT_OLD, guarantees::siblings);
+            add(name, WITHOUT_OLDEST_READS, guarantees::siblings_workload);
         }
     }
 
-    fn levels(&mut self) {
+    fn add_isolation_level_cases(&mut self) {
         let literal = Anomaly::Transactions;
         let dirty_write = literal(&["w x 1, w y 1", "w x 2, w y 2", "r x 1 2", "r y 2 1"]);
         let long_fork = literal(&["w x 1", "w y 1", "r x 1, r y", "r x, r y 1"]);
         let anomalies = [
-            ("read-uncommitted", VIOLATIONS, dirty_write),
-            ("read-committed", VIOLATIONS, literal(&["w x 1, r y 1", "w y 1, r x 1"])),
-            ("read-atomic", VIOLATIONS, literal(&["w x 1, w y 1", "r x, r y 1"])),
-            ("causal", VIOLATIONS, literal(&["w x 1", "r x 1, w y 1", "r y 1, r x"])),
-            ("prefix", VIOLATIONS, long_fork),
-            ("snapshot-isolation", VIOLATIONS, literal(&["r x, w x 1", "r x, w x 2"])),
-            ("serializable", VIOLATIONS, literal(&["r x, w y 1", "r y, w x 1"])),
-            ("session-read-atomic", &ALL[1..], Anomaly::StaleRead { in_session: true }),
-            ("strict-read-atomic", ALL, Anomaly::StaleRead { in_session: false }),
+            ("read-uncommitted", VIOLATING_PLACEMENTS, dirty_write),
+            ("read-committed", VIOLATING_PLACEMENTS, literal(&["w x 1, r y 1", "w y 1, r x 1"])),
+            ("read-atomic", VIOLATING_PLACEMENTS, literal(&["w x 1, w y 1", "r x, r y 1"])),
+            ("causal", VIOLATING_PLACEMENTS, literal(&["w x 1", "r x 1, w y 1", "r y 1, r x"])),
+            ("prefix", VIOLATING_PLACEMENTS, long_fork),
+            ("snapshot-isolation", VIOLATING_PLACEMENTS, literal(&["r x, w x 1", "r x, w x 2"])),
+            ("serializable", VIOLATING_PLACEMENTS, literal(&["r x, w y 1", "r y, w x 1"])),
+            ("session-read-atomic", &ALL_PLACEMENTS[1..], Anomaly::StaleRead { in_session: true }),
+            ("strict-read-atomic", ALL_PLACEMENTS, Anomaly::StaleRead { in_session: false }),
         ];
         for (data, is_list) in [("lists", true), ("registers", false), ("registers+crashes", false)]
         {
             // A dirty write cannot be observed on registers.
-            for (level, plants, anomaly) in anomalies.into_iter().skip(usize::from(!is_list)) {
-                let workload =
-                    with_variant(data, move |it| transactions::store(it, is_list, anomaly));
-                // A crashed process never reads again, so it cannot see its own old write.
+            for (level, placements, anomaly) in anomalies.into_iter().skip(usize::from(!is_list)) {
+                let workload = with_variant(data, move |it| {
+                    transactions::transaction_workload(it, is_list, anomaly)
+                });
+                // Skip stale reads of the oldest values: the process that wrote them crashes and
+                // never reads again, so such a read would be legal.
                 let skips_old_reads = data.ends_with("+crashes") && level.starts_with("session");
-                let plants = if skips_old_reads { VIOLATIONS } else { plants };
+                let placements = if skips_old_reads { VIOLATING_PLACEMENTS } else { placements };
                 let name = format!("txn/{data}/{level}");
-                self.add(&name, (&Spec::new(), Some(level)), plants, &workload);
+                self.add_case_per_placement(
+                    &name,
+                    (&Spec::new(), Some(level)),
+                    placements,
+                    &workload,
+                );
             }
         }
         let in_call_order: Workload = Rc::new(|script| {
             script.overlap.0 = 0;
-            transactions::store(script, false, Anomaly::StaleRead { in_session: true });
+            transactions::transaction_workload(
+                script,
+                false,
+                Anomaly::StaleRead { in_session: true },
+            );
         });
         let check = (&Spec::new(), Some("session-read-atomic"));
-        self.add("txn/registers/in-call-order", check, &[Placement::LateOld], &in_call_order);
+        self.add_case_per_placement(
+            "txn/registers/in-call-order",
+            check,
+            &[Placement::LateOld],
+            &in_call_order,
+        );
         self.0.push(Case {
             name: "txn/registers/wide-without-times/valid".to_owned(),
             spec: Spec::new().levels(["serializable".parse().expect("the level name is valid")]),

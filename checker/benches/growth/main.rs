@@ -29,8 +29,9 @@ use cases::Case;
 
 /// The time limit of `rashomon check`.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// If checking N operations takes more seconds than this, the run with 10 N is skipped.
-const TOO_SLOW: f64 = 3.0;
+/// If the check of the smaller history takes more seconds than this, the ten times larger history
+/// is skipped.
+const MAX_SMALL_RUN_SECONDS: f64 = 3.0;
 
 #[derive(Serialize, Deserialize)]
 struct Measurement {
@@ -49,7 +50,7 @@ fn main() -> ExitCode {
         && flag == "--measure"
     {
         let case = cases.iter().find(|case| case.name == *name).expect("the case name is valid");
-        println!("{}", serde_json::json!(measure(case, file.as_ref())));
+        println!("{}", serde_json::json!(measure_check(case, file.as_ref())));
         return ExitCode::SUCCESS;
     }
     // `cargo test --benches` passes no `--bench`, and must not take minutes.
@@ -63,7 +64,7 @@ fn main() -> ExitCode {
     let mut failures = 0;
     for case in &cases {
         if filters.is_empty() || filters.iter().any(|filter| case.name.contains(*filter)) {
-            failures += usize::from(!run(case, largest));
+            failures += usize::from(!run_case(case, largest));
         }
     }
     if failures > 0 {
@@ -73,14 +74,15 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Prints the row of `case`. Returns `true` if both verdicts are the expected ones.
-fn run(case: &Case, largest: usize) -> bool {
-    let small = spawn(case, largest / 10);
-    if small.seconds > TOO_SLOW {
+/// Measures `case` at two history sizes and prints its table row. Returns `true` if both verdicts
+/// are the expected ones.
+fn run_case(case: &Case, largest: usize) -> bool {
+    let small = measure_in_child_process(case, largest / 10);
+    if small.seconds > MAX_SMALL_RUN_SECONDS {
         println!("{:56} {:8.3}  too slow for 10 N  {}", case.name, small.seconds, small.remark);
         return false;
     }
-    let large = spawn(case, largest);
+    let large = measure_in_child_process(case, largest);
     let mismatch = small.mismatch.or(large.mismatch);
     println!(
         "{:56} {:8.3} {:8.3} {:6.1}x {:8.0} {:8.0} {:6.1}x  {}",
@@ -97,7 +99,7 @@ fn run(case: &Case, largest: usize) -> bool {
 }
 
 /// Measures `case` in a new process, so that the peak memory is that of the check alone.
-fn spawn(case: &Case, operations: usize) -> Measurement {
+fn measure_in_child_process(case: &Case, operations: usize) -> Measurement {
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
     fs::write(&file, (case.generate)(operations)).expect("the history can be written");
     let mut command = Command::new(env::current_exe().expect("the path of this binary is known"));
@@ -111,7 +113,7 @@ fn spawn(case: &Case, operations: usize) -> Measurement {
     })
 }
 
-fn measure(case: &Case, file: &Path) -> Measurement {
+fn measure_check(case: &Case, file: &Path) -> Measurement {
     let started = cpu_seconds();
     let spec = case.spec.clone().limits(Options::within(TIME_LIMIT));
     let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));

@@ -7,10 +7,10 @@ use rand_chacha::ChaCha8Rng;
 
 const CLIENTS: usize = 10;
 /// Nanoseconds between two operations taking effect.
-const TICK: u64 = 1_000;
+const STEP_INTERVAL_NS: u64 = 1_000;
 /// Number of steps between violations, and between a single violation and the start or end of the
 /// history.
-const SPACING: usize = 100;
+const VIOLATION_SPACING: usize = 100;
 
 /// Positions at which violations are planted in a history.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Placement {
 pub(crate) struct HistoryBuilder {
     pub(crate) steps: usize,
     pub(crate) step: usize,
-    pub(crate) plant: Placement,
+    pub(crate) placement: Placement,
     /// Whether 1% of the concurrent operations are indeterminate. The client then continues as a
     /// new process.
     pub(crate) crashes: bool,
@@ -51,13 +51,13 @@ pub(crate) struct HistoryBuilder {
 }
 
 impl HistoryBuilder {
-    pub(crate) fn new(steps: usize, plant: Placement) -> Self {
+    pub(crate) fn new(steps: usize, placement: Placement) -> Self {
         HistoryBuilder {
             steps,
             step: 0,
-            plant,
+            placement,
             crashes: false,
-            overlap: (6 * TICK, 6 * TICK),
+            overlap: (6 * STEP_INTERVAL_NS, 6 * STEP_INTERVAL_NS),
             rng: ChaCha8Rng::seed_from_u64(1),
             events: Vec::new(),
             now: 0,
@@ -68,19 +68,23 @@ impl HistoryBuilder {
 
     /// Starts the next step, and returns whether it should plant a violation. Returns `None` after
     /// the last step.
-    pub(crate) fn advance(&mut self) -> Option<bool> {
+    pub(crate) fn next_step(&mut self) -> Option<bool> {
         self.step += 1;
-        (self.step <= self.steps).then_some(match self.plant {
+        (self.step <= self.steps).then_some(match self.placement {
             Placement::Valid => false,
-            Placement::Early => self.step == SPACING,
-            Placement::Late | Placement::LateOld => self.step + SPACING == self.steps,
-            Placement::Many | Placement::ManyOld => self.step.is_multiple_of(SPACING),
+            Placement::Early => self.step == VIOLATION_SPACING,
+            Placement::Late | Placement::LateOld => self.step + VIOLATION_SPACING == self.steps,
+            Placement::Many | Placement::ManyOld => self.step.is_multiple_of(VIOLATION_SPACING),
         })
     }
 
     /// Returns the value for a stale read: `first` for `LateOld` and `ManyOld`, otherwise `recent`.
-    pub(crate) fn stale<T>(&self, first: T, recent: T) -> T {
-        if matches!(self.plant, Placement::LateOld | Placement::ManyOld) { first } else { recent }
+    pub(crate) fn stale_value<T>(&self, first: T, recent: T) -> T {
+        if matches!(self.placement, Placement::LateOld | Placement::ManyOld) {
+            first
+        } else {
+            recent
+        }
     }
 
     pub(crate) fn random_below(&mut self, end: usize) -> usize {
@@ -101,33 +105,33 @@ impl HistoryBuilder {
     }
 
     /// Records an operation by a random client. Arguments and results are JSON.
-    pub(crate) fn any(&mut self, op: Op) {
+    pub(crate) fn record_by_any_client(&mut self, op: Op) {
         let client = self.client();
-        self.by(client, op);
+        self.record_by_client(client, op);
     }
 
     /// Records an operation by `client` that may overlap with others.
-    pub(crate) fn by(&mut self, client: usize, op: Op) {
+    pub(crate) fn record_by_client(&mut self, client: usize, op: Op) {
         let crashes = self.crashes && self.random_below(100) == 0;
         self.record(client, op, crashes);
     }
 
     /// Records an operation that overlaps with no other, so that a violation is certain.
-    pub(crate) fn isolated(&mut self, client: usize, op: Op) {
+    pub(crate) fn record_isolated(&mut self, client: usize, op: Op) {
         self.wait_for_all_clients();
         self.record(client, op, false);
         self.wait_for_all_clients();
     }
 
-    /// Like [`isolated`](Self::isolated), but uses a new process that performs no other operation.
-    pub(crate) fn by_new_process(&mut self, op: Op) {
+    /// Like [`Self::record_isolated`], but uses a new process that performs no other operation.
+    pub(crate) fn record_by_new_process(&mut self, op: Op) {
         let process = std::mem::replace(&mut self.clients[0].0, 100_000_000 + self.step);
-        self.isolated(0, op);
+        self.record_isolated(0, op);
         self.clients[0].0 = process;
     }
 
     /// Marks the start of the final reads.
-    pub(crate) fn final_reads(&mut self) {
+    pub(crate) fn start_final_reads(&mut self) {
         self.wait_for_all_clients();
         let fields = r#""process":"monitor","type":"info","f":"final-reads""#;
         self.events.push((self.now, false, fields.to_owned()));
@@ -149,7 +153,7 @@ impl HistoryBuilder {
 
     fn record(&mut self, client: usize, Op { head, input, output }: Op, crashes: bool) {
         let (process, idle) = self.clients[client];
-        self.now = idle.max(self.now + TICK);
+        self.now = idle.max(self.now + STEP_INTERVAL_NS);
         let call = idle.max(self.now.saturating_sub(self.rng.random_range(0..=self.overlap.0)));
         let ret = self.now + self.rng.random_range(0..=self.overlap.1);
         let line =

@@ -14,13 +14,15 @@ pub(crate) enum Anomaly {
     StaleRead { in_session: bool },
 }
 
-/// Generates transactions of 1 to 4 operations on 5 keys, one of which is replaced after every 50
-/// transactions. Half of the operations are blind writes.
-pub(crate) fn store(script: &mut HistoryBuilder, is_list: bool, anomaly: Anomaly) {
+/// Generates transactions of 1 to 4 operations on a sliding window of 5 keys, which advances by one
+/// key every 50 transactions. Half of the operations are blind writes.
+pub(crate) fn transaction_workload(script: &mut HistoryBuilder, is_list: bool, anomaly: Anomaly) {
     let mut store = Store { is_list, values: HashMap::new() };
     let first = [script.fresh_value(), script.fresh_value()];
-    first.into_iter().for_each(|value| script.isolated(0, store.run(&[(0, Some(value))])));
-    while let Some(is_violation) = script.advance() {
+    first.into_iter().for_each(|value| {
+        script.record_isolated(0, store.execute_transaction(&[(0, Some(value))]))
+    });
+    while let Some(is_violation) = script.next_step() {
         let base = script.step as u64 / 50;
         match anomaly {
             _ if !is_violation => {
@@ -30,23 +32,30 @@ pub(crate) fn store(script: &mut HistoryBuilder, is_list: bool, anomaly: Anomaly
                         (key, (script.random_below(2) == 0).then(|| script.fresh_value()))
                     })
                     .collect();
-                script.any(store.run(&steps));
+                script.record_by_any_client(store.execute_transaction(&steps));
             }
             Anomaly::Transactions(transactions) => {
                 let suffix = script.fresh_value();
-                for (client, transaction) in transactions.iter().enumerate() {
-                    script.isolated(client, store.literal(suffix, transaction));
+                for (client, build_transaction) in transactions.iter().enumerate() {
+                    script.record_isolated(
+                        client,
+                        store.parse_transaction(suffix, build_transaction),
+                    );
                 }
             }
             Anomaly::StaleRead { in_session } => {
                 let (old, new) = (script.fresh_value(), script.fresh_value());
-                script.isolated(0, store.run(&[(base, Some(old))]));
+                script.record_isolated(0, store.execute_transaction(&[(base, Some(old))]));
                 let recent = (base, store.values[&base].clone());
-                script.isolated(0, store.run(&[(base, Some(new))]));
-                let (key, seen) = script.stale((0, vec![first[0]]), recent);
-                let (input, output) = store.read(&key.to_string(), &seen);
+                script.record_isolated(0, store.execute_transaction(&[(base, Some(new))]));
+                let (key, seen) = script.stale_value((0, vec![first[0]]), recent);
+                let (input, output) = store.read_step_json(&key.to_string(), &seen);
                 let op = Op::new("txn", list([input]), list([output]));
-                if in_session { script.isolated(0, op) } else { script.by_new_process(op) }
+                if in_session {
+                    script.record_isolated(0, op)
+                } else {
+                    script.record_by_new_process(op)
+                }
             }
         }
     }
@@ -60,41 +69,45 @@ struct Store {
 
 impl Store {
     /// Executes a transaction. Each step is a key with the value to write, or `None` for a read.
-    fn run(&mut self, steps: &[(u64, Option<u64>)]) -> Op {
+    fn execute_transaction(&mut self, steps: &[(u64, Option<u64>)]) -> Op {
         let step = |&(key, value): &(u64, Option<u64>)| {
             self.values.entry(key).or_default().extend(value);
             match value {
-                Some(value) => self.write(&key.to_string(), value),
-                None => self.read(&key.to_string(), &self.values[&key]),
+                Some(value) => self.write_step_json(&key.to_string(), value),
+                None => self.read_step_json(&key.to_string(), &self.values[&key]),
             }
         };
-        transaction(steps.iter().map(step))
+        build_transaction(steps.iter().map(step))
     }
 
     /// Parses a transaction such as `r x, w y 1`, appending `suffix` to each key.
-    fn literal(&self, suffix: u64, text: &str) -> Op {
-        transaction(text.split(", ").map(|step| {
+    fn parse_transaction(&self, suffix: u64, text: &str) -> Op {
+        build_transaction(text.split(", ").map(|step| {
             let words: Vec<&str> = step.split(' ').collect();
             let key = format!("\"{}{suffix}\"", words[1]);
             let values: Vec<u64> =
                 words[2..].iter().map(|it| it.parse().expect("values are integers")).collect();
-            if words[0] == "w" { self.write(&key, values[0]) } else { self.read(&key, &values) }
+            if words[0] == "w" {
+                self.write_step_json(&key, values[0])
+            } else {
+                self.read_step_json(&key, &values)
+            }
         }))
     }
 
-    fn write(&self, key: &str, value: u64) -> (String, String) {
+    fn write_step_json(&self, key: &str, value: u64) -> (String, String) {
         let step = format!(r#"["{}",{key},{value}]"#, if self.is_list { "append" } else { "w" });
         (step.clone(), step)
     }
 
-    fn read(&self, key: &str, values: &[u64]) -> (String, String) {
+    fn read_step_json(&self, key: &str, values: &[u64]) -> (String, String) {
         let seen = if self.is_list { list(values) } else { nullable(values.last()) };
         (format!(r#"["r",{key},null]"#), format!(r#"["r",{key},{seen}]"#))
     }
 }
 
 /// Builds a transaction from the `(invocation, completion)` JSON of its steps.
-fn transaction(steps: impl Iterator<Item = (String, String)>) -> Op {
+fn build_transaction(steps: impl Iterator<Item = (String, String)>) -> Op {
     let (input, output): (Vec<_>, Vec<_>) = steps.unzip();
     Op::new("txn", list(input), list(output))
 }

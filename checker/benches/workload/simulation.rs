@@ -21,7 +21,8 @@ pub(crate) struct Request {
 
 /// A sequential object, together with the generator of its operations.
 pub(crate) trait Object {
-    /// Generates the next request of `client`. `fresh` is unique to this request.
+    /// Generates the next request of `client`. `fresh` is a number unique to this request, for use
+    /// as a value.
     fn request(&mut self, client: usize, fresh: i64, rng: &mut ChaCha8Rng) -> Request;
 
     /// Applies `request` and returns its result, or `None` if the client must wait.
@@ -30,7 +31,7 @@ pub(crate) trait Object {
 
 /// State of a simulated client.
 #[derive(Debug)]
-enum Client {
+enum ClientState {
     Idle,
     Invoked(Request),
     Applied(Request),
@@ -42,7 +43,7 @@ enum Client {
 #[derive(Debug)]
 pub(crate) struct Simulation<O> {
     object: O,
-    clients: Vec<Client>,
+    clients: Vec<ClientState>,
     nodes: Vec<Arc<str>>,
     /// Interned function names, shared by all events.
     names: Vec<Arc<str>>,
@@ -61,7 +62,7 @@ pub(crate) struct Simulation<O> {
 pub(crate) fn simulate<O: Object>(object: O, operations: usize, clients: usize) -> Simulation<O> {
     Simulation {
         object,
-        clients: (0..clients).map(|_| Client::Idle).collect(),
+        clients: (0..clients).map(|_| ClientState::Idle).collect(),
         nodes: (1..=5).map(|number| format!("n{number}").into()).collect(),
         names: Vec::new(),
         rng: ChaCha8Rng::seed_from_u64(1),
@@ -74,12 +75,12 @@ pub(crate) fn simulate<O: Object>(object: O, operations: usize, clients: usize) 
 }
 
 impl<O: Object> Simulation<O> {
-    fn name(&mut self, f: &str) -> Arc<str> {
-        let known = self.names.iter().find(|name| ***name == *f);
+    fn intern_name(&mut self, f: &str) -> Arc<str> {
+        let known = self.names.iter().find(|intern_name| ***intern_name == *f);
         known.cloned().unwrap_or_else(|| {
-            let name: Arc<str> = f.into();
-            self.names.push(Arc::clone(&name));
-            name
+            let intern_name: Arc<str> = f.into();
+            self.names.push(Arc::clone(&intern_name));
+            intern_name
         })
     }
 
@@ -91,7 +92,7 @@ impl<O: Object> Simulation<O> {
             time: Some(self.time),
             process: Process::Client(client as u64),
             kind,
-            f: self.name(request.f),
+            f: self.intern_name(request.f),
             key: request.key,
             value: request.value,
             node: Some(Arc::clone(&self.nodes[client % self.nodes.len()])),
@@ -102,34 +103,34 @@ impl<O: Object> Simulation<O> {
 
     /// Advances `client` by one state, and returns the resulting event, if any.
     fn step(&mut self, client: usize) -> Option<Event> {
-        match std::mem::replace(&mut self.clients[client], Client::Finished) {
-            Client::Idle if self.invoked < self.operations => {
+        match std::mem::replace(&mut self.clients[client], ClientState::Finished) {
+            ClientState::Idle if self.invoked < self.operations => {
                 self.invoked += 1;
                 let request = self.object.request(client, self.invoked as i64, &mut self.rng);
-                self.clients[client] = Client::Invoked(request.clone());
+                self.clients[client] = ClientState::Invoked(request.clone());
                 Some(self.event(client, EventType::Invoke, request))
             }
-            Client::Invoked(request) => {
+            ClientState::Invoked(request) => {
                 match self.object.apply(client, &request) {
                     Some(value) => {
-                        self.clients[client] = Client::Applied(Request { value, ..request });
+                        self.clients[client] = ClientState::Applied(Request { value, ..request });
                     }
                     None if self.invoked < self.operations => {
-                        self.clients[client] = Client::Invoked(request);
+                        self.clients[client] = ClientState::Invoked(request);
                     }
                     None => self.active -= 1,
                 }
                 None
             }
-            Client::Applied(request) => {
-                self.clients[client] = Client::Idle;
+            ClientState::Applied(request) => {
+                self.clients[client] = ClientState::Idle;
                 Some(self.event(client, EventType::Ok, request))
             }
-            Client::Idle => {
+            ClientState::Idle => {
                 self.active -= 1;
                 None
             }
-            Client::Finished => None,
+            ClientState::Finished => None,
         }
     }
 }

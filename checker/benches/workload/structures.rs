@@ -40,7 +40,7 @@ impl Object for Structure {
             "queue" => ("dequeue", Value::Nil),
             "stack" if is_update => ("push", number),
             "stack" => ("pop", Value::Nil),
-            // Adding `fresh` in the low bits makes the random priority unique.
+            // Add the request's unique number in the low bits, so that no two priorities are equal.
             "priority-queue" if is_update => {
                 ("insert", Value::Int((i64::from(rng.random::<u32>()) << 24) + fresh))
             }

@@ -32,11 +32,11 @@ fn bank(sim: &mut Sim, key: Option<&'static str>, initial_balance: i64) {
     }
 }
 
-fn same_totals(sim: &mut Sim) {
+fn simulate_banks_with_equal_totals(sim: &mut Sim) {
     sim.keys(|sim, key| bank(sim, key, 3));
 }
 
-fn any_totals(sim: &mut Sim) {
+fn simulate_banks_with_any_totals(sim: &mut Sim) {
     sim.keys(|sim, key| {
         let initial_balance = 2 + sim.below(3);
         bank(sim, key, initial_balance);
@@ -54,20 +54,23 @@ fn oracle(ops: &[Op], totals: &[i64]) -> Names {
 
 #[test]
 fn a_correct_bank_is_valid() {
-    assert_correct("bank", any_totals);
-    assert_correct("bank(total=9)", same_totals);
+    assert_correct("bank", simulate_banks_with_any_totals);
+    assert_correct("bank(total=9)", simulate_banks_with_equal_totals);
 }
 
 #[test]
 fn agrees_with_the_oracle() {
     let properties = ["constant-total", "no-negative-balances"];
     let any: Vec<i64> = (-30..=12).collect();
-    assert_agrees_on_bugs("bank", any_totals, &properties, |ops, found| {
+    assert_agrees_on_bugs("bank", simulate_banks_with_any_totals, &properties, |ops, found| {
         *found == per_key(ops, |ops| oracle(ops, &any))
     });
-    assert_agrees_on_bugs("bank(total=9)", same_totals, &properties, |ops, found| {
-        *found == per_key(ops, |ops| oracle(ops, &[9]))
-    });
+    assert_agrees_on_bugs(
+        "bank(total=9)",
+        simulate_banks_with_equal_totals,
+        &properties,
+        |ops, found| *found == per_key(ops, |ops| oracle(ops, &[9])),
+    );
 }
 
 fn reads(balances: &[&str]) -> String {
@@ -75,7 +78,7 @@ fn reads(balances: &[&str]) -> String {
 }
 
 #[test]
-fn one_read_tests_only_a_given_total() {
+fn a_single_read_is_checked_only_if_the_total_is_given() {
     assert_untested(&check(Some("bank"), &reads(&["[1,2,3]"])));
     assert_valid(&check(Some("bank(total=6)"), &reads(&["[1,2,3]"])));
 }

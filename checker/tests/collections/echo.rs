@@ -8,7 +8,7 @@ fn reply(payload: Value) -> Value {
     Value::map([("type".into(), "echo_ok".into()), ("echo".into(), payload)])
 }
 
-fn system(sim: &mut Sim) {
+fn simulate_echo_server(sim: &mut Sim) {
     for _ in 0..4 {
         let ((end, _), sent) = (sim.step(), sim.below(3));
         let payload = Value::Int(if sim.bug(0.2) { sim.below(3) } else { sent });
@@ -19,7 +19,7 @@ fn system(sim: &mut Sim) {
 
 #[test]
 fn a_correct_server_is_valid() {
-    assert_correct("echo", system);
+    assert_correct("echo", simulate_echo_server);
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn agrees_with_the_oracle() {
     let is_wrong = |op: &Op| {
         op.is_ok("echo") && ![op.input.clone(), reply(op.input.clone())].contains(&op.output)
     };
-    assert_agrees_on_bugs("echo", system, &["same-echo"], |ops, found| {
+    assert_agrees_on_bugs("echo", simulate_echo_server, &["same-echo"], |ops, found| {
         *found == names([("same-echo", ops.iter().any(is_wrong))])
     });
 }

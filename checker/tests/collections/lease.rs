@@ -7,8 +7,9 @@ use crate::support::*;
 /// The longest time to live that the simulated store grants, in milliseconds.
 const MAX_TTL: i64 = 70;
 
-fn system(sim: &mut Sim) {
-    // The first result shows that this store shortens leases.
+fn simulate_lease_store(sim: &mut Sim) {
+    // Start with a grant that requests 200 ms and receives `MAX_TTL`, so that the checker sees that
+    // this store shortens leases.
     sim.record("grant", Some("first"), 200.into(), MAX_TTL.into(), End::Ok);
     sim.now += 50;
     sim.keys(|sim, key| {
@@ -45,7 +46,7 @@ fn system(sim: &mut Sim) {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum LeaseState {
     NotGranted,
     /// `since` is the latest invocation of a grant or renewal that has taken effect.
     Alive {
@@ -55,25 +56,25 @@ enum State {
     Gone,
 }
 
-fn apply(state: State, op: &Op) -> Option<State> {
+fn apply_operation(state: LeaseState, op: &Op) -> Option<LeaseState> {
     let extend = |since: u64| {
         let (since, ttl) = (since.max(op.call), op.output.as_int().expect("a time to live"));
-        State::Alive { since, until: since + ttl as u64 * MS }
+        LeaseState::Alive { since, until: since + ttl as u64 * MS }
     };
     match (op.f, state) {
-        ("grant", State::NotGranted) => Some(extend(0)),
-        ("renew", State::Alive { since, .. }) => Some(extend(since)),
-        ("revoke", State::Alive { .. }) => Some(State::Gone),
+        ("grant", LeaseState::NotGranted) => Some(extend(0)),
+        ("renew", LeaseState::Alive { since, .. }) => Some(extend(since)),
+        ("revoke", LeaseState::Alive { .. }) => Some(LeaseState::Gone),
         ("revoke", _) => Some(state),
         ("alive", _) => {
-            (op.output == Value::Bool(matches!(state, State::Alive { .. }))).then_some(state)
+            (op.output == Value::Bool(matches!(state, LeaseState::Alive { .. }))).then_some(state)
         }
         _ => None,
     }
 }
 
 /// Tries every order of the operations and the expiry. Indeterminate operations may be left out.
-fn is_explained(state: State, now: u64, rest: &[&Op]) -> bool {
+fn has_valid_order(state: LeaseState, now: u64, rest: &[&Op]) -> bool {
     let deadline = rest.iter().filter(|op| op.end == End::Ok).map(|op| op.ret).min();
     let Some(deadline) = deadline else { return true };
     if now > deadline {
@@ -81,27 +82,28 @@ fn is_explained(state: State, now: u64, rest: &[&Op]) -> bool {
     }
     let is_next = |i: usize| {
         let others = [&rest[..i], &rest[i + 1..]].concat();
-        apply(state, rest[i]).is_some_and(|next| is_explained(next, now.max(rest[i].call), &others))
+        apply_operation(state, rest[i])
+            .is_some_and(|next| has_valid_order(next, now.max(rest[i].call), &others))
     };
     (0..rest.len()).any(is_next)
-        || matches!(state, State::Alive { until, .. } if is_explained(State::Gone, now.max(until), rest))
+        || matches!(state, LeaseState::Alive { until, .. } if has_valid_order(LeaseState::Gone, now.max(until), rest))
 }
 
 fn oracle(ops: &[Op]) -> Names {
     let possible: Vec<&Op> = ops.iter().filter(|op| op.end != End::Fail).collect();
-    names([("some property", !is_explained(State::NotGranted, 0, &possible))])
+    names([("some property", !has_valid_order(LeaseState::NotGranted, 0, &possible))])
 }
 
 #[test]
 fn a_correct_store_is_valid() {
-    assert_correct("lease-ttl", system);
+    assert_correct("lease-ttl", simulate_lease_store);
 }
 
 #[test]
 fn agrees_with_the_oracle() {
     assert_agrees_on_bugs(
         "lease-ttl",
-        system,
+        simulate_lease_store,
         &["no-early-expiry", "no-revived-leases"],
         |ops, found| found.is_empty() == per_key(ops, oracle).is_empty(),
     );

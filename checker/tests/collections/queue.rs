@@ -6,13 +6,14 @@ use crate::support::*;
 
 const PROPERTIES: [&str; 3] = ["no-lost-messages", "no-messages-from-nowhere", "no-duplicates"];
 /// Number of distinct messages. It is small, so that some are enqueued more than once.
-const VALUES: i64 = 3;
+const DISTINCT_MESSAGES: i64 = 3;
 
-fn system(sim: &mut Sim) {
+fn simulate_queue(sim: &mut Sim) {
     sim.keys(|sim, key| {
         let mut queue: Vec<Value> = Vec::new();
         for _ in 0..7 {
-            let ((end, takes_effect), message) = (sim.step(), Value::Int(sim.below(VALUES)));
+            let ((end, takes_effect), message) =
+                (sim.step(), Value::Int(sim.below(DISTINCT_MESSAGES)));
             if sim.below(2) == 0 {
                 if takes_effect && !sim.bug(0.15) {
                     queue.push(message.clone());
@@ -43,7 +44,7 @@ fn was_emptied(ops: &[Op]) -> bool {
 /// Tries every way to pair deliveries with enqueues.
 fn oracle(ops: &[Op]) -> Names {
     let (mut found, mut missing) = (Names::new(), 0);
-    for message in (0..VALUES).map(Value::Int) {
+    for message in (0..DISTINCT_MESSAGES).map(Value::Int) {
         let mut deliveries: Vec<&Op> =
             ops.iter().filter(|op| op.is_ok("dequeue") && op.output == message).collect();
         for drain in ops.iter().filter(|op| op.is_ok("drain")) {
@@ -73,12 +74,12 @@ fn oracle(ops: &[Op]) -> Names {
 
 #[test]
 fn a_correct_queue_is_valid() {
-    assert_correct("total-queue(once)", system);
+    assert_correct("total-queue(once)", simulate_queue);
 }
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_agrees_on_bugs("total-queue", system, &PROPERTIES, |ops, found| {
+    assert_agrees_on_bugs("total-queue", simulate_queue, &PROPERTIES, |ops, found| {
         *found == per_key(ops, oracle)
     });
 }

@@ -8,7 +8,7 @@ const PROPERTIES: [&str; 4] =
     ["no-lost-elements", "no-elements-from-nowhere", "no-duplicates", "no-stale-reads"];
 const ELEMENTS: i64 = 4;
 
-fn system(sim: &mut Sim) {
+fn simulate_set(sim: &mut Sim) {
     sim.keys(|sim, key| {
         let mut set: Vec<Value> = Vec::new();
         for _ in 0..8 {
@@ -35,7 +35,7 @@ fn oracle(ops: &[Op]) -> Names {
         let adds = || ops.iter().filter(|op| op.is_possible("add") && op.input == element);
         let occurrences = |read: &Op| read.items().iter().filter(|it| **it == element).count();
         let present = || reads().filter(|read| occurrences(read) > 0);
-        // An element that was never added is reported only as coming from nowhere.
+        // An element that was never added is reported only as an unexpected element.
         let must_contain =
             |read: &Op| adds().count() > 0 && adds().chain(present()).any(|it| it.precedes(read));
         let missed = || reads().filter(|read| occurrences(read) == 0 && must_contain(read));
@@ -55,12 +55,12 @@ fn oracle(ops: &[Op]) -> Names {
 
 #[test]
 fn a_correct_set_is_valid() {
-    assert_correct("set-full(linearizable)", system);
+    assert_correct("set-full(linearizable)", simulate_set);
 }
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_agrees_on_bugs("set-full", system, &PROPERTIES, |ops, found| {
+    assert_agrees_on_bugs("set-full", simulate_set, &PROPERTIES, |ops, found| {
         *found == per_key(ops, oracle)
     });
 }

@@ -1,4 +1,5 @@
-//! Simulated operations, and the comparisons that all collections share.
+//! Helpers shared by the tests of the collection checkers: simulated operations, and comparisons
+//! with an oracle.
 
 use std::collections::BTreeSet;
 
@@ -101,7 +102,8 @@ impl Sim {
         self.ops.push(Op { f, key, input, output, end, call, ret });
     }
 
-    /// Runs `object` for one or two keys, over the same period.
+    /// Runs the simulation `object` once for each of one or two keys. The runs cover the same
+    /// period of time.
     pub(crate) fn keys(&mut self, object: impl Fn(&mut Sim, Option<&'static str>)) {
         let start = self.now;
         if self.rng.random_bool(0.7) {
@@ -170,13 +172,13 @@ fn events(ops: &[Op]) -> Vec<Event> {
     events
 }
 
-fn violated(collection: &Collection, events: &[Event]) -> Names {
+fn violated_properties(collection: &Collection, events: &[Event]) -> Names {
     let history = History::from_events(events).expect("a history");
     let properties = collection.check(&history).expect("operations of the collection").into_iter();
     properties.filter(|it| matches!(it.finding, Finding::Violated(_))).map(|it| it.name).collect()
 }
 
-fn simulated(seed: u64, is_buggy: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {
+fn simulate_operations(seed: u64, is_buggy: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {
     let rng = ChaCha8Rng::seed_from_u64(seed);
     let mut sim = Sim { rng, ops: Vec::new(), now: 1_000, is_buggy };
     system(&mut sim);
@@ -187,19 +189,19 @@ fn simulated(seed: u64, is_buggy: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {
 pub(crate) fn assert_correct(model: &str, system: impl Fn(&mut Sim)) {
     let collection = model.parse().expect("a collection");
     for seed in 0..SEEDS / 5 {
-        let ops = simulated(seed, false, &system);
+        let ops = simulate_operations(seed, false, &system);
         let events = events(&ops);
         for length in 1..=events.len() {
-            let mut found = violated(&collection, &events[..length]);
+            let mut found = violated_properties(&collection, &events[..length]);
             found.retain(|name| length == events.len() || !FINAL_STATE_PROPERTIES.contains(name));
             assert_eq!(found, Names::new(), "seed {seed}, {length} events: {ops:#?}");
         }
     }
 }
 
-/// Checks histories of `system` with its bugs enabled. Asserts that `agrees` accepts the violations
-/// found in each, that many histories are valid, and that each of `properties` is violated in
-/// several.
+/// Checks histories of `system` with its planted bugs enabled. Asserts that the callback `agrees`
+/// accepts the checker's result for each history, that many histories are valid, and that each of
+/// `properties` is violated in several.
 pub(crate) fn assert_agrees_on_bugs(
     model: &str,
     system: impl Fn(&mut Sim),
@@ -208,8 +210,8 @@ pub(crate) fn assert_agrees_on_bugs(
 ) {
     let collection = model.parse().expect("a collection");
     let check = |seed| {
-        let ops = simulated(seed, true, &system);
-        let found = violated(&collection, &events(&ops));
+        let ops = simulate_operations(seed, true, &system);
+        let found = violated_properties(&collection, &events(&ops));
         assert!(agrees(&ops, &found), "seed {seed}: the checker found {found:?} in {ops:#?}");
         found
     };

@@ -4,7 +4,7 @@ use rashomon_checker::history::Value;
 
 use crate::support::*;
 
-fn system(sim: &mut Sim) {
+fn simulate_id_generator(sim: &mut Sim) {
     sim.keys(|sim, key| {
         let mut last = 0;
         for _ in 0..5 {
@@ -22,18 +22,18 @@ fn oracle(ops: &[Op]) -> Names {
 
 #[test]
 fn a_correct_generator_is_valid() {
-    assert_correct("unique-ids", system);
+    assert_correct("unique-ids", simulate_id_generator);
 }
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_agrees_on_bugs("unique-ids", system, &["unique"], |ops, found| {
+    assert_agrees_on_bugs("unique-ids", simulate_id_generator, &["unique"], |ops, found| {
         *found == per_key(ops, oracle)
     });
 }
 
 #[test]
-fn uniqueness_is_tested_by_two_ids_of_one_key() {
+fn checking_uniqueness_needs_two_ids_for_the_same_key() {
     let id = |key, id| ("generate", key, "null", id);
     assert_untested(&check(None, &lines(&[id("", "1")])));
     assert_untested(&check(None, &lines(&[id("a", "1"), id("b", "1")])));

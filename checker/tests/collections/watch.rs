@@ -19,7 +19,7 @@ const KEYS: [&str; 3] = ["a1", "a2", "b"];
 /// A revision, a key and a value.
 type Event = (i64, String, Value);
 
-fn system(sim: &mut Sim) {
+fn simulate_watched_store(sim: &mut Sim) {
     let mut log: Vec<Event> = Vec::new();
     for step in 0..9 {
         let ((end, takes_effect), key) = (sim.step(), KEYS[sim.below(3) as usize]);
@@ -168,16 +168,18 @@ fn oracle(ops: &[Op]) -> Names {
 
 #[test]
 fn a_correct_store_is_valid() {
-    assert_correct("watch", system);
+    assert_correct("watch", simulate_watched_store);
 }
 
 #[test]
 fn agrees_with_the_oracle() {
-    assert_agrees_on_bugs("watch", system, &PROPERTIES, |ops, found| *found == oracle(ops));
+    assert_agrees_on_bugs("watch", simulate_watched_store, &PROPERTIES, |ops, found| {
+        *found == oracle(ops)
+    });
 }
 
 /// Checks a put of 5 to `k` at revision 2, followed by a watch.
-fn watched(key: &str, request: &str, messages: &str) -> rashomon_checker::Report {
+fn check_put_then_watch(key: &str, request: &str, messages: &str) -> rashomon_checker::Report {
     check(None, &lines(&[("put", "k", "5", "[2,5]"), ("watch", key, request, messages)]))
 }
 
@@ -185,27 +187,39 @@ const PUT: &str = r#"[{"events":[[2,"k",5]]}]"#;
 
 #[test]
 fn a_watch_receives_only_the_requested_events() {
-    assert_violation(&watched("", r#"{"revision":90}"#, PUT), "watched from revision 90");
-    assert_violation(&watched("", r#"{"prefix":"cfg/"}"#, PUT), "did not watch that key");
-    assert_violation(&watched("other", "2", PUT), "did not watch that key");
-    assert_valid(&watched("k", "2", PUT));
+    assert_violation(
+        &check_put_then_watch("", r#"{"revision":90}"#, PUT),
+        "watched from revision 90",
+    );
+    assert_violation(
+        &check_put_then_watch("", r#"{"prefix":"cfg/"}"#, PUT),
+        "did not watch that key",
+    );
+    assert_violation(&check_put_then_watch("other", "2", PUT), "did not watch that key");
+    assert_valid(&check_put_then_watch("k", "2", PUT));
 }
 
 #[test]
 fn a_put_has_one_revision_and_a_deletion_needs_no_operation() {
-    assert_violation(&watched("", "2", r#"[{"events":[[2,"k",5],[3,"k",5]]}]"#), "at revision 2");
-    assert_valid(&watched("", "2", r#"[{"events":[[2,"k",5],[3,"k",null]]}]"#));
+    assert_violation(
+        &check_put_then_watch("", "2", r#"[{"events":[[2,"k",5],[3,"k",5]]}]"#),
+        "at revision 2",
+    );
+    assert_valid(&check_put_then_watch("", "2", r#"[{"events":[[2,"k",5],[3,"k",null]]}]"#));
 }
 
 #[test]
 fn a_progress_message_shows_that_a_watch_has_begun() {
-    assert_violation(&watched("", "{}", r#"[{"revision":1},{"revision":3}]"#), "nothing-skipped");
-    assert_untested(&watched("", "{}", r#"[{"revision":2},{"revision":3}]"#));
+    assert_violation(
+        &check_put_then_watch("", "{}", r#"[{"revision":1},{"revision":3}]"#),
+        "nothing-skipped",
+    );
+    assert_untested(&check_put_then_watch("", "{}", r#"[{"revision":2},{"revision":3}]"#));
 }
 
 #[test]
-fn gaps_are_tested_only_against_another_operation() {
-    assert_untested(&watched("", "2", "[]"));
+fn checking_for_missed_events_needs_a_second_operation() {
+    assert_untested(&check_put_then_watch("", "2", "[]"));
     let watch = ("watch", "", "2", PUT);
     assert_untested(&check(None, &lines(&[watch])));
     assert_valid(&check(None, &lines(&[watch, watch])));

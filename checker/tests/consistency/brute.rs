@@ -10,7 +10,7 @@ use crate::scribe::Op;
 /// Source of a value that was read: the index of a write, or `None` for the initial value.
 type Source = Option<usize>;
 
-/// The parts of a history that the definitions use.
+/// The operations of a history, grouped as the brute-force definitions of the guarantees need them.
 pub(crate) struct Facts {
     /// Acknowledged and indeterminate writes, in invocation order.
     pub(crate) writes: Vec<Op>,
@@ -64,7 +64,8 @@ impl Facts {
         sources
     }
 
-    /// Returns the (older, newer) pairs of writes whose order is known regardless of any guarantee.
+    /// Returns the (older, newer) pairs of writes whose order follows from the history alone,
+    /// without assuming any guarantee.
     fn certain(&self, by_clock: bool) -> Vec<(usize, usize)> {
         let mut pairs = Vec::new();
         for (new, write) in self.writes.iter().enumerate() {
@@ -102,8 +103,9 @@ impl Facts {
         self.is_acknowledged(new) && (wrote_it || self.reads.iter().any(read_it))
     }
 
-    /// Returns whether some order of the writes respects `certain` and satisfies `holds`, which
-    /// receives the 1-based position of each write.
+    /// Returns whether some total order of the writes respects the (older, newer) pairs in
+    /// `certain` and satisfies the predicate `holds`. The predicate receives the 1-based position
+    /// of each write.
     fn has_order(&self, certain: &[(usize, usize)], holds: &dyn Fn(&[usize]) -> bool) -> bool {
         let mut positions = vec![0; self.writes.len()];
         self.extend_order(1, &mut positions, certain, holds)
@@ -134,7 +136,8 @@ impl Facts {
         false
     }
 
-    /// Returns whether any order of the writes respects the known pairs.
+    /// Returns whether some total order of the writes respects all ordering constraints that the
+    /// history implies.
     pub(crate) fn is_satisfiable(&self) -> bool {
         self.has_order(&self.certain(true), &|_| true)
             && self.has_order(&self.certain(false), &|_| true)
@@ -175,8 +178,8 @@ impl Facts {
         })
     }
 
-    /// Returns whether writes-follow-reads holds if `of_reads`, and otherwise whether monotonic
-    /// writes holds.
+    /// Checks writes-follow-reads if `of_reads` is set, and monotonic writes otherwise. Returns
+    /// whether the guarantee holds.
     pub(crate) fn writes_in_order(&self, of_reads: bool) -> bool {
         let finals: Vec<&Op> = self.reads.iter().filter(|read| read.call > self.end).collect();
         let agreed = finals.windows(2).all(|pair| pair[0].output == pair[1].output);
@@ -286,7 +289,7 @@ fn position(positions: &[usize], source: Source) -> usize {
 impl Facts {
     /// Returns the potential causality relation, indexed `[from][to]`. Writes come first, then
     /// reads, then failed compare-and-sets.
-    fn causes(&self) -> Vec<Vec<bool>> {
+    fn causality(&self) -> Vec<Vec<bool>> {
         let ops: Vec<&Op> = self.writes.iter().chain(&self.reads).chain(&self.failed).collect();
         let is_cause = |from: usize, to: usize| {
             let session = ops[from].process == ops[to].process && ops[from].ret < ops[to].call;
@@ -303,44 +306,44 @@ impl Facts {
         )
     }
 
-    fn covers(&self, causes: &[Vec<bool>], read: &Op, write: usize) -> bool {
+    fn covers(&self, causality: &[Vec<bool>], read: &Op, write: usize) -> bool {
         let observed = seen(read).into_iter().flat_map(|value| self.writers(&value));
         let is_invoked = || self.writes.iter().enumerate().filter(|(_, op)| op.call < read.ret);
         let deletes = is_invoked().filter(|(_, op)| op.f == "delete").map(|(at, _)| at);
         let found =
             is_invoked().filter_map(|(_, op)| expected(op)).flat_map(|it| self.writers(&it));
         let deletes = deletes.chain(found);
-        let mut causes = observed.chain(deletes).map(|by| by == write || causes[write][by]);
-        causes.any(|covers| covers)
+        let mut causality = observed.chain(deletes).map(|by| by == write || causality[write][by]);
+        causality.any(|covers| covers)
     }
 
     pub(crate) fn no_value_lost(&self) -> bool {
-        let (causes, last) = (self.causes(), self.last_reads());
-        (0..self.writes.len())
-            .filter(|write| self.must_survive(*write, false))
-            .all(|write| last.is_empty() || last.iter().any(|it| self.covers(&causes, it, write)))
+        let (causality, last) = (self.causality(), self.last_reads());
+        (0..self.writes.len()).filter(|write| self.must_survive(*write, false)).all(|write| {
+            last.is_empty() || last.iter().any(|it| self.covers(&causality, it, write))
+        })
     }
 
     pub(crate) fn siblings_read_your_writes(&self) -> bool {
-        let causes = self.causes();
+        let causality = self.causality();
         self.reads.iter().all(|read| {
             (0..self.writes.len()).all(|at| {
                 let write = &self.writes[at];
                 let is_own = write.process == read.process && write.ret < read.call;
                 let is_own = is_own && self.is_acknowledged(at) && write.f != "delete";
-                !is_own || self.covers(&causes, read, at)
+                !is_own || self.covers(&causality, read, at)
             })
         })
     }
 
     pub(crate) fn siblings_monotonic_reads(&self) -> bool {
-        let causes = self.causes();
+        let causality = self.causality();
         self.reads.iter().all(|read| {
             let is_earlier = |it: &&Op| it.process == read.process && it.ret < read.call;
             self.reads.iter().filter(is_earlier).all(|earlier| {
                 let values = seen(earlier);
                 let mut writes = values.iter().flat_map(|value| self.writers(value));
-                writes.all(|write| self.covers(&causes, read, write))
+                writes.all(|write| self.covers(&causality, read, write))
             })
         })
     }

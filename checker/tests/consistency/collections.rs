@@ -71,20 +71,20 @@ fn random_history(rng: &mut ChaCha8Rng, insert: &'static str) -> (Vec<Op>, u64) 
     (ops, end)
 }
 
-/// The parts of a history that the definitions use.
-struct Facts {
+/// The operations of a history, grouped as the brute-force definitions of the guarantees need them.
+struct CollectionHistory {
     inserts: Vec<Op>,
     reads: Vec<Op>,
     end: u64,
 }
 
-impl Facts {
+impl CollectionHistory {
     fn of(ops: &[Op], end: u64) -> Self {
         let part = |is_read: bool| {
             let kept = |op: &&Op| (op.f == "read") == is_read && op.kind != EventType::Fail;
             ops.iter().filter(kept).cloned().collect()
         };
-        Facts { inserts: part(false), reads: part(true), end }
+        CollectionHistory { inserts: part(false), reads: part(true), end }
     }
 
     fn finals(&self) -> Vec<&Op> {
@@ -100,7 +100,7 @@ impl Facts {
     }
 
     /// Returns the sums of the increments that certainly and that possibly took effect before `by`.
-    fn bounds(&self, by: u64) -> (i64, i64) {
+    fn counter_bounds(&self, by: u64) -> (i64, i64) {
         let sum = |of: &dyn Fn(&&Op) -> bool| -> i64 {
             self.inserts.iter().filter(of).filter_map(|op| op.input.as_int()).sum()
         };
@@ -112,7 +112,7 @@ impl Facts {
         let finals = self.finals();
         let seen: Vec<Value> = finals.iter().flat_map(|read| elements(&read.output)).collect();
         let acknowledged = self.inserts.iter().filter(|op| op.kind == EventType::Ok);
-        let mut sums = vec![self.bounds(u64::MAX).0];
+        let mut sums = vec![self.counter_bounds(u64::MAX).0];
         for op in self.inserts.iter().filter(|op| op.kind != EventType::Ok) {
             let amount = op.input.as_int().unwrap_or(0);
             sums = sums.iter().flat_map(|sum| [*sum, sum + amount]).collect();
@@ -130,7 +130,7 @@ impl Facts {
 
     fn nothing_from_nowhere(&self) -> bool {
         self.reads.iter().all(|read| match read.output.as_int() {
-            Some(sum) => (0..=self.bounds(read.ret).1).contains(&sum),
+            Some(sum) => (0..=self.counter_bounds(read.ret).1).contains(&sum),
             None => elements(&read.output).iter().all(|element| {
                 self.inserts.iter().any(|op| op.input == *element && op.call < read.ret)
             }),
@@ -153,7 +153,8 @@ impl Facts {
         })
     }
 
-    /// Elements that were never inserted are allowed to disappear.
+    /// Returns whether monotonic reads holds. An element that was never inserted may disappear
+    /// between reads.
     fn monotonic_reads(&self) -> bool {
         self.reads_contain(|read| {
             let earlier =
@@ -177,7 +178,7 @@ fn lists_sets_and_counters_match_the_definitions() {
         let mut rng = ChaCha8Rng::seed_from_u64(3 * CASES + seed);
         let insert = INSERT_FUNCTIONS[seed as usize % INSERT_FUNCTIONS.len()];
         let (ops, end) = random_history(&mut rng, insert);
-        let facts = Facts::of(&ops, end);
+        let facts = CollectionHistory::of(&ops, end);
         // The checker infers the data type from the insertions, so it needs at least one.
         if !ops.iter().any(|op| op.f == insert) {
             continue;

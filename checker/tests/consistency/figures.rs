@@ -92,7 +92,7 @@ pub(crate) fn parse(text: &str) -> (Vec<Op>, Option<u64>) {
 struct Example {
     file: PathBuf,
     name: String,
-    picture: Vec<String>,
+    draw_timeline: Vec<String>,
     text: String,
     violated: Vec<String>,
     unknown: Vec<String>,
@@ -114,7 +114,7 @@ fn read(file: &Path) -> Vec<Example> {
             examples.push(Example {
                 file: file.to_owned(),
                 name: name.to_owned(),
-                picture: Vec::new(),
+                draw_timeline: Vec::new(),
                 text: String::new(),
                 violated: Vec::new(),
                 unknown: Vec::new(),
@@ -129,7 +129,7 @@ fn read(file: &Path) -> Vec<Example> {
         } else if let Some(list) = line.strip_prefix("unknown: ") {
             example.unknown = names(list);
         } else if line.starts_with("    ") {
-            example.picture.push(line.trim_end().to_owned());
+            example.draw_timeline.push(line.trim_end().to_owned());
         } else if !line.starts_with('>') {
             example.text += &format!("{line}\n");
         }
@@ -165,7 +165,7 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
 
 /// Draws a timeline with one row per process. An indeterminate operation ends in `?` and a failed
 /// one in `!`. Final reads follow the colons.
-fn picture(ops: &[Op], end: Option<u64>) -> Vec<String> {
+fn draw_timeline(ops: &[Op], end: Option<u64>) -> Vec<String> {
     let mut processes: Vec<u64> = ops.iter().map(|op| op.process).collect();
     processes.sort_unstable();
     processes.dedup();
@@ -208,7 +208,7 @@ fn every_example_has_its_expected_timeline_and_verdicts() {
     for example in &examples {
         let (ops, end) = parse(&example.text);
         let name = format!("{}, {}", example.file.display(), example.name);
-        assert_eq!(example.picture, picture(&ops, end), "{name}");
+        assert_eq!(example.draw_timeline, draw_timeline(&ops, end), "{name}");
         let expected = (example.violated.clone(), example.unknown.clone());
         assert_eq!(verdicts(&ops, end), expected, "{name}");
         for (model, _) in MODELS {
@@ -252,7 +252,7 @@ fn sentence(text: &str, guarantee: Guarantee, options: &Options) -> String {
 }
 
 #[test]
-fn sentences_name_the_operations_and_their_lines() {
+fn violation_messages_name_the_operations_and_their_lines() {
     let examples = examples();
     let of = |name: &str, guarantee| {
         let example = examples.iter().find(|example| example.name == name).expect(name);

@@ -25,7 +25,7 @@ pub(crate) struct Op {
 pub(crate) const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
 /// Builds a history from `ops`. If `end` is given, adds the marker for the final reads at that
-/// time. Times must be unique, so that ranks follow them.
+/// time. Times must be unique, so that they determine the order of events.
 pub(crate) fn history(ops: &[Op], end: Option<u64>) -> History {
     let mut events: Vec<Event> = Vec::new();
     for op in ops {

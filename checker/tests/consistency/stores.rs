@@ -71,7 +71,7 @@ struct Client {
     context: BTreeSet<u64>,
 }
 
-struct World {
+struct StoreSimulation {
     rng: ChaCha8Rng,
     siblings: bool,
     bug: Bug,
@@ -90,12 +90,12 @@ struct World {
 /// Maximum clock skew in the runs with imperfect clocks, in nanoseconds.
 const MAX_SKEW: u64 = 400;
 
-impl World {
+impl StoreSimulation {
     fn new(seed: u64, siblings: bool, bug: Bug, skew: u64, hybrid: bool) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let clocks = [0; 3].map(|_: u64| rng.random_range(0..=skew));
         let clients = (0..4).map(|process| Client { process, ..Client::default() }).collect();
-        World {
+        StoreSimulation {
             rng,
             siblings,
             bug,
@@ -111,7 +111,7 @@ impl World {
 
     fn run(mut self) -> (Vec<Op>, u64) {
         for _ in 0..120 {
-            self.tick();
+            self.advance_clock();
             match self.rng.random_range(0..10) {
                 0..3 => {
                     let (from, to) = (self.rng.random_range(0..3), self.rng.random_range(0..3));
@@ -128,7 +128,7 @@ impl World {
             }
         }
         for client in 0..self.clients.len() {
-            self.tick();
+            self.advance_clock();
             if let Some(op) = self.clients[client].pending.take() {
                 self.end(client, op);
             }
@@ -139,20 +139,20 @@ impl World {
         for replica in exchanging {
             all.iter().for_each(|other| replica.merge(other));
         }
-        self.tick();
+        self.advance_clock();
         let end = self.time;
         for node in 0..3 {
-            self.tick();
+            self.advance_clock();
             let output = self.seen(node);
             let (call, process) = (self.time, 1_000 + node as u64);
-            self.tick();
+            self.advance_clock();
             let op = self.op("read", Value::Nil, process, node, call);
             self.ops.push(Op { output, ret: self.time, ..op });
         }
         (self.ops, end)
     }
 
-    fn tick(&mut self) {
+    fn advance_clock(&mut self) {
         self.time += self.rng.random_range(1..20);
     }
 
@@ -184,7 +184,7 @@ impl World {
             1..4 => self.op("write", fresh, process, node, self.time),
             _ => self.op("read", Value::Nil, process, node, self.time),
         };
-        self.tick();
+        self.advance_clock();
         if self.bug != Bug::NoSessions {
             let session = self.clients[client].session.clone();
             self.replicas[node].merge(&session);
@@ -257,7 +257,8 @@ fn violations(siblings: bool, bug: Bug, skew: u64, clocks: Clocks) -> BTreeMap<G
     let options = Options { clocks, ..Options::default() };
     let mut violations = BTreeMap::new();
     for seed in 0..400 {
-        let (ops, end) = World::new(seed, siblings, bug, skew, clocks == Clocks::Hybrid).run();
+        let (ops, end) =
+            StoreSimulation::new(seed, siblings, bug, skew, clocks == Clocks::Hybrid).run();
         for row in check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &options) {
             match row.finding {
                 Finding::Violated(violation) => {

@@ -148,7 +148,7 @@ fn log_columns_may_be_separated_by_spaces() {
 }
 
 #[test]
-fn history_txt_is_a_log_without_a_logger() {
+fn jepsen_history_txt_parses_as_a_log_without_line_prefixes() {
     let recording = read(
         "1\t:invoke\t:write\t[0 2]\n\
          :nemesis\t:info\t:start\tnil\n\

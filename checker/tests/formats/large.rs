@@ -1,4 +1,5 @@
-//! Tests that files with many blocks and batches give the same result as a sequential read.
+//! Tests that large files, which are parsed in parallel chunks, give the same result as a
+//! sequential read.
 
 use std::fmt::Write;
 
@@ -6,7 +7,8 @@ use rashomon_checker::history::{
     Event, Format, History, ReadOptions, Value, Warning, load_reader, read_bytes,
 };
 
-/// Number of events. With 1,000 bytes of padding each, they span more than one batch of any reader.
+/// Number of events. With 1,000 bytes of padding each, the file is larger than any reader parses in
+/// one batch.
 const EVENTS: u64 = 36_000;
 
 /// Returns a history with one event per line and occasional blank lines and comments, and the line
@@ -37,7 +39,7 @@ fn edn(number: u64, padding: &str) -> String {
     format!("{{:process {number} :type :invoke :f :write :value {number} :x \"{padding}\"}}")
 }
 
-fn check(events: &[Event], lines: &[u32]) {
+fn assert_events_and_lines(events: &[Event], lines: &[u32]) {
     assert_eq!(events.len(), lines.len());
     for (number, (event, line)) in (0..).zip(events.iter().zip(lines)) {
         assert_eq!((event.index, event.line), (number, *line));
@@ -47,16 +49,16 @@ fn check(events: &[Event], lines: &[u32]) {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn many_lines() {
+fn large_jsonl_files_are_read_correctly() {
     let (text, lines) = history("", json);
     let whole = read_bytes(text.as_bytes(), "h", None).unwrap();
     assert_eq!((whole.format, &whole.warnings[..]), (Format::Jsonl, &[][..]));
-    check(&whole.events, &lines);
+    assert_events_and_lines(&whole.events, &lines);
 
     let last = *lines.last().unwrap();
     let truncated = read_bytes(&text.as_bytes()[..text.len() - 9], "h", None).unwrap();
     assert_eq!(truncated.warnings, [Warning::CutOff { line: last }]);
-    check(&truncated.events, &lines[..lines.len() - 1]);
+    assert_events_and_lines(&truncated.events, &lines[..lines.len() - 1]);
 
     // The first of two errors is reported, even if the file is also truncated.
     let bad = |number: usize| format!("\"process\":{number},\"type\":\"invoke\"");
@@ -68,17 +70,17 @@ fn many_lines() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn many_maps() {
+fn large_edn_files_are_read_correctly() {
     let (text, lines) = history("; a comment { [ \"", edn);
     for text in [text.clone(), format!("[{text}]"), format!("({}", text.clone() + ")\n")] {
         let whole = read_bytes(text.as_bytes(), "h", None).unwrap();
         assert_eq!((whole.format, &whole.warnings[..]), (Format::Edn, &[][..]));
-        check(&whole.events, &lines);
+        assert_events_and_lines(&whole.events, &lines);
     }
     let last = *lines.last().unwrap();
     let truncated = read_bytes(&text.as_bytes()[..text.len() - 9], "h", None).unwrap();
     assert_eq!(truncated.warnings, [Warning::CutOff { line: last }]);
-    check(&truncated.events, &lines[..lines.len() - 1]);
+    assert_events_and_lines(&truncated.events, &lines[..lines.len() - 1]);
 
     let malformed = text.replace(":process 34500 ", ":process 1x ").replace(":process 35990 ", "]");
     let error = read_bytes(malformed.as_bytes(), "h", None).unwrap_err();
@@ -104,23 +106,23 @@ fn nested_text_that_resembles_an_event_does_not_split_a_block() {
 }
 
 /// Formats the fields of each operation that depend on the positions of its events.
-fn places(history: &History) -> Vec<String> {
+fn format_event_positions(history: &History) -> Vec<String> {
     let summaries = history.operations().map(|operation| {
-        let places = (operation.call_place(), operation.return_place());
-        format!("{} {} {places:?}", operation.process(), operation.input())
+        let format_event_positions = (operation.call_place(), operation.return_place());
+        format!("{} {} {format_event_positions:?}", operation.process(), operation.input())
     });
     summaries.collect()
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn many_operations() {
+fn large_files_load_into_the_expected_operations() {
     for (text, _) in [history("", json), history("; a comment { [ \"", edn)] {
         let events = read_bytes(text.as_bytes(), "h", None).unwrap().events;
         let loaded = load_reader(text.as_bytes(), "h", ReadOptions::default()).unwrap();
         assert_eq!(loaded.warnings, []);
         let expected = History::from_events(&events).unwrap();
-        assert_eq!(places(&loaded.history), places(&expected));
+        assert_eq!(format_event_positions(&loaded.history), format_event_positions(&expected));
     }
     // A syntax error takes precedence over an earlier error in pairing the events.
     let (text, lines) = history("", json);

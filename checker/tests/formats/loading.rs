@@ -55,7 +55,7 @@ fn place(events: &[Event], position: usize) -> Place {
 
 /// Pairs invocations with completions. Returns the position of the first invalid event as the
 /// error.
-fn paired(events: &[Event]) -> Result<Vec<OperationFields>, Place> {
+fn pair_events(events: &[Event]) -> Result<Vec<OperationFields>, Place> {
     let mut all: Vec<OperationFields> = Vec::new();
     // The pending operation of each process. `ended` has the processes whose last operation was
     // indeterminate.
@@ -112,7 +112,8 @@ fn paired(events: &[Event]) -> Result<Vec<OperationFields>, Place> {
     Ok(all)
 }
 
-/// Sets the rank of each invocation and completion: the number of such points before it.
+/// Sets the position of each invocation and completion in the history: the number of invocations
+/// and completions before it.
 fn rank(events: &[Event], all: &mut [OperationFields]) {
     let mut of_clients = events.iter().filter(|event| matches!(event.process, Process::Client(_)));
     let has_times = of_clients.all(|event| event.time.is_some());
@@ -157,7 +158,7 @@ proptest! {
         for (line, event) in (1..).zip(&mut events) {
             event.line = if lines { line * 3 } else { 0 };
         }
-        match (History::from_events(&events), paired(&events)) {
+        match (History::from_events(&events), pair_events(&events)) {
             (Ok(history), Ok(expected)) => {
                 prop_assert_eq!(operation_fields(&history), expected);
                 let named = |event: &&Event| matches!(event.process, Process::Named(_));
@@ -172,8 +173,8 @@ proptest! {
     }
 }
 
-/// Renumbers the ranks to remove gaps.
-fn dense(mut all: Vec<OperationFields>) -> Vec<OperationFields> {
+/// Renumbers the positions of invocations and completions so that there are no gaps.
+fn renumber_positions(mut all: Vec<OperationFields>) -> Vec<OperationFields> {
     let ends = |fields: &OperationFields| [fields.call, fields.ret];
     let mut ranks: Vec<u32> = all.iter().flat_map(ends).filter(|rank| *rank != NEVER).collect();
     ranks.sort_unstable();
@@ -186,10 +187,11 @@ fn dense(mut all: Vec<OperationFields>) -> Vec<OperationFields> {
 proptest! {
     #![proptest_config(config(1_500))]
 
-    /// This must hold even with a coarse clock, where a process moves on to another key at the same
-    /// time.
+    /// Loading a subset of the keys gives the same operations as the whole history has on those
+    /// keys. This must hold even with a coarse clock, where a process completes on one key and
+    /// invokes on another at the same timestamp.
     #[test]
-    fn a_share_matches_the_whole_history_on_its_keys(
+    fn a_subset_of_keys_matches_the_whole_history_on_those_keys(
         events in history(),
         count in 1..4u32,
     ) {
@@ -214,13 +216,13 @@ proptest! {
             let own: Vec<_> = keys.iter().skip(index as usize).step_by(count as usize).collect();
             let expected = whole.iter().filter(|fields| own.contains(&&&fields.key)).cloned().collect();
             let share = load(Some(Share { index, count })).expect("the whole is a history");
-            prop_assert_eq!(dense(share), dense(expected));
+            prop_assert_eq!(renumber_positions(share), renumber_positions(expected));
         }
     }
 }
 
 /// Formats the result of loading `bytes` in two ways: directly, and through a list of events.
-fn both_ways(bytes: &[u8], options: ReadOptions) -> [String; 2] {
+fn load_directly_and_through_events(bytes: &[u8], options: ReadOptions) -> [String; 2] {
     let show = |history: &History, format: Format, warnings: &dyn std::fmt::Debug| {
         format!(
             "{format} {warnings:?} {:?} {:?}",
@@ -245,7 +247,8 @@ fn both_ways(bytes: &[u8], options: ReadOptions) -> [String; 2] {
 pub(crate) fn check_both_ways(bytes: &[u8]) -> Result<(), TestCaseError> {
     for format in std::iter::once(None).chain(Format::ALL.map(Some)) {
         for keyed in [None, Some(true), Some(false)] {
-            let [direct, by_events] = both_ways(bytes, ReadOptions { format, keyed, share: None });
+            let [direct, by_events] =
+                load_directly_and_through_events(bytes, ReadOptions { format, keyed, share: None });
             // With these options the events may be part of a larger file, so ignored fields are not
             // reported.
             if (format, keyed) == (Some(Format::Jsonl), Some(false))

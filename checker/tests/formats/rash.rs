@@ -216,9 +216,9 @@ fn values_too_deep_to_be_read_are_not_written() {
     assert_eq!(write(deep(129)).unwrap_err().kind(), std::io::ErrorKind::InvalidInput);
 }
 
-/// The file spans more than one batch of any reader, and has blocks of various sizes.
+/// The file is larger than any reader parses in one batch, and has blocks of various sizes.
 #[test]
-fn many_blocks() {
+fn a_file_with_many_blocks_is_read_correctly() {
     let events: Vec<Event> = (0..400_000).map(nth_event).collect();
     let mut writer = rash::Writer::new(Vec::new()).unwrap();
     for event in &events {

@@ -391,7 +391,7 @@ mod compressed {
     use super::*;
 
     #[test]
-    fn gzip_may_be_padded_and_every_cut_is_reported() {
+    fn gzip_may_be_padded_and_every_truncation_is_reported() {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(JSON.as_bytes()).unwrap();
         let member = encoder.finish().unwrap();

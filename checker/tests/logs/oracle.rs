@@ -7,8 +7,8 @@ use rashomon_checker::VerdictKind;
 use crate::simulation::{Action, End, KEYS, MESSAGES, OFFSETS, Operation, Record, Step};
 
 pub(crate) fn verdict(operations: &[Operation]) -> VerdictKind {
-    let keys: Vec<_> = (0..KEYS).map(|key| Key::new(operations, key)).collect();
-    if keys.iter().any(|key| key.has_loss() || !key.search(&mut Vec::new(), 0)) {
+    let keys: Vec<_> = (0..KEYS).map(|key| KeyOperations::new(operations, key)).collect();
+    if keys.iter().any(|key| key.has_loss() || !key.search_logs(&mut Vec::new(), 0)) {
         VerdictKind::Violation
     } else if keys.iter().any(|key| key.unread().any(|send| key.later_reads(send).is_empty())) {
         VerdictKind::Unknown
@@ -25,7 +25,7 @@ struct Send<'a> {
 
 /// Position of a consumer in the log.
 #[derive(Clone, Copy)]
-enum Position {
+enum ConsumerPosition {
     Unknown,
     /// The consumer was assigned this start offset. It may repeat earlier records.
     Start(i64),
@@ -37,7 +37,7 @@ enum Position {
 }
 
 /// The operations on one key.
-struct Key<'a> {
+struct KeyOperations<'a> {
     key: usize,
     operations: &'a [Operation],
     /// The sends that did not fail, in the order of each process.
@@ -45,7 +45,7 @@ struct Key<'a> {
     reads: Vec<(&'a Operation, Record)>,
 }
 
-impl<'a> Key<'a> {
+impl<'a> KeyOperations<'a> {
     fn new(operations: &'a [Operation], key: usize) -> Self {
         let (mut sends, mut reads) = (Vec::new(), Vec::new());
         for by in operations.iter().filter(|it| it.end != End::Fail) {
@@ -68,7 +68,7 @@ impl<'a> Key<'a> {
                 _ => {}
             }
         }
-        Key { key, operations, sends, reads }
+        KeyOperations { key, operations, sends, reads }
     }
 
     fn send(&self, message: i64) -> Option<&Send<'a>> {
@@ -125,17 +125,17 @@ impl<'a> Key<'a> {
     }
 
     /// Returns whether `log` can be extended from `offset` so that it explains the operations.
-    fn search(&self, log: &mut Vec<Record>, offset: i64) -> bool {
+    fn search_logs(&self, log: &mut Vec<Record>, offset: i64) -> bool {
         if offset == OFFSETS {
             return self.explains_sends(log) && self.explains_reads(log);
         }
-        self.search(log, offset + 1)
+        self.search_logs(log, offset + 1)
             || (0..MESSAGES).any(|message| {
                 if self.send(message).is_none() || log.iter().any(|(_, it)| *it == message) {
                     return false;
                 }
                 log.push((offset, message));
-                let found = self.search(log, offset + 1);
+                let found = self.search_logs(log, offset + 1);
                 log.pop();
                 found
             })
@@ -152,34 +152,34 @@ impl<'a> Key<'a> {
     }
 
     fn explains_reads(&self, log: &[Record]) -> bool {
-        let mut consumers: BTreeMap<usize, (Position, bool)> = BTreeMap::new();
+        let mut consumers: BTreeMap<usize, (ConsumerPosition, bool)> = BTreeMap::new();
         self.operations.iter().filter(|it| it.end == End::Ok).all(|by| {
             let (position, is_subscribed) =
-                consumers.entry(by.process).or_insert((Position::Unknown, false));
+                consumers.entry(by.process).or_insert((ConsumerPosition::Unknown, false));
             match &by.action {
                 Action::Read(key, records) => *key != self.key || log.starts_with(records),
                 Action::Txn(steps) => steps.iter().all(|step| {
                     let Step::Poll(records) = step else { return true };
                     if *is_subscribed {
-                        *position = Position::Unknown;
+                        *position = ConsumerPosition::Unknown;
                     }
-                    records[self.key].iter().all(|record| advance(log, position, *record))
+                    records[self.key].iter().all(|record| advance_consumer(log, position, *record))
                 }),
                 Action::Resume(key, start) if *key == self.key => {
-                    (*position, *is_subscribed) = (Position::Start(*start), false);
+                    (*position, *is_subscribed) = (ConsumerPosition::Start(*start), false);
                     log.iter().filter(|(at, _)| at < start).all(|(_, message)| {
                         self.was_read(*message, by.ret)
                             || self.may_have_been_polled(*message, by.ret)
                     })
                 }
                 Action::Assign(keys) if keys.contains(&self.key) && !*is_subscribed => {
-                    if let Position::After { may_rewind, .. } = position {
+                    if let ConsumerPosition::After { may_rewind, .. } = position {
                         *may_rewind = true;
                     }
                     true
                 }
                 action => {
-                    *position = Position::Unknown;
+                    *position = ConsumerPosition::Unknown;
                     *is_subscribed = matches!(action, Action::Subscribe);
                     true
                 }
@@ -189,13 +189,13 @@ impl<'a> Key<'a> {
 }
 
 /// Moves a consumer past `record`. Returns whether it could read that record next.
-fn advance(log: &[Record], position: &mut Position, record: Record) -> bool {
+fn advance_consumer(log: &[Record], position: &mut ConsumerPosition, record: Record) -> bool {
     let next = |from: i64| log.iter().find(|(at, _)| *at >= from) == Some(&record);
     let is_legal = match *position {
-        Position::Unknown => log.contains(&record),
-        Position::Start(start) => next(start.min(record.0)),
-        Position::After { offset, may_rewind } => next(offset + 1) || may_rewind && next(0),
+        ConsumerPosition::Unknown => log.contains(&record),
+        ConsumerPosition::Start(start) => next(start.min(record.0)),
+        ConsumerPosition::After { offset, may_rewind } => next(offset + 1) || may_rewind && next(0),
     };
-    *position = Position::After { offset: record.0, may_rewind: false };
+    *position = ConsumerPosition::After { offset: record.0, may_rewind: false };
     is_legal
 }

@@ -58,7 +58,7 @@ pub(crate) struct Operation {
 #[derive(Clone, Debug, Default)]
 struct Client {
     process: usize,
-    /// Tick at which the client's last operation completes.
+    /// Simulated time at which the client's last operation completes.
     busy_until: usize,
     is_subscribed: bool,
     /// The next offset to read, by key.
@@ -71,7 +71,7 @@ pub(crate) struct Simulation {
     now: usize,
     logs: [Vec<Record>; KEYS],
     sent: [i64; KEYS],
-    /// The consumer group's commits: tick, key and next offset.
+    /// The consumer group's offset commits, as (simulated time, key, next offset).
     commits: Vec<(usize, usize, i64)>,
     clients: [Client; 3],
     operations: Vec<Operation>,
@@ -91,7 +91,8 @@ impl Simulation {
         }
     }
 
-    /// Performs up to `count` operations. Each takes effect at one tick between its call and its return.
+    /// Performs up to `count` operations. Each takes effect at one instant between its invocation
+    /// and its completion.
     pub(crate) fn run(&mut self, count: usize) {
         for _ in 0..count {
             self.now += 4;
@@ -110,7 +111,7 @@ impl Simulation {
             };
             let takes_effect = end == End::Ok || end != End::Fail && self.rng.random_bool(0.6);
             let before = (client.clone(), self.logs.clone(), self.commits.clone());
-            let action = self.act(&mut client);
+            let action = self.perform_random_action(&mut client);
             if !takes_effect && !self.is_faulty() {
                 (client, self.logs, self.commits) = before;
             }
@@ -134,7 +135,7 @@ impl Simulation {
     }
 
     fn record(&mut self, process: usize, (call, ret): (usize, usize), end: End, action: Action) {
-        // The number of the operation breaks ties between equal ticks.
+        // The number of the operation breaks ties between equal times.
         let time = |tick: usize| tick * 100 + self.operations.len();
         let (call, ret) = (time(call), time(ret));
         self.operations.push(Operation { process, call, ret, end, action });
@@ -144,7 +145,7 @@ impl Simulation {
         self.rng.random_bool(self.fault_rate)
     }
 
-    fn act(&mut self, client: &mut Client) -> Action {
+    fn perform_random_action(&mut self, client: &mut Client) -> Action {
         let key = self.rng.random_range(0..KEYS);
         match self.rng.random_range(0..16) {
             0 => Action::Read(key, self.fetch(key, 0)),

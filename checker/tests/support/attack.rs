@@ -20,12 +20,12 @@ use crate::recording::{Operation, events};
 /// Asserts that every reader returns either events or an error with a valid line number, and that
 /// loading operations directly gives the same result as reading events first.
 pub(crate) fn attack_readers(bytes: &[u8]) {
-    attack_formats(bytes);
-    attack_mappings(bytes);
-    attack_encodings(bytes);
+    fuzz_formats(bytes);
+    fuzz_field_mappings(bytes);
+    fuzz_encodings(bytes);
 }
 
-fn attack_formats(bytes: &[u8]) {
+fn fuzz_formats(bytes: &[u8]) {
     let is_compressed = matches!(bytes, [0x1F, 0x8B, ..] | [0x28, 0xB5, ..] | [_, 0x2A, 0x4D, ..]);
     let lines = bytes.iter().filter(|byte| b"\r\n".contains(byte)).count() as u32 + 1;
     let lines = if is_compressed { u32::MAX } else { lines };
@@ -74,9 +74,9 @@ fn loaded(bytes: &[u8], map: Option<&Mapping>) -> std::result::Result<Vec<String
     Ok(operations.chain(loaded.warnings.iter().map(ToString::to_string)).collect())
 }
 
-/// Reads `bytes` after a valid start of each text format, with and without a mapping. Also tries
-/// their first line as a mapping for the rest.
-fn attack_mappings(bytes: &[u8]) {
+/// Parses `bytes` appended to a valid start of each text format, with and without a field mapping.
+/// Also tries their first line as a field mapping for the remaining lines.
+fn fuzz_field_mappings(bytes: &[u8]) {
     for (start, map) in [
         ("", "process=process|ClientId,time-unit=ms"),
         ("time,process,type,f,key,value\n", "value=key+value"),
@@ -97,7 +97,7 @@ fn attack_mappings(bytes: &[u8]) {
 
 /// Asserts that text gives the same result in UTF-16 and when compressed. Also reads `bytes` after
 /// the header of each encoding.
-fn attack_encodings(bytes: &[u8]) {
+fn fuzz_encodings(bytes: &[u8]) {
     // The headers of UTF-16, of a gzip member and of a zstd frame.
     for header in [&b"\xFF\xFE"[..], b"\x1F\x8B\x08\0\0\0\0\0\0\xFF", b"\x28\xB5\x2F\xFD\0\0"] {
         let _ = loaded(&[header, bytes].concat(), None);
@@ -227,7 +227,7 @@ fn any_value(source: &mut Unstructured<'_>, depth: usize) -> Result<Value> {
 
 /// Type of an argument or a result.
 #[derive(Clone, Copy, Debug)]
-enum Shape {
+enum ValueType {
     Nil,
     Int,
     MaybeInt,
@@ -238,19 +238,21 @@ enum Shape {
     Transaction,
 }
 
-impl Shape {
+impl ValueType {
     /// Generates a value from a small domain, so that operations often use the same values.
     fn value(self, source: &mut Unstructured<'_>) -> Result<Value> {
         let small = |source: &mut Unstructured<'_>| Ok(Value::Int(source.int_in_range(0..=3)?));
         Ok(match self {
-            Shape::Nil => Value::Nil,
-            Shape::MaybeInt if source.ratio(1, 4)? => Value::Nil,
-            Shape::Int | Shape::MaybeInt => small(source)?,
-            Shape::Bool => Value::Bool(source.arbitrary()?),
-            Shape::Pair => Value::list([small(source)?, small(source)?]),
-            Shape::List => Value::list(non_empty_vec(source, 4, small)?.into_iter().skip(1)),
-            Shape::Text => Value::text(*source.choose(&["", "a", "b", "ab", "ba", "aa", "abb"])?),
-            Shape::Transaction => Value::list(non_empty_vec(source, 3, |source| {
+            ValueType::Nil => Value::Nil,
+            ValueType::MaybeInt if source.ratio(1, 4)? => Value::Nil,
+            ValueType::Int | ValueType::MaybeInt => small(source)?,
+            ValueType::Bool => Value::Bool(source.arbitrary()?),
+            ValueType::Pair => Value::list([small(source)?, small(source)?]),
+            ValueType::List => Value::list(non_empty_vec(source, 4, small)?.into_iter().skip(1)),
+            ValueType::Text => {
+                Value::text(*source.choose(&["", "a", "b", "ab", "ba", "aa", "abb"])?)
+            }
+            ValueType::Transaction => Value::list(non_empty_vec(source, 3, |source| {
                 let f = Value::from(*source.choose(&["read", "write"])?);
                 Ok(Value::list([f, Value::Int(source.int_in_range(0..=1)?), small(source)?]))
             })?),
@@ -259,11 +261,11 @@ impl Shape {
 }
 
 /// A function name with the types of its argument and its result.
-type Function = (&'static str, Shape, Shape);
+type FunctionSignature = (&'static str, ValueType, ValueType);
 
 /// Models with their functions.
-const MODELS: [(&str, &[Function]); 15] = {
-    use Shape::{Bool, Int, List, MaybeInt, Nil, Pair, Text, Transaction};
+const MODELS: [(&str, &[FunctionSignature]); 15] = {
+    use ValueType::{Bool, Int, List, MaybeInt, Nil, Pair, Text, Transaction};
     [
         ("register", &[("read", Nil, MaybeInt), ("write", Int, Nil)]),
         ("register(0)", &[("read", Nil, MaybeInt), ("write", Int, Nil)]),

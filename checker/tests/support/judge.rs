@@ -23,7 +23,8 @@ fn is_linearizable<S: Specification>(part: &Part<S>, calls: &[Call<S::Operation>
     brute::linearizable(&part.specification, calls).expect("few operations")
 }
 
-/// Returns the calls of `part` as they were just after the completion with `rank`.
+/// Returns the calls of `part` as they were just after the completion at position `rank` in the
+/// history.
 fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
     let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
     let cut = |call: Call<S::Operation>| Call {
@@ -58,12 +59,12 @@ impl Visitor for Oracle {
 
 /// Visitor that decides by brute force whether the operations `of` are a violation, starting from
 /// the state that the operations `before` produce.
-struct IsViolation<'a> {
+struct ViolationOracle<'a> {
     before: &'a [OpId],
     of: &'a [OpId],
 }
 
-impl Visitor for IsViolation<'_> {
+impl Visitor for ViolationOracle<'_> {
     type Output = bool;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> bool {
@@ -83,12 +84,13 @@ impl Visitor for IsViolation<'_> {
     }
 }
 
-/// Visitor that verifies the claim of an explanation's cause in every order that the rest of the
-/// history allows. The marked operation must be illegal once the newer write in the proof has taken
-/// effect, or from the start if the proof has none.
-struct ClaimHolds<'a>(&'a Explanation);
+/// Visitor that verifies the cause that an explanation states, in every order that the rest of the
+/// history allows. The operation that cannot be linearized must be illegal once the newer write
+/// named in the proof has taken effect. If the proof names no such write, it must be illegal from
+/// the start.
+struct CauseVerifier<'a>(&'a Explanation);
 
-impl Visitor for ClaimHolds<'_> {
+impl Visitor for CauseVerifier<'_> {
     type Output = bool;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> bool {
@@ -113,7 +115,8 @@ impl Visitor for ClaimHolds<'_> {
     }
 }
 
-/// Returns whether `stuck` is illegal in every reachable state in which `after` has taken effect.
+/// Returns whether the operation `stuck` is illegal in every reachable state in which the operation
+/// `after` has taken effect.
 fn stays_impossible<S: Specification>(
     part: &Part<S>,
     state: &S::State,
@@ -137,16 +140,16 @@ fn stays_impossible<S: Specification>(
     })
 }
 
-/// Visitor that finds a redundant operation in a minimal counterexample: one that overwrites
-/// nothing, that no other operation can have observed, and without which the rest is still a
-/// violation.
-struct FindRedundant<'a>(&'a Explanation);
+/// Visitor that finds a redundant operation in a supposedly minimal counterexample. An operation is
+/// redundant if it overwrites nothing, no other operation can have observed it, and the rest is
+/// still a violation without it.
+struct RedundantOperationFinder<'a>(&'a Explanation);
 
-impl Visitor for FindRedundant<'_> {
+impl Visitor for RedundantOperationFinder<'_> {
     type Output = Option<OpId>;
 
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Option<OpId> {
-        let FindRedundant(explanation) = self;
+        let RedundantOperationFinder(explanation) = self;
         let is_stuck = |call: &Call<S::Operation>| call.id == explanation.operation;
         let part = parts.iter().find(|part| part.calls.iter().any(is_stuck))?;
         let specification = &part.specification;
@@ -203,7 +206,8 @@ pub(crate) fn hold(
         }
         Verdict::Invalid(explanation) => {
             assert!(!expected.linearizable, "{context}: the engine rejects a linearizable history");
-            // A forced engine may be unable to decide the object with the earliest violation.
+            // If the test forces one engine, that engine may not support the object with the
+            // earliest violation. Then accept any object's first violation.
             let first = if options.engine.is_none() { 1 } else { expected.first_violations.len() };
             let is_first = expected
                 .first_violations
@@ -226,12 +230,14 @@ pub(crate) fn hold(
 fn check_explanation(history: &History, model: &Model, explanation: &Explanation, context: &str) {
     let is_violation = |of: &[OpId]| {
         let before = explanation.start.as_ref().map_or(&[][..], |start| &start.operations);
-        model.decode(history, IsViolation { before, of }).expect(context)
+        model.decode(history, ViolationOracle { before, of }).expect(context)
     };
     assert!(explanation.is_minimal, "{context}: {explanation:?}");
     assert!(is_violation(&explanation.minimal), "{context}: {explanation:?}");
     assert!(explanation.minimal.contains(&explanation.operation), "{context}: {explanation:?}");
-    if let Some(redundant) = model.decode(history, FindRedundant(explanation)).expect(context) {
+    if let Some(redundant) =
+        model.decode(history, RedundantOperationFinder(explanation)).expect(context)
+    {
         panic!("{context}: {redundant:?} could be left out: {explanation:?}");
     }
     let has_claim = match explanation.cause {
@@ -239,7 +245,7 @@ fn check_explanation(history: &History, model: &Model, explanation: &Explanation
         _ => explanation.proof.iter().any(|step| [Role::Newer, Role::Missed].contains(&step.role)),
     };
     if has_claim {
-        let holds = model.decode(history, ClaimHolds(explanation)).expect(context);
+        let holds = model.decode(history, CauseVerifier(explanation)).expect(context);
         assert!(holds, "{context}: {explanation:?}");
     }
     if let Some(last) = explanation.proof.last() {

@@ -11,18 +11,18 @@ use rashomon_checker::linearizability::{Options, Verdict};
 use rashomon_checker::{Explanation, Recorder, SequentialModel, TypedHistory};
 
 /// Maximum number of operations in a history.
-const MAX: usize = 6;
+const MAX_OPERATIONS: usize = 6;
 const STATES: u8 = 4;
 const FUNCTIONS: u8 = 4;
 const RESULTS: u8 = 3;
 
 /// Transition table: the bit set of next states, indexed by state, function and result.
-type Steps = [[[u8; RESULTS as usize]; FUNCTIONS as usize]; STATES as usize];
+type TransitionTable = [[[u8; RESULTS as usize]; FUNCTIONS as usize]; STATES as usize];
 
 /// A state of a random state machine.
 #[derive(Clone, Debug)]
 pub(crate) struct State {
-    steps: Arc<Steps>,
+    steps: Arc<TransitionTable>,
     at: u8,
 }
 
@@ -69,7 +69,8 @@ impl SequentialModel for State {
         op.is_read
     }
 
-    /// Implemented for half of the functions only, so that both cases are tested.
+    /// Gives the optional pruning hint for only half of the functions, so that the search is tested
+    /// with and without it.
     fn is_past(&self, op: &Op, ret: &u8) -> bool {
         let can_return = |at: u8| self.steps[at as usize][op.function as usize][*ret as usize] != 0;
         op.function.is_multiple_of(2)
@@ -88,8 +89,8 @@ impl State {
 }
 
 /// Generates a transition table. Also returns the number of read-only functions, which come first.
-fn machine(rng: &mut impl Rng) -> (Steps, u8) {
-    let mut steps = Steps::default();
+fn random_machine(rng: &mut impl Rng) -> (TransitionTable, u8) {
+    let mut steps = TransitionTable::default();
     let reads = rng.random_range(1..=3);
     // A minority of the machines is nondeterministic.
     let branch_chance = if rng.random_bool(0.4) { 0.3 } else { 0.0 };
@@ -137,7 +138,7 @@ impl Operation {
 }
 
 fn random_operations(start: &State, reads: u8, rng: &mut ChaCha8Rng) -> Vec<Operation> {
-    let count = rng.random_range(1..=MAX);
+    let count = rng.random_range(1..=MAX_OPERATIONS);
     let mut points: Vec<u32> = (0..2 * count as u32).collect();
     points.shuffle(rng);
     let (has_keys, declares_reads) = (rng.random_bool(0.2), rng.random_bool(0.5));
@@ -158,13 +159,14 @@ fn random_operations(start: &State, reads: u8, rng: &mut ChaCha8Rng) -> Vec<Oper
     let mut operations: Vec<Operation> = points.chunks(2).map(operation).collect();
     operations.sort_by_key(|operation| operation.call);
     if rng.random_bool(0.7) {
-        simulate(start, &mut operations, rng);
+        assign_results(start, &mut operations, rng);
     }
     operations
 }
 
-/// Assigns the results that a real object would have returned, then corrupts one half of the time.
-fn simulate(start: &State, operations: &mut [Operation], rng: &mut ChaCha8Rng) {
+/// Assigns the results that a real object would have returned. Then, with probability 1/2, corrupts
+/// one result.
+fn assign_results(start: &State, operations: &mut [Operation], rng: &mut ChaCha8Rng) {
     let mut order: Vec<(u32, usize)> = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
         order.push((rng.random_range(10 * operation.call..=10 * operation.completed), index));
@@ -194,7 +196,7 @@ fn simulate(start: &State, operations: &mut [Operation], rng: &mut ChaCha8Rng) {
 
 /// Returns whether the operations in the bit set `remain` can be linearized from `state`, by brute
 /// force.
-fn explains(state: &State, operations: &[Operation], remain: u32) -> bool {
+fn can_linearize(state: &State, operations: &[Operation], remain: u32) -> bool {
     let rest = || operations.iter().enumerate().filter(|(index, _)| remain & 1 << index != 0);
     if rest().all(|(_, operation)| operation.end() == u32::MAX) {
         return true;
@@ -204,7 +206,7 @@ fn explains(state: &State, operations: &[Operation], remain: u32) -> bool {
             && next
                 .next_states(state)
                 .iter()
-                .any(|state| explains(state, operations, remain & !(1 << index)))
+                .any(|state| can_linearize(state, operations, remain & !(1 << index)))
     })
 }
 
@@ -220,13 +222,13 @@ fn linearizable(start: &State, operations: &[Operation]) -> bool {
         let own =
             operations.iter().filter(|operation| operation.op.key == key && !operation.has_failed);
         let own: Vec<Operation> = own.cloned().collect();
-        explains(start, &own, (1 << own.len()) - 1)
+        can_linearize(start, &own, (1 << own.len()) - 1)
     })
 }
 
 /// Returns the history up to the time `completed`. Operations that were pending then need not take
 /// effect.
-fn until(operations: &[Operation], completed: u32) -> Vec<Operation> {
+fn history_until(operations: &[Operation], completed: u32) -> Vec<Operation> {
     let invoked = operations.iter().filter(|operation| operation.call < completed).cloned();
     let cut = |operation: Operation| Operation {
         completed: if operation.completed > completed { u32::MAX } else { operation.completed },
@@ -268,7 +270,7 @@ pub(crate) fn draw(seed: u64) -> (State, TypedHistory<Op, u8>) {
 
 fn generate(seed: u64) -> (State, Vec<Operation>) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let (steps, reads) = machine(&mut rng);
+    let (steps, reads) = random_machine(&mut rng);
     let start = State { steps: Arc::new(steps), at: rng.random_range(0..STATES) };
     let operations = random_operations(&start, reads, &mut rng);
     (start, operations)
@@ -308,13 +310,13 @@ fn check_explanation(
         .map(|operation| operation.end())
         .filter(|end| *end < stuck.completed)
         .max();
-    let before = before.map_or(Vec::new(), |end| until(operations, end));
+    let before = before.map_or(Vec::new(), |end| history_until(operations, end));
     assert!(
         linearizable(start, &before),
         "the violation occurs at an earlier return: {}",
         context()
     );
-    let prefix = until(operations, stuck.completed);
+    let prefix = history_until(operations, stuck.completed);
     assert!(
         !linearizable(start, &prefix),
         "there is no violation yet at this return: {}",
@@ -327,9 +329,9 @@ fn check_explanation(
             start_states.iter().flat_map(|state| operation(id).next_states(state)).collect();
     }
     let minimal: Vec<Operation> = explanation.minimal.iter().map(operation).cloned().collect();
-    let minimal = until(&minimal, stuck.completed);
+    let minimal = history_until(&minimal, stuck.completed);
     let is_violation =
-        start_states.iter().all(|state| !explains(state, &minimal, (1 << minimal.len()) - 1));
+        start_states.iter().all(|state| !can_linearize(state, &minimal, (1 << minimal.len()) - 1));
     assert!(
         is_violation && !start_states.is_empty(),
         "{:?} is not a violation: {}",

@@ -33,8 +33,8 @@ pub(crate) const WORKLOADS: [Workload; 7] = [
 ];
 
 impl Workload {
-    /// Returns a model name for this workload, with random options that cover both meanings of a
-    /// nil read.
+    /// Returns a model name for this workload, with random options. A read of nil means either that
+    /// the value is absent or that the result is unknown, and both options occur.
     pub(crate) fn model(self, rng: &mut impl Rng) -> &'static str {
         let pick =
             |rng: &mut dyn Rng, names: &[&'static str]| names[rng.random_range(0..names.len())];
@@ -137,14 +137,14 @@ impl Workload {
 
 /// Simulated object, with the state for every workload.
 #[derive(Clone, Debug, Default)]
-struct Object {
+struct SimulatedObject {
     value: Value,
     registers: [Value; 3],
     text: String,
     list: Vec<Value>,
 }
 
-impl Object {
+impl SimulatedObject {
     /// Executes an operation. Returns `None` if it fails without effect.
     fn apply(&mut self, workload: Workload, f: &str, input: &Value) -> Option<Value> {
         match (workload, f) {
@@ -226,14 +226,15 @@ pub(crate) fn random_operations(
         })
         .collect();
     if rng.random_bool(0.6) {
-        simulate(workload, rng, &mut operations);
+        assign_results(workload, rng, &mut operations);
     }
     operations.sort_by_key(|operation| operation.call);
     operations
 }
 
-/// Assigns the results that a real object would have returned, then corrupts one half of the time.
-fn simulate(workload: Workload, rng: &mut ChaCha8Rng, operations: &mut [Operation]) {
+/// Assigns the results that a real object would have returned. Then, with probability 1/2, corrupts
+/// one result.
+fn assign_results(workload: Workload, rng: &mut ChaCha8Rng, operations: &mut [Operation]) {
     let point = |operation: &Operation, rng: &mut ChaCha8Rng| {
         let late = if operation.kind == EventType::Info { 1000 } else { operation.ret * 10 };
         rng.random_range(operation.call * 10..=late.max(operation.call * 10))
@@ -244,7 +245,7 @@ fn simulate(workload: Workload, rng: &mut ChaCha8Rng, operations: &mut [Operatio
         .map(|(index, operation)| (point(operation, rng), index))
         .collect();
     order.sort_unstable();
-    let mut object = Object::default();
+    let mut object = SimulatedObject::default();
     for (_, index) in order {
         let operation = &mut operations[index];
         let happens = match operation.kind {

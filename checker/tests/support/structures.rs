@@ -36,7 +36,7 @@ pub(crate) const STRUCTURES: [Structure; 9] = [
 ];
 
 /// Random parameters of one history.
-struct Parameters {
+struct HistoryParameters {
     structure: Structure,
     count: i64,
     /// Probability that a value is inserted again, or that a set does not report whether it
@@ -53,10 +53,10 @@ struct Parameters {
     max: bool,
 }
 
-impl Parameters {
+impl HistoryParameters {
     fn new(structure: Structure, count: usize, rng: &mut impl Rng) -> Self {
         let steps: [&[i64]; 4] = [&[1], &[-2], &[0, 1], &[1, 2, -1]];
-        Parameters {
+        HistoryParameters {
             structure,
             count: count as i64,
             ambiguity: [0.0, 0.0, 0.0, 0.2][rng.random_range(0..4)],
@@ -148,18 +148,18 @@ impl Parameters {
 
 /// Simulated object, with the state for every structure.
 #[derive(Default)]
-struct Object {
+struct SimulatedObject {
     items: Vec<i64>,
     elements: BTreeSet<i64>,
     sum: i64,
     holder: Option<u64>,
 }
 
-impl Object {
+impl SimulatedObject {
     /// Executes an operation for a process. Returns `None` if it fails without effect.
     fn apply(
         &mut self,
-        parameters: &Parameters,
+        parameters: &HistoryParameters,
         (f, input, process): (&str, &Value, u64),
         rng: &mut impl Rng,
     ) -> Option<Value> {
@@ -224,7 +224,7 @@ impl Object {
 pub(crate) fn structure(structure: Structure, seed: u64, max: usize) -> (History, &'static str) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let count = rng.random_range(1..=max);
-    let parameters = Parameters::new(structure, count, &mut rng);
+    let parameters = HistoryParameters::new(structure, count, &mut rng);
     let mut points: Vec<u32> = (0..2 * count as u32).collect();
     points.shuffle(&mut rng);
     let mut fresh: Vec<i64> = (0..count as i64).collect();
@@ -250,7 +250,7 @@ pub(crate) fn structure(structure: Structure, seed: u64, max: usize) -> (History
     }
     let mut events = events(&operations, &mut rng);
     if rng.random_bool(0.7) {
-        simulate(&parameters, &mut events, &mut rng);
+        assign_results(&parameters, &mut events, &mut rng);
     }
     let history = History::from_events(&events)
         .unwrap_or_else(|error| panic!("seed {seed} of {structure:?}: {error}\n{events:#?}"));
@@ -258,7 +258,7 @@ pub(crate) fn structure(structure: Structure, seed: u64, max: usize) -> (History
 }
 
 /// Assigns the results that a real object would have returned, then may corrupt one.
-fn simulate(parameters: &Parameters, events: &mut [Event], rng: &mut ChaCha8Rng) {
+fn assign_results(parameters: &HistoryParameters, events: &mut [Event], rng: &mut ChaCha8Rng) {
     // Pair invocations with completions, and choose a random linearization point for each pair.
     let mut operations: Vec<(usize, usize, Option<usize>)> = Vec::new();
     for (line, event) in events.iter().enumerate() {
@@ -272,7 +272,7 @@ fn simulate(parameters: &Parameters, events: &mut [Event], rng: &mut ChaCha8Rng)
         }
     }
     operations.sort_unstable();
-    let mut object = Object::default();
+    let mut object = SimulatedObject::default();
     for (_, line, completion) in operations {
         let kind = completion.map_or(EventType::Info, |line| events[line].kind);
         let happens = match kind {

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// Random parameters of one history.
 #[derive(Clone, Copy, Debug)]
-struct Shape {
+struct HistoryParameters {
     is_list: bool,
     txns: usize,
     sessions: usize,
@@ -23,9 +23,9 @@ struct Shape {
     has_predicates: bool,
 }
 
-impl Shape {
+impl HistoryParameters {
     fn random(rng: &mut impl Rng, max_txns: usize) -> Self {
-        Shape {
+        HistoryParameters {
             is_list: rng.random(),
             txns: rng.random_range(2..=max_txns),
             sessions: rng.random_range(2..=4),
@@ -40,7 +40,7 @@ impl Shape {
 }
 
 /// Pseudo-key of a predicate read of all odd values.
-const ODD: usize = usize::MAX;
+const ODD_PREDICATE_KEY: usize = usize::MAX;
 
 /// A micro-operation: a write of `value`, or a read if it is `None`.
 #[derive(Clone, Copy)]
@@ -50,7 +50,7 @@ struct Op {
 }
 
 struct Store {
-    shape: Shape,
+    shape: HistoryParameters,
     /// The successive states of each key. A register's value is the last element of its state.
     states: Vec<Vec<Vec<u32>>>,
     /// The number of states of each key after each commit.
@@ -63,18 +63,22 @@ struct Store {
 /// Generates the history for `seed` as JSON lines, with at most `max_txns` transactions.
 pub(crate) fn case(seed: u64, max_txns: usize) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let shape = Shape::random(&mut rng, max_txns);
+    let shape = HistoryParameters::random(&mut rng, max_txns);
     simulate(rng, shape)
 }
 
 /// Like [`case`], but for registers with predicate reads of all odd values.
 pub(crate) fn case_with_predicates(seed: u64, max_txns: usize) -> String {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let shape = Shape { is_list: false, has_predicates: true, ..Shape::random(&mut rng, max_txns) };
+    let shape = HistoryParameters {
+        is_list: false,
+        has_predicates: true,
+        ..HistoryParameters::random(&mut rng, max_txns)
+    };
     simulate(rng, shape)
 }
 
-fn simulate(mut rng: ChaCha8Rng, shape: Shape) -> String {
+fn simulate(mut rng: ChaCha8Rng, shape: HistoryParameters) -> String {
     let mut store = Store {
         shape,
         states: vec![vec![Vec::new()]; shape.keys],
@@ -121,7 +125,7 @@ fn simulate(mut rng: ChaCha8Rng, shape: Shape) -> String {
 impl Store {
     fn op(&mut self, rng: &mut impl Rng) -> Op {
         if self.shape.has_predicates && rng.random_ratio(1, 4) {
-            return Op { key: ODD, value: None };
+            return Op { key: ODD_PREDICATE_KEY, value: None };
         }
         let key = rng.random_range(0..self.shape.keys);
         let value = rng.random::<bool>().then(|| {
@@ -146,7 +150,9 @@ impl Store {
             .enumerate()
             .map(|(position, op)| match op.value {
                 Some(value) => format!("[\"{write}\",{quote}{}{quote},{value}]", op.key),
-                None if op.key == ODD => format!("[\"rp\",[\"mod\",2,1],{}]", read(position)),
+                None if op.key == ODD_PREDICATE_KEY => {
+                    format!("[\"rp\",[\"mod\",2,1],{}]", read(position))
+                }
                 None => format!("[\"r\",{quote}{}{quote},{}]", op.key, read(position)),
             })
             .collect();
@@ -188,7 +194,7 @@ impl Store {
                 own[op.key].push(value);
                 continue;
             }
-            if op.key == ODD {
+            if op.key == ODD_PREDICATE_KEY {
                 let value = |(key, own): (usize, &Vec<u32>)| {
                     let states = &self.states[key];
                     let seen = match rng.random_range(0..100) < self.shape.anomaly_percent {

@@ -21,19 +21,19 @@ struct Txn {
 
 /// Returns whether `history` satisfies `level`.
 pub(crate) fn satisfies(history: &History, level: Level) -> bool {
-    satisfies_as(history, level, Kind::Plain)
+    satisfies_as(history, level, DataKind::Plain)
 }
 
 /// Like [`satisfies`], but treats lists as sets: element order is ignored, and additions do not
 /// conflict. Supports prefix consistency and stronger levels.
 pub(crate) fn satisfies_as_sets(history: &History, level: Level) -> bool {
-    satisfies_as(history, level, Kind::Sets)
+    satisfies_as(history, level, DataKind::Sets)
 }
 
 /// Like [`satisfies`], but treats register values as increasing versions. Supports prefix
 /// consistency and stronger levels.
 pub(crate) fn satisfies_in_order(history: &History, level: Level) -> bool {
-    satisfies_as(history, level, Kind::Versions)
+    satisfies_as(history, level, DataKind::Versions)
 }
 
 /// Like [`satisfies`], for JSON lines with predicate reads of all odd values: `["rp", ["mod", 2,
@@ -58,13 +58,13 @@ pub(crate) fn satisfies_with_predicates(text: &str, level: Level) -> bool {
         let ops = event["value"].as_array().expect("a transaction").iter();
         txn.ops = ops.map(|op| parse_micro_op(op, outcome == Outcome::Ok)).collect();
     }
-    level_holds(&txns, level, Kind::Plain)
+    level_holds(&txns, level, DataKind::Plain)
 }
 
-/// Parses a micro-operation. A predicate read becomes a read of the key [`ODD`] that returns a map.
+/// Parses a micro-operation. A predicate read becomes a read of the key [`ODD_PREDICATE_KEY`] that returns a map.
 fn parse_micro_op(op: &Json, is_known: bool) -> MicroOp {
     let value = |json: &Json| json.as_i64().map_or(Value::Nil, Value::Int);
-    let key = Value::text(op[1].as_str().unwrap_or(ODD));
+    let key = Value::text(op[1].as_str().unwrap_or(ODD_PREDICATE_KEY));
     match op[0].as_str() {
         Some("w") => MicroOp::Write(key, value(&op[2])),
         _ if !is_known => MicroOp::Read(key, None),
@@ -77,16 +77,16 @@ fn parse_micro_op(op: &Json, is_known: bool) -> MicroOp {
     }
 }
 
-const ODD: &str = "all odd values";
+const ODD_PREDICATE_KEY: &str = "all odd values";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum DataKind {
     Plain,
     Sets,
     Versions,
 }
 
-fn satisfies_as(history: &History, level: Level, kind: Kind) -> bool {
+fn satisfies_as(history: &History, level: Level, kind: DataKind) -> bool {
     let txns: Vec<Txn> = history
         .transactions()
         .map(|txn| Txn {
@@ -100,7 +100,7 @@ fn satisfies_as(history: &History, level: Level, kind: Kind) -> bool {
     level_holds(&txns, level, kind)
 }
 
-fn level_holds(txns: &[Txn], level: Level, kind: Kind) -> bool {
+fn level_holds(txns: &[Txn], level: Level, kind: DataKind) -> bool {
     if level.isolation >= Isolation::PrefixConsistency {
         let indeterminate: Vec<usize> =
             (0..txns.len()).filter(|txn| txns[*txn].outcome == Outcome::Info).collect();
@@ -115,11 +115,11 @@ fn level_holds(txns: &[Txn], level: Level, kind: Kind) -> bool {
                     .is_some_and(|bit| effective >> bit & 1 == 1),
             };
             let chosen: Vec<usize> = (0..txns.len()).filter(|txn| took_effect(*txn)).collect();
-            let mut run = Run::new(txns, &chosen, level, kind);
-            run.any_order()
+            let mut run = ExecutionSearch::new(txns, &chosen, level, kind);
+            run.has_valid_order()
         })
     } else {
-        Weak { txns, level }.holds()
+        WeakLevelOracle { txns, level }.holds()
     }
 }
 
@@ -144,7 +144,7 @@ fn normalise(value: &Value) -> Value {
     if value.as_list().is_some_and(<[_]>::is_empty) { Value::Nil } else { value.clone() }
 }
 
-fn apply(op: &MicroOp, state: &mut Value) {
+fn apply_micro_op(op: &MicroOp, state: &mut Value) {
     match op {
         MicroOp::Write(_, value) => *state = value.clone(),
         MicroOp::Append(_, element) => {
@@ -157,22 +157,29 @@ fn apply(op: &MicroOp, state: &mut Value) {
 }
 
 /// State of a backtracking search over the begin and commit events of the transactions.
-struct Run<'a> {
+struct ExecutionSearch<'a> {
     txns: &'a [Txn],
     chosen: &'a [usize],
     level: Level,
-    kind: Kind,
+    kind: DataKind,
     /// Stage of each transaction: 0 (not begun), 1 (begun) or 2 (committed).
     stage: Vec<u8>,
     state: HashMap<&'a Value, Value>,
 }
 
-impl<'a> Run<'a> {
-    fn new(txns: &'a [Txn], chosen: &'a [usize], level: Level, kind: Kind) -> Self {
-        Run { txns, chosen, level, kind, stage: vec![0; txns.len()], state: HashMap::new() }
+impl<'a> ExecutionSearch<'a> {
+    fn new(txns: &'a [Txn], chosen: &'a [usize], level: Level, kind: DataKind) -> Self {
+        ExecutionSearch {
+            txns,
+            chosen,
+            level,
+            kind,
+            stage: vec![0; txns.len()],
+            state: HashMap::new(),
+        }
     }
 
-    fn any_order(&mut self) -> bool {
+    fn has_valid_order(&mut self) -> bool {
         if self.chosen.iter().all(|txn| self.stage[*txn] == 2) {
             return true;
         }
@@ -199,13 +206,13 @@ impl<'a> Run<'a> {
             self.stage[*other] == 1 && both.map(key).any(|key| writes(*other, key))
         };
         let allows_conflicts =
-            self.kind == Kind::Sets || level.isolation == Isolation::PrefixConsistency;
+            self.kind == DataKind::Sets || level.isolation == Isolation::PrefixConsistency;
         if !allows_conflicts && self.chosen.iter().any(is_in_conflict) {
             return false;
         }
         self.stage[txn] = 1;
         let is_atomic = level.isolation >= Isolation::RepeatableRead;
-        let found = if is_atomic { self.commit(txn) } else { self.any_order() };
+        let found = if is_atomic { self.commit(txn) } else { self.has_valid_order() };
         self.stage[txn] = 0;
         found
     }
@@ -223,9 +230,9 @@ impl<'a> Run<'a> {
             let state = own
                 .entry(key(op))
                 .or_insert_with(|| self.state.get(key(op)).cloned().unwrap_or_default());
-            apply(op, state);
+            apply_micro_op(op, state);
             match op {
-                MicroOp::Read(_, Some(read)) if self.kind == Kind::Sets => {
+                MicroOp::Read(_, Some(read)) if self.kind == DataKind::Sets => {
                     let sorted = |value: &Value| {
                         let mut items = value.as_list().unwrap_or_default().to_vec();
                         items.sort_by_key(Value::as_int);
@@ -249,16 +256,16 @@ impl<'a> Run<'a> {
             }
             _ => false,
         };
-        if self.kind == Kind::Versions && txns[txn].ops.iter().any(goes_back) {
+        if self.kind == DataKind::Versions && txns[txn].ops.iter().any(goes_back) {
             return false;
         }
         for op in &txns[txn].ops {
             if !matches!(op, MicroOp::Read(..)) {
-                apply(op, self.state.entry(key(op)).or_default());
+                apply_micro_op(op, self.state.entry(key(op)).or_default());
             }
         }
         self.stage[txn] = 2;
-        let found = self.any_order();
+        let found = self.has_valid_order();
         self.stage[txn] = 1;
         self.state = before;
         found
@@ -266,12 +273,12 @@ impl<'a> Run<'a> {
 }
 
 /// Oracle for the levels that are defined by ordering constraints.
-struct Weak<'a> {
+struct WeakLevelOracle<'a> {
     txns: &'a [Txn],
     level: Level,
 }
 
-impl Weak<'_> {
+impl WeakLevelOracle<'_> {
     fn holds(&self) -> bool {
         let is_dirty = self.level.isolation == Isolation::ReadUncommitted;
         let committed = |txn: &usize| self.txns[*txn].outcome == Outcome::Ok;
@@ -305,7 +312,7 @@ impl Weak<'_> {
                 }
             }
         }
-        close(&mut before);
+        close_transitively(&mut before);
         (0..self.txns.len()).all(|txn| !before[txn][txn])
     }
 
@@ -439,9 +446,9 @@ impl Weak<'_> {
         true
     }
 
-    /// Applies the level's axiom: if `reader` reads a version while another writer of the key is
-    /// visible to it, that writer precedes the version's writer. Returns `false` if the version is
-    /// the initial one.
+    /// Adds the ordering constraints of the isolation level. If `reader` reads a version while
+    /// another writer of that key is visible to it, that other writer must precede the version's
+    /// writer. Returns `false` if this is impossible because the version is the initial one.
     fn apply_axiom(&self, reader: usize, effective: &[bool], before: &mut [Vec<bool>]) -> bool {
         let ops = &self.txns[reader].ops;
         let mut past = vec![vec![false; self.txns.len()]; self.txns.len()];
@@ -457,7 +464,7 @@ impl Weak<'_> {
             }
         }
         if self.level.isolation == Isolation::Causal {
-            close(&mut past);
+            close_transitively(&mut past);
         }
         for (position, op) in ops.iter().enumerate() {
             let MicroOp::Read(key, Some(read)) = op else { continue };
@@ -494,7 +501,7 @@ impl Weak<'_> {
 }
 
 /// Computes the transitive closure of `before` in place.
-fn close(before: &mut [Vec<bool>]) {
+fn close_transitively(before: &mut [Vec<bool>]) {
     for middle in 0..before.len() {
         let beyond = before[middle].clone();
         for from in before.iter_mut().filter(|from| from[middle]) {

@@ -67,7 +67,7 @@ struct Op {
 }
 
 /// State of a client's current transaction.
-enum Stage {
+enum TransactionStage {
     Idle,
     /// The transaction has been invoked.
     Invoked(Vec<Op>),
@@ -198,37 +198,40 @@ impl<W: Write> Simulation<W> {
     }
 
     fn run(&mut self) -> io::Result<()> {
-        let mut stages: Vec<Stage> = (0..self.arguments.sessions).map(|_| Stage::Idle).collect();
+        let mut stages: Vec<TransactionStage> =
+            (0..self.arguments.sessions).map(|_| TransactionStage::Idle).collect();
         let is_text = self.arguments.format == Format::Text;
         let (mut begun, mut ended) = (0, 0);
         while ended < self.arguments.transactions {
             let process = self.rng.random_range(0..stages.len());
-            let stage = std::mem::replace(&mut stages[process], Stage::Idle);
+            let stage = std::mem::replace(&mut stages[process], TransactionStage::Idle);
             stages[process] = match stage {
-                Stage::Idle if begun == self.arguments.transactions => Stage::Idle,
-                Stage::Idle => {
+                TransactionStage::Idle if begun == self.arguments.transactions => {
+                    TransactionStage::Idle
+                }
+                TransactionStage::Idle => {
                     begun += 1;
                     let ops = self.ops();
                     if !is_text {
                         self.event(process, "invoke", &ops, &[])?;
                     }
-                    Stage::Invoked(ops)
+                    TransactionStage::Invoked(ops)
                 }
-                Stage::Invoked(ops) => {
+                TransactionStage::Invoked(ops) => {
                     let seen = self.snapshot(&ops);
                     match self.arguments.store {
                         Store::Strict => {
                             let committed = self.commit(&ops, 0);
-                            Stage::Done(ops, seen, committed)
+                            TransactionStage::Done(ops, seen, committed)
                         }
-                        Store::Snapshot => Stage::Reading(ops, seen, self.commits),
+                        Store::Snapshot => TransactionStage::Reading(ops, seen, self.commits),
                     }
                 }
-                Stage::Reading(ops, seen, since) => {
+                TransactionStage::Reading(ops, seen, since) => {
                     let committed = self.commit(&ops, since);
-                    Stage::Done(ops, seen, committed)
+                    TransactionStage::Done(ops, seen, committed)
                 }
-                Stage::Done(ops, seen, committed) => {
+                TransactionStage::Done(ops, seen, committed) => {
                     ended += 1;
                     match (is_text, committed) {
                         (true, true) => self.lines(process, ended, &ops, &seen)?,
@@ -236,7 +239,7 @@ impl<W: Write> Simulation<W> {
                         (false, true) => self.event(process, "ok", &ops, &seen)?,
                         (false, false) => self.event(process, "fail", &ops, &[])?,
                     }
-                    Stage::Idle
+                    TransactionStage::Idle
                 }
             };
         }

@@ -126,15 +126,16 @@ pub(crate) fn unique(object: Unique, seed: u64, max: usize) -> (History, ChaCha8
         })
         .collect();
     if rng.random_bool(0.6) {
-        simulate(object, &mut operations, &mut rng);
+        assign_results(object, &mut operations, &mut rng);
     }
     operations.sort_by_key(|operation| operation.call);
     let events = events(&operations, &mut rng);
     (History::from_events(&events).unwrap_or_else(|error| panic!("seed {seed}: {error}")), rng)
 }
 
-/// Assigns the results that a real object would have returned, then corrupts one half of the time.
-fn simulate(object: Unique, operations: &mut [Operation], rng: &mut ChaCha8Rng) {
+/// Assigns the results that a real object would have returned. Then, with probability 1/2, corrupts
+/// one result.
+fn assign_results(object: Unique, operations: &mut [Operation], rng: &mut ChaCha8Rng) {
     let mut order: Vec<(u32, usize)> = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
         let late = if operation.kind == EventType::Info { 100 } else { operation.ret };

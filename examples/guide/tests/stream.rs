@@ -1,4 +1,5 @@
-//! Tests a stream like S2's under turmoil, with conditional appends and lost responses.
+//! Tests an append-only stream under turmoil, with conditional appends and lost responses. The
+//! stream is modelled on the S2 stream store.
 
 use std::time::Duration;
 
@@ -44,7 +45,9 @@ impl SequentialModel for Stream {
         if is_possible { vec![returned.unwrap_or(self.clone())] } else { vec![] }
     }
 
-    /// The tail only grows. This hint saves trying every position for an indeterminate append.
+    /// Returns whether `ret` shows a shorter stream than this state. A stream only grows, so the
+    /// checker can abandon this branch instead of trying every position for an indeterminate
+    /// append.
     fn is_past(&self, _: &Op, ret: &Ret) -> bool {
         ret.as_ref().is_some_and(|seen| seen.tail < self.tail)
     }
@@ -62,7 +65,7 @@ async fn serve() -> turmoil::Result {
     }
 }
 
-fn run(seed: u64) {
+fn simulate_seed(seed: u64) {
     let recorder = Recorder::new().with_seed(seed);
     let mut sim = turmoil::Builder::new();
     let sim = sim.simulation_duration(Duration::from_secs(60)).fail_rate(0.02).repair_rate(0.2);
@@ -95,5 +98,5 @@ fn run(seed: u64) {
 
 #[test]
 fn appends_are_linearizable() {
-    (0..5).for_each(run);
+    (0..5).for_each(simulate_seed);
 }

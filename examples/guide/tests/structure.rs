@@ -7,7 +7,7 @@ use shuttle::thread;
 
 /// Bit set of the free numbers. The model is nondeterministic: `Take` may return any of them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Free(u8);
+struct FreeNumbers(u8);
 
 #[derive(Clone, Debug, PartialEq)]
 enum Op {
@@ -15,19 +15,21 @@ enum Op {
     Release(u8),
 }
 
-impl SequentialModel for Free {
+impl SequentialModel for FreeNumbers {
     type Op = Op;
     /// The number that was taken, if one was free.
     type Ret = Option<u8>;
 
-    fn step(&self, op: &Op, ret: Option<&Option<u8>>) -> Vec<Free> {
-        let mut after: Vec<(Option<u8>, Free)> = Vec::new();
+    fn step(&self, op: &Op, ret: Option<&Option<u8>>) -> Vec<FreeNumbers> {
+        let mut after: Vec<(Option<u8>, FreeNumbers)> = Vec::new();
         match op {
-            Op::Release(number) => after.push((None, Free(self.0 | 1 << number))),
-            Op::Take if self.0 == 0 => after.push((None, Free(0))),
+            Op::Release(number) => after.push((None, FreeNumbers(self.0 | 1 << number))),
+            Op::Take if self.0 == 0 => after.push((None, FreeNumbers(0))),
             Op::Take => {
                 let free = (0..8).filter(|number| self.0 & 1 << number != 0);
-                after.extend(free.map(|number| (Some(number), Free(self.0 & !(1 << number)))));
+                after.extend(
+                    free.map(|number| (Some(number), FreeNumbers(self.0 & !(1 << number)))),
+                );
             }
         }
         after.retain(|(returned, _)| ret.is_none_or(|ret| ret == returned));
@@ -79,7 +81,7 @@ fn the_pool_is_linearizable() {
         for thread in threads {
             thread.join().unwrap();
         }
-        recorder.assert_linearizable(&Free(0b11));
+        recorder.assert_linearizable(&FreeNumbers(0b11));
     };
     shuttle::check_random(test, 1000);
 }

@@ -82,13 +82,14 @@ pub(crate) fn compare(
     directory: &Path,
 ) -> Result<Vec<Row>, Box<dyn std::error::Error>> {
     let mut rows: Vec<Row> = Vec::new();
-    let sizes = sizes().take_while(|&size| size <= workload.max_operations().min(max_operations));
-    for operations in sizes {
+    let history_sizes =
+        history_sizes().take_while(|&size| size <= workload.max_operations().min(max_operations));
+    for operations in history_sizes {
         let has_dropped_out = |tool: usize| {
             rows.last().is_some_and(|row| !matches!(row.results[tool], Outcome::Done(_)))
         };
         let dropped_out: [bool; 4] = std::array::from_fn(has_dropped_out);
-        // Once all other checkers have dropped out, measure only powers of ten.
+        // Once only Rashomon is still within the limits, measure only sizes that are powers of ten.
         let is_power = operations.to_string().trim_end_matches('0') == "1";
         if dropped_out[0] || (dropped_out[1..].iter().all(|&is_out| is_out) && !is_power) {
             continue;
@@ -98,7 +99,7 @@ pub(crate) fn compare(
         let mut results = [Outcome::Skipped; 4];
         for (tool, result) in results.iter_mut().enumerate().filter(|&(tool, _)| !dropped_out[tool])
         {
-            *result = run(TOOLS[tool], workload, operations, &file, limit)?;
+            *result = measure_in_child_process(TOOLS[tool], workload, operations, &file, limit)?;
             eprintln!(
                 "{}, {operations} operations, {}: {result}",
                 workload.title(),
@@ -111,12 +112,12 @@ pub(crate) fn compare(
 }
 
 /// Returns the history sizes: 10, 30, 100, 300, …
-fn sizes() -> impl Iterator<Item = usize> {
+fn history_sizes() -> impl Iterator<Item = usize> {
     (1..8).flat_map(|power| [10usize.pow(power), 3 * 10usize.pow(power)])
 }
 
 /// Measures one checker in a child process.
-fn run(
+fn measure_in_child_process(
     tool: Option<Peer>,
     workload: Workload,
     operations: usize,
@@ -141,7 +142,7 @@ fn run(
     };
     if !status.success() {
         if tool.is_some() && status.code().is_none() {
-            // Killed by a signal, which is taken to mean that it ran out of stack or heap.
+            // The child was killed by a signal. Assume that it ran out of stack or heap.
             return Ok(Outcome::TooLarge);
         }
         return Err(format!("{} failed with {status}", name(tool)).into());

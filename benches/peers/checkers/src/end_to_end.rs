@@ -53,10 +53,12 @@ pub(crate) fn runs(cli: &Path, directory: &Path) -> Result<Vec<Run>, Box<dyn Err
 pub(crate) struct Recorded {
     pub(crate) files: usize,
     pub(crate) operations: usize,
-    /// Best total CPU time in seconds, without minimising counterexamples. A violation is explained
-    /// only by the first operation that cannot be linearized, and by its cause if that is obvious.
+    /// Lowest total CPU time in seconds over all rounds, with counterexample minimisation turned
+    /// off. The checker then reports only the first operation that cannot be linearized, and any
+    /// obvious cause.
     pub(crate) decided: f64,
-    /// Best total CPU time in seconds, with full explanations.
+    /// Lowest total CPU time in seconds over all rounds, including the full explanation of each
+    /// violation.
     pub(crate) explained: f64,
 }
 
@@ -76,12 +78,13 @@ pub(crate) fn recorded(directory: &Path) -> Result<Recorded, Box<dyn Error>> {
     let explained = Options::within(Duration::from_secs(60));
     let decided = Options { explanation_limit: Limit::Steps(0), ..explained };
     let operations = histories.iter().map(|(history, _)| history.len()).sum();
-    let (decided, explained) = (best(&histories, &decided)?, best(&histories, &explained)?);
+    let (decided, explained) =
+        (best_cpu_time(&histories, &decided)?, best_cpu_time(&histories, &explained)?);
     Ok(Recorded { files: histories.len(), operations, decided, explained })
 }
 
 /// Returns the best CPU time, in seconds, for checking all `histories`.
-fn best(histories: &[(History, Model)], options: &Options) -> Result<f64, Box<dyn Error>> {
+fn best_cpu_time(histories: &[(History, Model)], options: &Options) -> Result<f64, Box<dyn Error>> {
     let mut best = f64::INFINITY;
     for _ in 0..10 * ROUNDS {
         let started = ProcessTime::now();

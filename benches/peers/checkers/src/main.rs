@@ -92,7 +92,7 @@ fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             serde_json::to_string(&end_to_end::recorded(directory)?)?
         }
         None => {
-            let report = report(arguments, limit)?;
+            let report = run_all_measurements(arguments, limit)?;
             if let Some(docs) = &arguments.docs {
                 replace_tables(&docs.join("performance.md"), &report.markdown())?;
                 fs::write(docs.join("growth.svg"), growth_svg(&report.compared))?;
@@ -104,7 +104,7 @@ fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     Ok(writeln!(std::io::stdout(), "{output}")?)
 }
 
-fn report(arguments: &Arguments, limit: Duration) -> Result<Report, Box<dyn Error>> {
+fn run_all_measurements(arguments: &Arguments, limit: Duration) -> Result<Report, Box<dyn Error>> {
     Workload::ALL.into_iter().try_for_each(measure::verify_checkers)?;
     let directory = tempfile::tempdir()?;
     let directory = directory.path();
@@ -127,7 +127,8 @@ fn report(arguments: &Arguments, limit: Duration) -> Result<Report, Box<dyn Erro
     Ok(Report { compared, runs, recorded })
 }
 
-/// Replaces the text between the two markers in `page` with `tables`.
+/// Replaces the generated section of the Markdown file `page`, which two HTML comments delimit,
+/// with `tables`.
 fn replace_tables(page: &Path, tables: &str) -> Result<(), Box<dyn Error>> {
     const MARKERS: [&str; 2] = ["<!-- measured -->", "<!-- end of what was measured -->"];
     let text = fs::read_to_string(page)?;

@@ -43,7 +43,7 @@ pub(crate) fn measure(
     file: &Path,
     limit: Duration,
 ) -> Result<Cost, Box<dyn Error>> {
-    let before = memory_status("VmRSS:");
+    let before = read_proc_memory("VmRSS:");
     let started = ProcessTime::now();
     let history = load_file(file, ReadOptions::default())?.history;
     let loading = started.elapsed().as_secs_f64();
@@ -62,7 +62,7 @@ pub(crate) fn measure(
         }
     };
     let memory =
-        memory_status("VmHWM:").zip(before).map(|(peak, before)| peak.saturating_sub(before));
+        read_proc_memory("VmHWM:").zip(before).map(|(peak, before)| peak.saturating_sub(before));
     Ok(Cost { loading, checking, memory, is_valid })
 }
 
@@ -112,7 +112,7 @@ fn best_time<T>(mut run: impl FnMut() -> T) -> (f64, T) {
 }
 
 /// Reads the memory field `name` from `/proc/self/status`, in bytes.
-fn memory_status(name: &str) -> Option<u64> {
+fn read_proc_memory(name: &str) -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     let kilobytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;

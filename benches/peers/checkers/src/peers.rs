@@ -1,4 +1,4 @@
-//! Adapters for the other checkers.
+//! Adapters for the third-party linearizability checkers that Rashomon is compared with.
 //!
 //! All of them search for a linearization against a user-supplied sequential specification,
 //! following Wing & Gong (JPDC 1993). So there is one specification per workload and one adapter
@@ -89,7 +89,7 @@ impl Object for Stack {
 }
 
 /// Converts an operation from Rashomon's history. The workloads contain only ok operations.
-fn operation(recorded: rashomon_checker::history::Operation<'_>) -> Operation {
+fn convert_operation(recorded: rashomon_checker::history::Operation<'_>) -> Operation {
     let (input, output) = (recorded.input(), recorded.output());
     let int = |value: &Value| value.as_int().expect("values are integers");
     match recorded.f() {
@@ -109,7 +109,7 @@ fn operation(recorded: rashomon_checker::history::Operation<'_>) -> Operation {
 
 /// Adapts an [`Object`] to the model traits of `porcupine-rs` and `todc-utils`.
 #[derive(Clone, Debug)]
-struct Sequential<O>(PhantomData<O>);
+struct ModelAdapter<O>(PhantomData<O>);
 
 fn try_step<O: Object>(state: &O, operation: &Operation) -> (bool, O) {
     let mut next = state.clone();
@@ -117,7 +117,7 @@ fn try_step<O: Object>(state: &O, operation: &Operation) -> (bool, O) {
     (is_legal, next)
 }
 
-impl<O: Object> porcupine_rs::Model for Sequential<O> {
+impl<O: Object> porcupine_rs::Model for ModelAdapter<O> {
     type State = O;
     type Op = Operation;
     type Metadata = ();
@@ -131,7 +131,7 @@ impl<O: Object> porcupine_rs::Model for Sequential<O> {
     }
 }
 
-impl<O: Object> todc_utils::Specification for Sequential<O> {
+impl<O: Object> todc_utils::Specification for ModelAdapter<O> {
     type State = O;
     type Operation = Operation;
 
@@ -146,11 +146,11 @@ impl<O: Object> todc_utils::Specification for Sequential<O> {
 
 /// Adapts an [`Object`] to the specification trait of `stateright`.
 #[derive(Clone, Debug, Default)]
-struct Reference<O>(O);
+struct StaterightSpec<O>(O);
 
-impl<O: Object> SequentialSpec for Reference<O> {
+impl<O: Object> SequentialSpec for StaterightSpec<O> {
     type Op = Operation;
-    /// The result is part of the operation.
+    /// Unit, because [`Operation`] already contains the operation's result.
     type Ret = ();
 
     fn invoke(&mut self, operation: &Operation) {
@@ -162,7 +162,8 @@ impl<O: Object> SequentialSpec for Reference<O> {
     }
 }
 
-/// A prepared check, which returns whether its history is linearizable.
+/// A closure that runs a checker on an already converted history, and returns whether the history
+/// is linearizable.
 pub(crate) type Check = Box<dyn Fn() -> bool + Send>;
 
 /// A checker that Rashomon is compared with.
@@ -189,39 +190,39 @@ impl Peer {
     /// Converts `history` to this checker's input format.
     pub(crate) fn prepare<O: Object>(self, history: &History) -> Check {
         match self {
-            Peer::Porcupine => porcupine::<O>(history),
-            Peer::Todc => todc::<O>(history),
-            Peer::Stateright => stateright::<O>(history),
+            Peer::Porcupine => prepare_porcupine::<O>(history),
+            Peer::Todc => prepare_todc::<O>(history),
+            Peer::Stateright => prepare_stateright::<O>(history),
         }
     }
 }
 
-fn porcupine<O: Object>(history: &History) -> Check {
-    let operations: Vec<porcupine_rs::Operation<Sequential<O>>> = history
+fn prepare_porcupine<O: Object>(history: &History) -> Check {
+    let operations: Vec<porcupine_rs::Operation<ModelAdapter<O>>> = history
         .operations()
         .map(|recorded| porcupine_rs::Operation {
             client_id: u32::try_from(recorded.process()).ok(),
             call_time: i64::from(recorded.call()),
             return_time: i64::from(recorded.ret()),
-            op: operation(recorded),
+            op: convert_operation(recorded),
             metadata: None,
         })
         .collect();
     Box::new(move || porcupine_rs::check_operations(&operations))
 }
 
-fn todc<O: Object>(history: &History) -> Check {
-    let actions = events(history).map(|(process, operation, is_call)| {
+fn prepare_todc<O: Object>(history: &History) -> Check {
+    let actions = ordered_events(history).map(|(process, operation, is_call)| {
         let action = if is_call { Action::Call(operation) } else { Action::Response(operation) };
         (process as usize, action)
     });
     let history = todc_utils::History::from_actions(actions.collect());
-    Box::new(move || WGLChecker::<Sequential<O>>::is_linearizable(history.clone()))
+    Box::new(move || WGLChecker::<ModelAdapter<O>>::is_linearizable(history.clone()))
 }
 
-fn stateright<O: Object>(history: &History) -> Check {
-    let mut tester = LinearizabilityTester::new(Reference::<O>::default());
-    for (process, operation, is_call) in events(history) {
+fn prepare_stateright<O: Object>(history: &History) -> Check {
+    let mut tester = LinearizabilityTester::new(StaterightSpec::<O>::default());
+    for (process, operation, is_call) in ordered_events(history) {
         let result = match is_call {
             true => tester.on_invoke(process, operation).map(drop),
             false => tester.on_return(process, ()).map(drop),
@@ -232,11 +233,13 @@ fn stateright<O: Object>(history: &History) -> Check {
 }
 
 /// Returns the invocations and completions in history order, as `(process, operation, is_call)`.
-fn events(history: &History) -> impl Iterator<Item = (u64, Operation, bool)> {
-    let mut by_rank = vec![None; history.ranks() as usize];
+fn ordered_events(history: &History) -> impl Iterator<Item = (u64, Operation, bool)> {
+    let mut by_position = vec![None; history.ranks() as usize];
     for recorded in history.operations() {
-        by_rank[recorded.call() as usize] = Some((recorded.process(), operation(recorded), true));
-        by_rank[recorded.ret() as usize] = Some((recorded.process(), operation(recorded), false));
+        by_position[recorded.call() as usize] =
+            Some((recorded.process(), convert_operation(recorded), true));
+        by_position[recorded.ret() as usize] =
+            Some((recorded.process(), convert_operation(recorded), false));
     }
-    by_rank.into_iter().flatten()
+    by_position.into_iter().flatten()
 }

@@ -56,25 +56,31 @@ impl Plot {
         let points = || self.curves.iter().flat_map(|curve| &curve.points);
         let x = Axis::covering(points().map(|point| point.0), MARGIN[0], WIDTH - MARGIN[2]);
         let y = Axis::covering(points().map(|point| point.1), HEIGHT - MARGIN[3], MARGIN[1]);
-        text(out, "title", [MARGIN[0], 20.0], "start", &self.title);
-        for power in x.powers() {
-            line(out, "grid", [x.at(power), y.from], [x.at(power), y.to]);
-            text(out, "tick", [x.at(power), y.from + 18.0], "middle", &abbreviated(power));
-        }
-        for power in y.powers() {
-            line(out, "grid", [x.from, y.at(power)], [x.to, y.at(power)]);
-            text(
+        draw_text(out, "title", [MARGIN[0], 20.0], "start", &self.title);
+        for power in x.tick_values() {
+            draw_line(out, "grid", [x.coordinate(power), y.from], [x.coordinate(power), y.to]);
+            draw_text(
                 out,
                 "tick",
-                [x.from - 8.0, y.at(power) + 4.0],
-                "end",
-                &duration(power / self.per_second),
+                [x.coordinate(power), y.from + 18.0],
+                "middle",
+                &format_count_label(power),
             );
         }
-        line(out, "axis", [x.from, y.from], [x.to, y.from]);
-        line(out, "axis", [x.from, y.from], [x.from, y.to]);
-        text(out, "tick", [x.to, y.from + 38.0], "end", self.x);
-        text(out, "tick", [MARGIN[0], 38.0], "start", self.y);
+        for power in y.tick_values() {
+            draw_line(out, "grid", [x.from, y.coordinate(power)], [x.to, y.coordinate(power)]);
+            draw_text(
+                out,
+                "tick",
+                [x.from - 8.0, y.coordinate(power) + 4.0],
+                "end",
+                &format_time_label(power / self.per_second),
+            );
+        }
+        draw_line(out, "axis", [x.from, y.from], [x.to, y.from]);
+        draw_line(out, "axis", [x.from, y.from], [x.from, y.to]);
+        draw_text(out, "tick", [x.to, y.from + 38.0], "end", self.x);
+        draw_text(out, "tick", [MARGIN[0], 38.0], "start", self.y);
         for (number, curve) in self.curves.iter().enumerate() {
             let colour = COLOURS[number % COLOURS.len()];
             curve.draw(out, &x, &y, colour);
@@ -85,7 +91,7 @@ impl Plot {
                 at[0],
                 at[1] - 4.5
             );
-            text(out, "name", [at[0] + 12.0, at[1]], "start", &curve.name);
+            draw_text(out, "name", [at[0] + 12.0, at[1]], "start", &curve.name);
         }
     }
 }
@@ -95,7 +101,7 @@ impl Curve {
         let at: Vec<String> = self
             .points
             .iter()
-            .map(|point| format!("{:.1},{:.1}", x.at(point.0), y.at(point.1)))
+            .map(|point| format!("{:.1},{:.1}", x.coordinate(point.0), y.coordinate(point.1)))
             .collect();
         let _ = writeln!(
             out,
@@ -129,18 +135,18 @@ impl Axis {
         Axis { from, to, exponents: [first, last.max(first + 1)] }
     }
 
-    fn at(&self, number: f64) -> f64 {
+    fn coordinate(&self, number: f64) -> f64 {
         let [first, last] = self.exponents.map(f64::from);
         self.from + (number.log10() - first) / (last - first) * (self.to - self.from)
     }
 
-    fn powers(&self) -> impl Iterator<Item = f64> {
+    fn tick_values(&self) -> impl Iterator<Item = f64> {
         (self.exponents[0]..=self.exponents[1]).map(|power| 10f64.powi(power))
     }
 }
 
 /// Formats a time as a tick label.
-fn duration(seconds: f64) -> String {
+fn format_time_label(seconds: f64) -> String {
     let (number, unit) = match seconds {
         0.9.. => (seconds, "s"),
         0.9e-3.. => (seconds * 1e3, "ms"),
@@ -152,7 +158,7 @@ fn duration(seconds: f64) -> String {
 }
 
 /// Formats a count as a tick label, such as "10 k".
-fn abbreviated(number: f64) -> String {
+fn format_count_label(number: f64) -> String {
     match number {
         1e6.. => format!("{} M", number / 1e6),
         1e3.. => format!("{} k", number / 1e3),
@@ -160,14 +166,14 @@ fn abbreviated(number: f64) -> String {
     }
 }
 
-fn line(out: &mut String, class: &str, [x1, y1]: [f64; 2], [x2, y2]: [f64; 2]) {
+fn draw_line(out: &mut String, class: &str, [x1, y1]: [f64; 2], [x2, y2]: [f64; 2]) {
     let _ = writeln!(
         out,
         "<line class=\"{class}\" x1=\"{x1:.1}\" y1=\"{y1:.1}\" x2=\"{x2:.1}\" y2=\"{y2:.1}\"/>"
     );
 }
 
-fn text(out: &mut String, class: &str, [x, y]: [f64; 2], anchor: &str, text: &str) {
+fn draw_text(out: &mut String, class: &str, [x, y]: [f64; 2], anchor: &str, text: &str) {
     let _ = writeln!(
         out,
         "<text class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{text}</text>"

@@ -22,7 +22,7 @@ impl Report {
             let _ = writeln!(text, "### {}\n\n{}", workload.title(), comparison_table(rows));
         }
         text += "### Cost per operation\n\n";
-        text += &self.per_operation();
+        text += &self.per_operation_table();
         if !self.runs.is_empty() || self.recorded.is_some() {
             text += "\n### End-to-end runs\n\n| run | time |\n|---|---:|\n";
         }
@@ -30,14 +30,14 @@ impl Report {
             let _ = writeln!(
                 text,
                 "| `rashomon check` of {} operations, {} ({} MB), wall-clock time | {} |",
-                thousands(run.operations),
+                format_thousands(run.operations),
                 run.format,
                 run.bytes / 1_000_000,
                 seconds(run.seconds),
             );
         }
         if let Some(recorded) = self.recorded {
-            let (files, operations) = (recorded.files, thousands(recorded.operations));
+            let (files, operations) = (recorded.files, format_thousands(recorded.operations));
             let timings =
                 [("checked", recorded.decided), ("checked and explained", recorded.explained)];
             for (label, time) in timings {
@@ -53,7 +53,7 @@ impl Report {
 
     /// Renders Rashomon's time and memory per operation, for histories of at least 10,000
     /// operations.
-    fn per_operation(&self) -> String {
+    fn per_operation_table(&self) -> String {
         let mut text = String::from(
             "| workload | operations | checking | loading `.rash` | memory |\n|---|---:|---:|---:|---:|\n",
         );
@@ -71,7 +71,7 @@ impl Report {
                     text,
                     "| {} | {} | {} | {} | {memory} |",
                     workload.title(),
-                    thousands(row.operations),
+                    format_thousands(row.operations),
                     per_op(cost.checking),
                     per_op(cost.loading),
                 );
@@ -88,8 +88,12 @@ fn comparison_table(rows: &[Row]) -> String {
     for row in rows {
         let [ours, peers @ ..] = &row.results;
         let cells: Vec<String> = peers.iter().map(|peer| cell_with_ratio(ours, peer)).collect();
-        let _ =
-            writeln!(text, "| {} | {ours} | {} |", thousands(row.operations), cells.join(" | "));
+        let _ = writeln!(
+            text,
+            "| {} | {ours} | {} |",
+            format_thousands(row.operations),
+            cells.join(" | ")
+        );
     }
     text
 }
@@ -99,15 +103,15 @@ fn cell_with_ratio(ours: &Outcome, peer: &Outcome) -> String {
         (Some(ours), Some(cost)) => {
             let ratio = cost.checking / ours.checking;
             let ratio =
-                if ratio < 10.0 { format!("{ratio:.1}") } else { thousands(ratio as usize) };
+                if ratio < 10.0 { format!("{ratio:.1}") } else { format_thousands(ratio as usize) };
             format!("{peer} ({ratio} ×)")
         }
         _ => peer.to_string(),
     }
 }
 
-/// Formats a number with a narrow space as the thousands separator.
-pub(crate) fn thousands(number: usize) -> String {
+/// Formats a number with a comma as the thousands separator.
+pub(crate) fn format_thousands(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {

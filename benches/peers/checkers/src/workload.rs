@@ -1,4 +1,4 @@
-//! Generates the histories that all checkers receive.
+//! Generates the benchmark histories. Every checker is measured on the same ones.
 
 #[path = "../../../../checker/benches/workload/registers.rs"]
 mod registers;
@@ -75,7 +75,7 @@ impl Workload {
         }
     }
 
-    fn events(self, operations: usize) -> Box<dyn Iterator<Item = Event>> {
+    fn generate_events(self, operations: usize) -> Box<dyn Iterator<Item = Event>> {
         match self {
             Unique { clients } => {
                 Box::new(simulate(Registers::new(1, None, 0), operations, clients))
@@ -91,13 +91,13 @@ impl Workload {
     /// Writes a history with `operations` operations to `path`.
     pub(crate) fn write(self, operations: usize, path: &Path, format: Format) -> io::Result<()> {
         let out = io::BufWriter::new(File::create(path)?);
-        write(out, self.events(operations), format)?.into_inner()?;
+        write(out, self.generate_events(operations), format)?.into_inner()?;
         Ok(())
     }
 
     /// Returns a short history in which one operation returns a value that was never written.
     pub(crate) fn invalid_history(self) -> Result<History, HistoryError> {
-        let mut events: Vec<Event> = self.events(8).collect();
+        let mut events: Vec<Event> = self.generate_events(8).collect();
         let returns_value = |event: &&mut Event| {
             event.kind == EventType::Ok && ["read", "dequeue", "pop"].contains(&&*event.f)
         };

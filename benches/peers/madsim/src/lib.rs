@@ -34,12 +34,12 @@ pub fn simulate(
     config.net.send_latency = latency;
     let runtime = Runtime::with_seed_and_config(1, config);
     for number in 1..=nodes {
-        let node = runtime.create_node().ip(address(number).ip()).build();
+        let node = runtime.create_node().ip(node_address(number).ip()).build();
         let delivered = delivered.clone();
         if number == 1 {
-            node.spawn(lead(nodes, heartbeat_interval, delivered));
+            node.spawn(run_leader(nodes, heartbeat_interval, delivered));
         } else {
-            node.spawn(follow(number, delivered));
+            node.spawn(run_follower(number, delivered));
         }
     }
     // The timer must be created inside the runtime.
@@ -47,12 +47,12 @@ pub fn simulate(
     Ok(delivered.load(Ordering::Relaxed))
 }
 
-fn address(node: u16) -> SocketAddr {
+fn node_address(node: u16) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, node as u8], PORT))
 }
 
-async fn follow(node: u16, delivered: Arc<AtomicU64>) -> io::Result<()> {
-    let endpoint = Endpoint::bind(address(node)).await?;
+async fn run_follower(node: u16, delivered: Arc<AtomicU64>) -> io::Result<()> {
+    let endpoint = Endpoint::bind(node_address(node)).await?;
     let mut message = [0; 16];
     loop {
         let (size, leader) = endpoint.recv_from(HEARTBEAT, &mut message).await?;
@@ -61,8 +61,8 @@ async fn follow(node: u16, delivered: Arc<AtomicU64>) -> io::Result<()> {
     }
 }
 
-async fn lead(nodes: u16, period: Duration, delivered: Arc<AtomicU64>) -> io::Result<()> {
-    let endpoint = Arc::new(Endpoint::bind(address(1)).await?);
+async fn run_leader(nodes: u16, period: Duration, delivered: Arc<AtomicU64>) -> io::Result<()> {
+    let endpoint = Arc::new(Endpoint::bind(node_address(1)).await?);
     let responses = endpoint.clone();
     madsim::task::spawn(async move {
         let mut message = [0; 16];
@@ -74,7 +74,7 @@ async fn lead(nodes: u16, period: Duration, delivered: Arc<AtomicU64>) -> io::Re
     loop {
         ticker.tick().await;
         for node in 2..=nodes {
-            endpoint.send_to(address(node), HEARTBEAT, &[0; 16]).await?;
+            endpoint.send_to(node_address(node), HEARTBEAT, &[0; 16]).await?;
         }
     }
 }

@@ -71,7 +71,8 @@ struct Cost {
 
 const SIZES: [usize; 9] = [100, 300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000];
 
-/// Rashomon with a model that implements `overwrites`, which only matters for violations.
+/// Table heading for Rashomon with a model that implements `SequentialModel::overwrites`. That
+/// method matters only on histories with violations.
 const WITH_OVERWRITES: &str = "rashomon with `overwrites`";
 
 impl Arguments {
@@ -90,31 +91,32 @@ impl Arguments {
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Arguments::parse();
     if let Some([tool, workload, file]) = arguments.measure.as_deref() {
-        let cost = measure(tool, workload, file.as_ref())?;
+        let cost = measure_file(tool, workload, file.as_ref())?;
         println!("{}", serde_json::to_string(&cost)?);
         return Ok(());
     }
     let mut table = String::new();
     let is_wanted = |it: &Workload| arguments.workload.is_none_or(|only| only == *it);
     for workload in Workload::ALL.into_iter().filter(is_wanted) {
-        let rows = compare(workload, &arguments)?;
+        let rows = comparison_table(workload, &arguments)?;
         writeln!(table, "\n**{}**\n\n{rows}", workload.title())?;
     }
     println!("{table}");
     if let Some(page) = &arguments.page {
         let text = fs::read_to_string(page)?;
-        let (before, rest) = text.split_once(BEGIN).ok_or("the page lacks the start marker")?;
-        let (_, after) = rest.split_once(END).ok_or("the page lacks the end marker")?;
-        fs::write(page, format!("{before}{BEGIN}\n{table}\n{END}{after}"))?;
+        let (before, rest) =
+            text.split_once(START_MARKER).ok_or("the page lacks the start marker")?;
+        let (_, after) = rest.split_once(END_MARKER).ok_or("the page lacks the end marker")?;
+        fs::write(page, format!("{before}{START_MARKER}\n{table}\n{END_MARKER}{after}"))?;
     }
     Ok(())
 }
 
-const BEGIN: &str = "<!-- own models -->";
-const END: &str = "<!-- end of own models -->";
+const START_MARKER: &str = "<!-- own models -->";
+const END_MARKER: &str = "<!-- end of own models -->";
 
 /// Renders a table with one row per history size, until every checker has timed out.
-fn compare(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn Error>> {
+fn comparison_table(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let directory = arguments.keep.as_deref().unwrap_or(directory.path());
     let tools = arguments.tools();
@@ -138,27 +140,31 @@ fn compare(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn 
                 cells.push("–".to_owned());
                 continue;
             }
-            let cost = run_all(tool, workload, &files, arguments)?;
+            let cost = measure_all_files(tool, workload, &files, arguments)?;
             eprintln!("{}, {operations}, {tool}: {cost:?}", workload.name());
             is_active[index] = cost.is_some();
             ours = if index == 0 { cost } else { ours };
             cells.push(cost.map_or(format!("> {} s", arguments.limit), |cost| {
                 let ratio = ours.filter(|_| index > 0).map(|ours| cost.seconds / ours.seconds);
                 let ratio = ratio.map_or(String::new(), |ratio| format!(" ({ratio:.1} ×)"));
-                format!("{}{ratio}, {:.1} MB", seconds(cost.seconds), cost.bytes as f64 / 1e6)
+                format!(
+                    "{}{ratio}, {:.1} MB",
+                    format_seconds(cost.seconds),
+                    cost.bytes as f64 / 1e6
+                )
             }));
         }
-        writeln!(rows, "| {} | {} |", thousands(operations), cells.join(" | "))?;
+        writeln!(rows, "| {} | {} |", format_thousands(operations), cells.join(" | "))?;
     }
     Ok(rows)
 }
 
-fn seconds(seconds: f64) -> String {
+fn format_seconds(seconds: f64) -> String {
     if seconds < 1.0 { format!("{:.2} ms", seconds * 1e3) } else { format!("{seconds:.2} s") }
 }
 
 /// Returns the total time and the peak memory over all `files`, or `None` if any check timed out.
-fn run_all(
+fn measure_all_files(
     tool: &str,
     workload: Workload,
     files: &[PathBuf],
@@ -166,7 +172,9 @@ fn run_all(
 ) -> Result<Option<Cost>, Box<dyn Error>> {
     let mut total = Cost { seconds: 0.0, bytes: 0, is_valid: Some(true) };
     for file in files {
-        let Some(cost) = run(tool, workload, file, arguments)? else { return Ok(None) };
+        let Some(cost) = measure_in_child_process(tool, workload, file, arguments)? else {
+            return Ok(None);
+        };
         total.seconds += cost.seconds;
         total.bytes = total.bytes.max(cost.bytes);
     }
@@ -174,7 +182,7 @@ fn run_all(
 }
 
 /// Measures a checker in a child process. Returns `None` if it timed out or was undecided.
-fn run(
+fn measure_in_child_process(
     tool: &str,
     workload: Workload,
     file: &Path,
@@ -208,19 +216,19 @@ fn run(
     Ok(Some(cost).filter(|cost| cost.is_valid.is_some() && cost.seconds <= arguments.limit))
 }
 
-fn measure(tool: &str, workload: &str, file: &Path) -> Result<Cost, Box<dyn Error>> {
+fn measure_file(tool: &str, workload: &str, file: &Path) -> Result<Cost, Box<dyn Error>> {
     let text = fs::read_to_string(file)?;
     let records: Result<Vec<Record>, _> = text.lines().map(serde_json::from_str).collect();
     let records = records?;
     match workload {
-        "register" => measure_with::<Register>(tool, records),
-        "kv" => measure_with::<Kv>(tool, records),
-        "queue" => measure_with::<Queue>(tool, records),
-        _ => measure_with::<Stream>(tool, records),
+        "register" => measure_model::<Register>(tool, records),
+        "kv" => measure_model::<Kv>(tool, records),
+        "queue" => measure_model::<Queue>(tool, records),
+        _ => measure_model::<Stream>(tool, records),
     }
 }
 
-fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box<dyn Error>> {
+fn measure_model<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box<dyn Error>> {
     match tool {
         "rashomon" => measure_rashomon::<O, false>(&records),
         WITH_OVERWRITES => measure_rashomon::<O, true>(&records),
@@ -237,7 +245,7 @@ fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box
                     metadata: None,
                 });
             }
-            time(|| Some(parts.iter().all(|part| porcupine_rs::check_operations(part))))
+            measure_cost(|| Some(parts.iter().all(|part| porcupine_rs::check_operations(part))))
         }
     }
 }
@@ -245,12 +253,13 @@ fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box
 fn measure_rashomon<O: Object, const OVERWRITES: bool>(
     records: &[Record],
 ) -> Result<Cost, Box<dyn Error>> {
-    // Keep the recorder alive, as a test would, so that the check cannot reuse its memory.
-    let recorder = recorded(records);
+    // Keep the recorder alive, as a test would. Otherwise the check could reuse the freed memory
+    // and appear to need less.
+    let recorder = replay_into_recorder(records);
     let history = recorder.history();
     // The parent process enforces the time limit.
     let options = Options { limit: Limit::Steps(u64::MAX), ..Options::default() };
-    time(|| match history.check(&RashomonModel::<O, OVERWRITES>::default(), &options) {
+    measure_cost(|| match history.check(&RashomonModel::<O, OVERWRITES>::default(), &options) {
         Verdict::Valid(_) => Some(true),
         Verdict::Invalid(explanation) => {
             eprintln!("the counterexample has {} operations", explanation.minimal.len());
@@ -262,7 +271,7 @@ fn measure_rashomon<O: Object, const OVERWRITES: bool>(
 
 /// Replays `records` into a recorder, as a test would. At equal times invocations come first, so
 /// that the operations overlap.
-fn recorded(records: &[Record]) -> Recorder<Op, Ret> {
+fn replay_into_recorder(records: &[Record]) -> Recorder<Op, Ret> {
     let recorder: Recorder<Op, Ret> = Recorder::new();
     let mut events: Vec<(i64, bool, usize)> = Vec::with_capacity(2 * records.len());
     for (index, record) in records.iter().enumerate() {
@@ -282,18 +291,18 @@ fn recorded(records: &[Record]) -> Recorder<Op, Ret> {
     recorder
 }
 
-fn time(check: impl FnOnce() -> Option<bool>) -> Result<Cost, Box<dyn Error>> {
-    // Resets the peak, which would otherwise be that of loading the history.
+fn measure_cost(check: impl FnOnce() -> Option<bool>) -> Result<Cost, Box<dyn Error>> {
+    // Reset the kernel's peak memory counter, so that it excludes loading the history.
     fs::write("/proc/self/clear_refs", "5")?;
-    let before = memory_status("VmRSS:")?;
+    let before = read_proc_memory("VmRSS:")?;
     let started = ProcessTime::now();
     let is_valid = check();
     let seconds = started.elapsed().as_secs_f64();
-    Ok(Cost { seconds, bytes: memory_status("VmHWM:")?.saturating_sub(before), is_valid })
+    Ok(Cost { seconds, bytes: read_proc_memory("VmHWM:")?.saturating_sub(before), is_valid })
 }
 
 /// Reads the memory field `name` from `/proc/self/status`, in bytes.
-fn memory_status(name: &str) -> Result<u64, Box<dyn Error>> {
+fn read_proc_memory(name: &str) -> Result<u64, Box<dyn Error>> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line =
         status.lines().find_map(|line| line.strip_prefix(name)).ok_or("memory field not found")?;
@@ -301,7 +310,7 @@ fn memory_status(name: &str) -> Result<u64, Box<dyn Error>> {
 }
 
 /// Formats `number` with a comma between groups of three digits.
-fn thousands(number: impl std::fmt::Display) -> String {
+fn format_thousands(number: impl std::fmt::Display) -> String {
     let mut text = number.to_string();
     for index in (1..text.len()).rev().skip(2).step_by(3) {
         text.insert(index, ',');

@@ -95,7 +95,8 @@ impl Object for Queue {
     }
 }
 
-/// A stream as S2's checker models it: its length and a hash of all records.
+/// An append-only stream, modelled as in the checker of the S2 stream store: its length and a hash
+/// of all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Stream {
     tail: u64,
@@ -123,8 +124,8 @@ impl Object for Stream {
 /// The 64-bit FNV prime.
 const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
-/// Adapts an [`Object`] to Rashomon's library. If `OVERWRITES` is set, the model implements
-/// `overwrites`.
+/// Adapts an [`Object`] to Rashomon's `SequentialModel`. If `OVERWRITES` is set, the model tells
+/// the checker which operations replace the whole state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RashomonModel<O, const OVERWRITES: bool>(O);
 

@@ -42,7 +42,7 @@ pub(crate) enum Violations {
 
 impl Violations {
     /// Replaces the last value in the results of some reads with a value that was never written.
-    fn plant(self, records: &mut [Record]) {
+    fn corrupt_reads(self, records: &mut [Record]) {
         let twentieths = match self {
             Violations::Early => 1..=1,
             Violations::Late => 19..=19,
@@ -108,7 +108,7 @@ impl Workload {
             Workload::Stream => self.simulate::<Stream>(operations, seed),
         };
         if let Some(violations) = violations {
-            violations.plant(&mut records);
+            violations.corrupt_reads(&mut records);
         }
         let mut out = std::io::BufWriter::new(std::fs::File::create(file)?);
         for record in records {
@@ -118,7 +118,7 @@ impl Workload {
         out.flush()
     }
 
-    fn op(self, number: u64, tail: Option<u64>, rng: &mut ChaCha8Rng) -> Op {
+    fn random_op(self, number: u64, tail: Option<u64>, rng: &mut ChaCha8Rng) -> Op {
         let roll = rng.random_range(0..10);
         let f = match self {
             Workload::Register | Workload::Stream if roll < 5 => F::Get,
@@ -151,7 +151,7 @@ impl Workload {
         planned.sort_unstable();
         let (mut objects, mut tails) = (vec![O::default(); 10], vec![None; idle_at.len()]);
         let record = |(number, (_, client, call, ret)): (u64, (i64, usize, i64, i64))| {
-            let op = self.op(number, tails[client], &mut rng);
+            let op = self.random_op(number, tails[client], &mut rng);
             let object = &mut objects[op.key as usize];
             let (next, out) = object.apply(&op);
             let is_indeterminate = self == Workload::Stream && rng.random_ratio(1, 100);

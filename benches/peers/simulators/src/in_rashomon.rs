@@ -9,9 +9,9 @@ use rashomon_stores::raft::{Options, Raft};
 
 use crate::{HEARTBEAT, NODES};
 
-struct Heartbeats;
+struct RaftHeartbeatSubject;
 
-impl Subject for Heartbeats {
+impl Subject for RaftHeartbeatSubject {
     type Core = Raft;
     type Witness = RaftInvariants;
 
@@ -27,7 +27,7 @@ impl Subject for Heartbeats {
 /// Simulates `time` of virtual time, and returns the number of messages delivered.
 pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
     let settings = Settings {
-        profile: Subject::profile(&Heartbeats, "raft", NODES),
+        profile: Subject::profile(&RaftHeartbeatSubject, "raft", NODES),
         bug: None,
         workload: Default::default(),
         nemesis: Default::default(),
@@ -36,11 +36,11 @@ pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
         choices: None,
         nodes: NODES,
         concurrency: 1,
-        // Negligible load compared with the heartbeats.
+        // Keep the rate of client requests negligible compared with the heartbeats.
         rate: 0.1,
         time_limit: time,
     };
     let recorded =
-        Heartbeats.simulate(&Scenario::generate(1, &settings), RecordOptions::NOTHING)?;
+        RaftHeartbeatSubject.simulate(&Scenario::generate(1, &settings), RecordOptions::NOTHING)?;
     Ok(recorded.traffic.delivered)
 }

@@ -23,14 +23,14 @@ pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
         .build();
     for node in 2..=NODES {
         let delivered = delivered.clone();
-        simulation.host(format!("n{node}"), move || follow(delivered.clone()));
+        simulation.host(format!("n{node}"), move || run_follower(delivered.clone()));
     }
-    simulation.client("n1", lead(time, delivered.clone()));
+    simulation.client("n1", run_leader(time, delivered.clone()));
     simulation.run().map_err(|error| error.to_string())?;
     Ok(delivered.load(Ordering::Relaxed))
 }
 
-async fn follow(delivered: Arc<AtomicU64>) -> turmoil::Result {
+async fn run_follower(delivered: Arc<AtomicU64>) -> turmoil::Result {
     let socket = UdpSocket::bind((ANY_ADDRESS, PORT)).await?;
     let mut message = [0; 16];
     loop {
@@ -40,7 +40,7 @@ async fn follow(delivered: Arc<AtomicU64>) -> turmoil::Result {
     }
 }
 
-async fn lead(time: Duration, delivered: Arc<AtomicU64>) -> turmoil::Result {
+async fn run_leader(time: Duration, delivered: Arc<AtomicU64>) -> turmoil::Result {
     let socket = UdpSocket::bind((ANY_ADDRESS, PORT)).await?;
     let mut ticker = tokio::time::interval(HEARTBEAT);
     let end = tokio::time::sleep(time);

@@ -58,7 +58,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     );
     let mut baseline = None;
     for (name, simulate) in simulators {
-        let (cpu_seconds, messages) = measure(simulate, time, arguments.times)?;
+        let (cpu_seconds, messages) = measure_simulator(simulate, time, arguments.times)?;
         let baseline = *baseline.get_or_insert(cpu_seconds);
         println!(
             "{name:10} {messages:10} {cpu_seconds:10.3} {:22.0} {:22.0} {:18.1}",
@@ -82,7 +82,11 @@ fn simulate_in_madsim(time: Duration) -> Result<u64, Box<dyn Error>> {
 }
 
 /// Returns the best CPU time in seconds, and the number of messages delivered.
-fn measure(simulate: Simulator, time: Duration, times: u32) -> Result<(f64, u64), Box<dyn Error>> {
+fn measure_simulator(
+    simulate: Simulator,
+    time: Duration,
+    times: u32,
+) -> Result<(f64, u64), Box<dyn Error>> {
     let (mut best, mut messages) = (f64::INFINITY, 0);
     for _ in 0..times {
         let started = ProcessTime::now();

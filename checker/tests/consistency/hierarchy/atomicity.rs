@@ -1,4 +1,4 @@
-//! Compares k and Δ with their definitions.
+//! Compares the checker's k-atomicity and Δ-atomicity measurements with brute-force definitions.
 
 use std::ops::Range;
 
@@ -19,12 +19,13 @@ use crate::scribe::history;
 ///
 /// Panics if a result disagrees with the definitions.
 pub(crate) fn compare_all(seeds: Range<u64>) -> [u64; 4] {
-    let counts = seeds.into_par_iter().map(compare);
+    let counts = seeds.into_par_iter().map(compare_seed);
     counts.reduce(|| [0; 4], |a, b| std::array::from_fn(|at| a[at] + b[at]))
 }
 
-/// Compares the history of `seed`, and returns its contribution to the counts of [`compare_all`].
-fn compare(seed: u64) -> [u64; 4] {
+/// Compares checker and definition on the history generated from `seed`. Returns that history's
+/// contribution to the counts of [`compare_all`].
+fn compare_seed(seed: u64) -> [u64; 4] {
     let mut ops = generator::generate(&mut ChaCha8Rng::seed_from_u64(seed), 7);
     ops.retain(|op| matches!(op.f, "read" | "write") && op.kind == EventType::Ok);
     let mut written: Vec<_> =

@@ -11,7 +11,7 @@ use rashomon_checker::history::{EventType, Value};
 
 use crate::scribe::Op;
 
-/// A read, a write, or both in one step.
+/// A node of the ordering graph: a read, a write, or both in one atomic step.
 #[derive(Clone, Debug)]
 struct Node {
     op: usize,
@@ -125,8 +125,8 @@ impl PartialOrder {
         self.extend(nodes, visible, 0, &mut Vec::new(), &mut HashSet::new())
     }
 
-    /// Tries to extend the order of the nodes in `done`. `last_writes` has the last write to each
-    /// key.
+    /// Backtracking search: returns whether the nodes in the bit set `done`, already ordered, can
+    /// be extended to a valid order. `last_writes` has the last write to each key.
     fn extend(
         &self,
         nodes: u32,
@@ -165,8 +165,8 @@ impl PartialOrder {
         false
     }
 
-    /// Returns the minimal causal orders, one for each assignment of reads to writes. Every causal
-    /// order that explains the history contains one of them, which then also explains it.
+    /// Returns the minimal causal orders, one for each assignment of reads to writes. Checking
+    /// these suffices: any valid causal order contains a minimal one that is valid too.
     fn causal_orders(&self) -> Vec<PartialOrder> {
         let mut orders = vec![self.clone()];
         for (at, node) in self.nodes.iter().enumerate() {
@@ -189,12 +189,12 @@ impl PartialOrder {
                 .flat_map(|order| sources.iter().map(move |source| with(order, source)))
                 .collect();
         }
-        orders.iter_mut().for_each(PartialOrder::close);
+        orders.iter_mut().for_each(PartialOrder::close_transitively);
         orders.retain(|order| (0..order.nodes.len()).all(|at| order.before[at] & (1 << at) == 0));
         orders
     }
 
-    fn close(&mut self) {
+    fn close_transitively(&mut self) {
         for via in 0..self.nodes.len() {
             for at in 0..self.nodes.len() {
                 if self.before[at] & (1 << via) != 0 {
@@ -204,12 +204,14 @@ impl PartialOrder {
         }
     }
 
-    /// CC: for each operation, some order of its causal past explains its result.
+    /// Causal consistency (CC): for each operation, some order of its causal past produces its
+    /// result.
     fn is_causal(&self) -> bool {
         (0..self.nodes.len()).all(|at| self.has_order(self.before[at] | 1 << at, 1 << at))
     }
 
-    /// CM: like CC, but the order must also explain the earlier results of the same process.
+    /// Causal memory (CM): for each operation, some order of its causal past produces both its
+    /// result and the earlier results of the same process.
     fn is_causal_memory(&self) -> bool {
         (0..self.nodes.len()).all(|at| {
             let own = self.nodes_where(|node| node.process == self.nodes[at].process);
@@ -217,15 +219,15 @@ impl PartialOrder {
         })
     }
 
-    /// CCv: one total order of the writes, restricted to each operation's causal past, explains its
-    /// result.
+    /// Causal convergence (CCv): there is one total order of the writes that produces each
+    /// operation's result when restricted to that operation's causal past.
     fn is_convergent(&self) -> bool {
         let writes: Vec<usize> =
             (0..self.nodes.len()).filter(|at| self.nodes[*at].write.is_some()).collect();
-        self.arbitrate(&writes, &mut Vec::new())
+        self.search_write_order(&writes, &mut Vec::new())
     }
 
-    fn arbitrate(&self, writes: &[usize], order: &mut Vec<usize>) -> bool {
+    fn search_write_order(&self, writes: &[usize], order: &mut Vec<usize>) -> bool {
         if order.len() == writes.len() {
             return (0..self.nodes.len()).all(|at| self.is_explained(at, order));
         }
@@ -237,7 +239,7 @@ impl PartialOrder {
                 return false;
             }
             order.push(next);
-            let found = self.arbitrate(writes, order);
+            let found = self.search_write_order(writes, order);
             order.pop();
             found
         })

@@ -13,15 +13,15 @@ const KEYS: [&str; 3] = ["x", "y", "z"];
 /// Policy for delivering other processes' writes to a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Delivery {
-    /// In one global order, immediately.
+    /// Writes are delivered immediately, in one global order.
     Immediate,
-    /// In one global order, with a delay.
+    /// Writes are delivered after a delay, in one global order.
     Delayed,
-    /// In the order of each writer. Causal order holds only by chance.
+    /// Each writer's writes are delivered in FIFO order. Causal order holds only by chance.
     PerWriter,
-    /// In any order.
+    /// Writes are delivered in any order.
     Unordered,
-    /// In any order, and reads return random values.
+    /// Writes are delivered in any order, and reads return random values.
     RandomReads,
 }
 
@@ -33,7 +33,7 @@ struct Replica {
 }
 
 impl Replica {
-    fn apply(&mut self, number: usize, (key, value): &(usize, Value)) {
+    fn apply_write(&mut self, number: usize, (key, value): &(usize, Value)) {
         if !self.applied.contains(&number) {
             self.applied.push(number);
             self.values[*key] = value.clone();
@@ -63,7 +63,7 @@ pub(crate) fn generate(rng: &mut ChaCha8Rng, max_ops: usize) -> Vec<Op> {
     for number in 0..count {
         let client = rng.random_range(0..processes.len());
         let key = rng.random_range(0..keys);
-        deliver(rng, delivery, client, &mut replicas, &writes);
+        deliver_pending_writes(rng, delivery, client, &mut replicas, &writes);
         let seen = replicas[client].values[key].clone();
         let seen = match delivery {
             Delivery::RandomReads => random_value(rng, key, &writes),
@@ -89,7 +89,7 @@ pub(crate) fn generate(rng: &mut ChaCha8Rng, max_ops: usize) -> Vec<Op> {
         if f != "read" && (kind == EventType::Ok || rng.random_bool(0.3)) {
             let value = if f == "delete" { Value::Nil } else { fresh };
             writes.push((client, key, value.clone()));
-            replicas[client].apply(writes.len() - 1, &(key, value));
+            replicas[client].apply_write(writes.len() - 1, &(key, value));
         }
         let node = NODES[client % NODES.len()];
         let (process, key, error) = (processes[client], KEYS[key], None);
@@ -115,7 +115,7 @@ fn random_value(rng: &mut ChaCha8Rng, key: usize, writes: &[(usize, usize, Value
 }
 
 /// Delivers some of the pending writes to the replica of `client`, before its next operation.
-fn deliver(
+fn deliver_pending_writes(
     rng: &mut ChaCha8Rng,
     delivery: Delivery,
     client: usize,
@@ -149,7 +149,7 @@ fn deliver(
     }
     for number in new {
         let (_, key, value) = &writes[number];
-        replicas[client].apply(number, &(*key, value.clone()));
+        replicas[client].apply_write(number, &(*key, value.clone()));
     }
 }
 

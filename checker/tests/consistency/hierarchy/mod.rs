@@ -30,10 +30,11 @@ pub(crate) const MODELS: [(Guarantee, &[Guarantee]); 8] = [
 /// Number of histories in which each model held, was violated and was undecided.
 pub(crate) type Tally = BTreeMap<Guarantee, [u64; 3]>;
 
-/// Compares one history of at most `max_ops` operations per seed, in parallel.
+/// Compares the checker with the brute-force definitions, in parallel, on one random history of at
+/// most `max_ops` operations per seed.
 pub(crate) fn compare_all(seeds: Range<u64>, max_ops: usize) -> Tally {
     let compared = seeds.into_par_iter().fold(Tally::new, |mut tally, seed| {
-        compare(seed, max_ops, &mut tally);
+        compare_seed(seed, max_ops, &mut tally);
         tally
     });
     compared.reduce(Tally::new, |mut all, partial| {
@@ -50,11 +51,11 @@ pub(crate) fn compare_all(seeds: Range<u64>, max_ops: usize) -> Tally {
 /// # Panics
 ///
 /// Panics if they disagree.
-fn compare(seed: u64, max_ops: usize, tally: &mut Tally) {
+fn compare_seed(seed: u64, max_ops: usize, tally: &mut Tally) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let ops = generator::generate(&mut rng, max_ops);
-    // The checker takes a shortcut for linearizable histories. To avoid it, half of the cases get
-    // an extra stale read, which only the real-time models forbid.
+    // The checker skips the weaker checks if a history is linearizable. To exercise them, half of
+    // the cases get an extra stale read, which only the real-time models forbid.
     let models = MODELS.map(|(model, _)| model);
     let is_timed = |model: &Guarantee| matches!(model, Guarantee::Regular | Guarantee::Safe);
     let (timed, others): (Vec<_>, Vec<_>) = models.into_iter().partition(is_timed);
