@@ -79,7 +79,8 @@ pub(super) fn check(
             }
         }
     }
-    // A malformed read must not mask a violation that the other reads prove.
+    // Report a malformed read as an error only if the other reads show no violation, so that the
+    // error cannot hide one.
     if let Some(error) = malformed.filter(|_| totals.violations + negative.violations == 0) {
         return Err(error);
     }

@@ -56,7 +56,7 @@ struct LeaseOperations<'h> {
 pub(super) fn check(history: &History) -> Result<Vec<Property>, CollectionError> {
     let mut early = PropertyTally::new("no-early-expiry", true);
     let mut revived = PropertyTally::new("no-revived-leases", true);
-    let shortest = history.operations().filter_map(shortened_ttl).min();
+    let shortest = history.operations().filter_map(ttl_reduced_by_store).min();
     for (key, operations) in group_by_key(history) {
         let (key, mut lease) = (key.as_ref(), LeaseOperations::default());
         operations
@@ -82,7 +82,7 @@ fn parse_milliseconds(value: &Value) -> Option<u64> {
 
 /// Returns the time to live in the result of a grant or renewal, if it is shorter than the
 /// requested one.
-fn shortened_ttl(operation: Operation<'_>) -> Option<u64> {
+fn ttl_reduced_by_store(operation: Operation<'_>) -> Option<u64> {
     if !succeeded(&operation) || !matches!(operation.f(), "grant" | "renew") {
         return None;
     }
@@ -118,7 +118,7 @@ impl<'h> LeaseOperations<'h> {
                     invalid("the value must be the time to live, in milliseconds")
                 })?;
                 let limit =
-                    if outcome == Outcome::Ok { shortened_ttl(operation) } else { shortest };
+                    if outcome == Outcome::Ok { ttl_reduced_by_store(operation) } else { shortest };
                 let ttl = limit.map_or(requested, |limit| limit.min(requested));
                 let term = GrantOrRenewal { operation, invoked_at, ttl };
                 if f == "renew" {
@@ -148,7 +148,7 @@ impl<'h> LeaseOperations<'h> {
                 (sentence, vec![first.id(), grant.id()])
             }),
             (None, Some(grant)) => tally.record_violation(key, || {
-                let failed = describe_operation(grant, "failed to acquire it");
+                let failed = describe_operation(grant, "failed to acquire the lease");
                 (
                     format!("{}, but {failed}", describe_found_alive(first)),
                     vec![grant.id(), first.id()],
@@ -165,9 +165,10 @@ impl<'h> LeaseOperations<'h> {
         let acknowledged = || renewals().filter(|it| succeeded(&it.operation));
         let latest =
             self.grant.iter().chain(acknowledged()).max_by_key(|it| it.operation.call())?;
-        // The TTL in force comes from whichever grant or renewal took effect last. That may be
-        // `latest`, or any other that had not completed when `latest` was invoked. Its TTL then
-        // starts no earlier than both invocations. The grant cannot be last if a renewal succeeded.
+        // The TTL in force comes from the grant or renewal that took effect last. The candidates
+        // are `latest` and every other one that had not completed when `latest` was invoked. A
+        // candidate's TTL starts no earlier than its own invocation and that of `latest`. The grant
+        // is not a candidate if a renewal succeeded.
         let grant = self.grant.iter().filter(|_| acknowledged().next().is_none());
         let last =
             grant.chain(renewals()).filter(|it| latest.operation.call() < it.operation.ret());
@@ -209,7 +210,7 @@ impl<'h> LeaseOperations<'h> {
                 let GrantOrRenewal { operation, ttl, .. } = term;
                 let early = remaining(read).div_ceil(NANOS_PER_MILLISECOND);
                 let found =
-                    describe_operation(*read, &format!("found the lease gone {early} ms early"));
+                    describe_operation(*read, &format!("found the lease expired {early} ms early"));
                 let verb = match (operation.f(), succeeded(&operation)) {
                     ("grant", true) => "was granted",
                     ("grant", false) => "requested",
@@ -311,7 +312,7 @@ mod tests {
                 "no-early-expiry",
                 &history_text(&[GRANT, renewal("ok"), found_expired_at(120)])
             ),
-            "process 2 found the lease gone 29 ms early (line 6): process 1 renewed it for 100 ms (line 4)"
+            "process 2 found the lease expired 29 ms early (line 6): process 1 renewed it for 100 ms (line 4)"
         );
         let revocation = |outcome| (10, 11, "revoke", outcome, "null");
         assert_eq!(

@@ -82,9 +82,9 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
         let own_polls = IndeterminatePolls::new(&log.indeterminate_polls, is_timed);
         let key = Some(key).filter(|key| !key.is_nil());
         let indexed = LogIndex::new(key, log, [&own_polls, &keyless_polls]);
-        tallies.check_offsets(&indexed);
+        tallies.check_offsets_are_unique(&indexed);
         tallies.check_sent_before_read(&indexed);
-        tallies.check_losses(&indexed, budget);
+        tallies.check_no_lost_messages(&indexed, budget);
         tallies.check_producer_order(&indexed);
         log.sequences.iter().for_each(|sequence| tallies.check_read_sequence(&indexed, sequence));
         tallies.check_start_offsets(&indexed, budget);
@@ -187,7 +187,7 @@ impl<'a, 'h> LogIndex<'a, 'h> {
 type Counterexample = (String, Vec<OpId>);
 
 /// Builds a violation message from two operations and their actions, joined by the text `between`.
-fn describe_pair(
+fn describe_operation_pair(
     (one, first): (Operation<'_>, String),
     between: &str,
     (other, then): (Operation<'_>, String),
@@ -200,14 +200,14 @@ fn describe_pair(
 impl PropertyTallies {
     /// Checks that each offset holds only one message, and that no message appears at more offsets
     /// than the number of times it was sent.
-    fn check_offsets(&mut self, indexed: &LogIndex<'_, '_>) {
+    fn check_offsets_are_unique(&mut self, indexed: &LogIndex<'_, '_>) {
         for pair in indexed.offsets.windows(2) {
             let [(offset, one, by), (next, other, also)] = pair else { continue };
             self.one_per_offset.tested += 1;
             if offset == next {
                 self.one_per_offset.record_violation(indexed.key, || {
                     let first = format!("saw {one} at offset {offset}");
-                    describe_pair(
+                    describe_operation_pair(
                         (*by, first),
                         ", and ",
                         (*also, format!("saw {other} at the same offset")),
@@ -223,10 +223,10 @@ impl PropertyTallies {
             if *copies > indexed.send_indexes(message).len().max(1) {
                 self.duplicates.record_violation(indexed.key, || {
                     let one = format!("saw {message} at offset {first}");
-                    describe_pair(
+                    describe_operation_pair(
                         (*also, one),
                         ", and ",
-                        (*by, format!("saw it again at offset {offset}")),
+                        (*by, format!("saw the same message at offset {offset}")),
                     )
                 });
             }
@@ -246,10 +246,18 @@ impl PropertyTallies {
             match (indexed.first_send(message), indexed.log.failed.get(message)) {
                 (Some(sent), _) if sent.by.call() < by.ret() => {}
                 (Some(sent), _) => self.unexpected.record_violation(indexed.key, || {
-                    describe_pair((by, action), ", before ", (sent.by, "sent it".to_owned()))
+                    describe_operation_pair(
+                        (by, action),
+                        ", before ",
+                        (sent.by, "sent it".to_owned()),
+                    )
                 }),
                 (None, Some(failed)) => self.unexpected.record_violation(indexed.key, || {
-                    describe_pair((by, action), ", but ", (*failed, "failed to send it".to_owned()))
+                    describe_operation_pair(
+                        (by, action),
+                        ", but ",
+                        (*failed, "failed to send it".to_owned()),
+                    )
                 }),
                 (None, None) => self.unexpected.record_violation(indexed.key, || {
                     (describe_operation(by, &(action + ", which was never sent")), vec![by.id()])
@@ -259,7 +267,7 @@ impl PropertyTallies {
     }
 
     /// Checks that each acknowledged message was delivered.
-    fn check_losses(&mut self, indexed: &LogIndex<'_, '_>, budget: &Budget) {
+    fn check_no_lost_messages(&mut self, indexed: &LogIndex<'_, '_>, budget: &Budget) {
         let losses = LossDetector::new(indexed);
         let full_reads = indexed
             .log
@@ -412,7 +420,11 @@ impl PropertyTallies {
             if start < *offset {
                 self.forgotten.record_violation(indexed.key, || {
                     let then = (by, format!("was then assigned start offset {start}"));
-                    describe_pair((*commit, format!("committed offset {offset}")), ", but ", then)
+                    describe_operation_pair(
+                        (*commit, format!("committed offset {offset}")),
+                        ", but ",
+                        then,
+                    )
                 });
             }
         }

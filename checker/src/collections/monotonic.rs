@@ -39,7 +39,7 @@ pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, C
         let mut last: FxHashMap<u64, (Operation<'_>, i128)> = FxHashMap::default();
         for &(operation, result) in &results {
             if let Some(&before) = last.get(&operation.process()) {
-                check_not_lower(&mut per_process, key, before, (operation, result));
+                check_value_did_not_decrease(&mut per_process, key, before, (operation, result));
             }
             last.insert(operation.process(), (operation, result));
         }
@@ -54,14 +54,14 @@ pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, C
                 highest = highest.filter(|(_, highest)| *highest >= before.1).or(Some(before));
             }
             if let Some(highest) = highest {
-                check_not_lower(&mut global, key, highest, result);
+                check_value_did_not_decrease(&mut global, key, highest, result);
             }
         }
     }
     Ok(vec![global.into_property(), per_process.into_property()])
 }
 
-fn check_not_lower(
+fn check_value_did_not_decrease(
     tally: &mut PropertyTally,
     key: Option<&Value>,
     (before, higher): (Operation<'_>, i128),

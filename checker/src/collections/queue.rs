@@ -138,7 +138,7 @@ fn check_missing_messages(
                 (sentence, missing.to_vec())
             });
         }
-        Some(_) => "and it is missing, but an indeterminate operation may have dequeued it",
+        Some(_) => "and no dequeue returned it, but an indeterminate operation may have removed it",
         None => "and it was never dequeued, but no operation proves that the queue was emptied",
     };
     lost.unknown.get_or_insert_with(|| format!("{}, {why}", put(first)));

@@ -97,7 +97,7 @@ pub(super) fn check(
                 (
                     format!(
                         "{before}, but {}",
-                        describe_operation(missed, "read the set without it")
+                        describe_operation(missed, "did not find it in the set")
                     ),
                     vec![known.id(), missed.id()],
                 )
@@ -213,7 +213,7 @@ mod tests {
         let message = violation_message("set-full", LOST, &lost);
         assert_eq!(
             message,
-            "process 0 added 1 (line 2), but process 1 read the set without it (line 10)"
+            "process 0 added 1 (line 2), but process 1 did not find it in the set (line 10)"
         );
     }
 

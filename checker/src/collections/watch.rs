@@ -108,7 +108,7 @@ pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>,
         }
     }
     for watch in &watches {
-        watch.check_own_events(&mut tallies);
+        watch.check_single_watch_properties(&mut tallies);
     }
     for watch in &watches {
         watch.check_completeness(&known, &mut tallies.complete, budget);
@@ -222,9 +222,10 @@ impl<'a> CompletedWatch<'a> {
         self.key.as_ref().map_or_else(|| key.starts_with(&self.prefix), |own| own == key)
     }
 
-    /// Checks the properties that need no other operation: this watch's events must be ordered,
-    /// unique, within the requested keys and revisions, not split across messages, and not late.
-    fn check_own_events(&self, tallies: &mut PropertyTallies) {
+    /// Checks the properties that can be decided from this watch alone. Its events must be ordered,
+    /// unique, and within the requested keys and revisions. One revision must not be split across
+    /// messages, and no event may follow a progress notification that covers it.
+    fn check_single_watch_properties(&self, tallies: &mut PropertyTallies) {
         let proof = |action: String| {
             (describe_operation(self.operation, &action), vec![self.operation.id()])
         };

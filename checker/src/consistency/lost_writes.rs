@@ -61,8 +61,9 @@ pub(super) fn check(
             tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
             continue;
         }
-        let loss = LossCheck { objects, object, final_reads: &final_reads, target };
-        tally.tested += object.writes.iter().filter(|it| loss.must_survive(it)).count() as u64;
+        let loss = LostWriteCheck { objects, object, final_reads: &final_reads, target };
+        tally.tested +=
+            object.writes.iter().filter(|it| loss.must_appear_in_final_reads(it)).count() as u64;
         let violation = match (&object.kind, target) {
             (DataType::Register, _) => {
                 tally.violation_or_unknown(loss.check_register(options, budget))
@@ -118,17 +119,18 @@ fn possible_sums(certain: i128, mut optional: Vec<i128>) -> Vec<(i128, i128)> {
 }
 
 /// The state for checking one key's final reads for lost writes or resurrected values.
-struct LossCheck<'a, 'h> {
+struct LostWriteCheck<'a, 'h> {
     objects: &'a ObjectsByKey<'h>,
     object: &'a Object<'h>,
     final_reads: &'a [&'a Read<'h>],
     target: LostWriteKind,
 }
 
-impl LossCheck<'_, '_> {
-    /// Returns whether the final reads must reflect `write`. That is so if it was acknowledged
-    /// before all of them were invoked, and is a delete exactly when deletes are being checked.
-    fn must_survive(&self, write: &Write<'_>) -> bool {
+impl LostWriteCheck<'_, '_> {
+    /// Returns whether the final reads must reflect `write`. They must if it was acknowledged
+    /// before all of them were invoked, and it is of the kind being checked: a delete, or a write
+    /// of a value.
+    fn must_appear_in_final_reads(&self, write: &Write<'_>) -> bool {
         let span = write.span;
         span.is_acknowledged
             && write.is_delete() == (self.target == LostWriteKind::Deletes)
@@ -144,8 +146,12 @@ impl LossCheck<'_, '_> {
         versions.order_by_clock(self.objects, options.clocks);
         // A write is lost if it is certainly newer than every write that a final read may have
         // observed.
-        let expected =
-            self.object.writes.iter().enumerate().filter(|(_, it)| self.must_survive(it));
+        let expected = self
+            .object
+            .writes
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| self.must_appear_in_final_reads(it));
         let mut lost: FxHashSet<usize> = expected.map(|(at, _)| at).collect();
         let mut candidates = BTreeSet::new();
         for read in self.final_reads {
@@ -192,9 +198,10 @@ impl LossCheck<'_, '_> {
     fn check_siblings(&self, causality: &PossibleReplacements) -> Option<Violation> {
         let lost = self.object.writes.iter().enumerate().find(|(at, write)| {
             let covers = |read: &&&Read<'_>| {
-                causality.accounts_for(self.object, &read.seen, read.span.ret, *at)
+                causality.read_reflects_write(self.object, &read.seen, read.span.ret, *at)
             };
-            self.must_survive(write) && !self.final_reads.iter().any(|read| covers(&read))
+            self.must_appear_in_final_reads(write)
+                && !self.final_reads.iter().any(|read| covers(&read))
         });
         let (_, write) = lost?;
         let why = format!(
@@ -211,7 +218,12 @@ impl LossCheck<'_, '_> {
         let contexts = CertainReplacements::new(self.object);
         let returned = self.final_reads.iter().flat_map(|read| read.seen.iter());
         let first = returned.filter_map(|value| unique_write_of(self.object, *value)).min()?;
-        let deletes = self.object.writes.iter().enumerate().filter(|(_, it)| self.must_survive(it));
+        let deletes = self
+            .object
+            .writes
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| self.must_appear_in_final_reads(it));
         for (at, delete) in deletes {
             for (old, by) in contexts.replaced_by(at, first) {
                 let value = self.object.writes[old].value;
@@ -239,8 +251,9 @@ impl LossCheck<'_, '_> {
         let returned: FxHashSet<ValueId> =
             self.final_reads.iter().flat_map(|read| read.seen.iter().copied()).collect();
         let mut writes = self.object.writes.iter();
-        let write =
-            writes.find(|write| self.must_survive(write) && !returned.contains(&write.value))?;
+        let write = writes.find(|write| {
+            self.must_appear_in_final_reads(write) && !returned.contains(&write.value)
+        })?;
         let mut proof = vec![write.span.id];
         proof.extend(self.final_reads.iter().map(|read| read.span.id));
         Some(self.loss_violation(write, ", but no final read contains it", proof))
@@ -250,7 +263,7 @@ impl LossCheck<'_, '_> {
         let amounts = |is_certain: bool| {
             let writes = self.object.writes.iter();
             writes
-                .filter(move |write| self.must_survive(write) == is_certain)
+                .filter(move |write| self.must_appear_in_final_reads(write) == is_certain)
                 .map(|write| write.amount)
         };
         let sums = possible_sums(amounts(true).sum(), amounts(false).collect());

@@ -360,9 +360,8 @@ pub(crate) fn check_within(
     guarantees.iter().map(|&promise| Row { promise, finding: find(promise) }).collect()
 }
 
-/// After the deadline, the check of each guarantee may still do work proportional to the size of
-/// the history. This factor makes that allowance large enough to compute vector clocks for one
-/// batch of sessions.
+/// After the deadline, the check of each guarantee may still do work equal to this factor times the
+/// size of the history. That is enough to compute vector clocks for one batch of sessions.
 const GRACE_WORK_FACTOR: usize = 4;
 
 /// A history, with state that the checks of several guarantees share.

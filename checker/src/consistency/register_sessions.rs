@@ -153,8 +153,8 @@ impl<'a> SessionChecker<'a, '_> {
         match guarantee {
             SessionGuarantee::ReadYourWrites => self.constrain_read_your_writes(accesses),
             SessionGuarantee::MonotonicReads => self.constrain_monotonic_reads(accesses),
-            SessionGuarantee::MonotonicWrites => self.constrain_write_order(accesses, true),
-            SessionGuarantee::WritesFollowReads => self.constrain_write_order(accesses, false),
+            SessionGuarantee::MonotonicWrites => self.constrain_session_writes(accesses, true),
+            SessionGuarantee::WritesFollowReads => self.constrain_session_writes(accesses, false),
         }
     }
 
@@ -164,8 +164,9 @@ impl<'a> SessionChecker<'a, '_> {
         // The session's writes so far. Each has an auxiliary graph node that comes after it and all
         // earlier writes, so that one edge from that node orders them all.
         let mut own: Vec<(usize, NodeIndex)> = Vec::new();
-        // Maps the index in `own` of each write that the session read back to the length of `own`
-        // at that read. This avoids adding the same constraints twice.
+        // For each of its own writes that the session has read (by index in `own`), the number of
+        // writes that the session had made at that read. This avoids adding the same constraints
+        // twice.
         let mut constrained = FxHashMap::default();
         for access in accesses {
             match *access {
@@ -201,7 +202,7 @@ impl<'a> SessionChecker<'a, '_> {
         let Some((last, auxiliary)) = own.last() else { return };
         self.tested += 1;
         let id = |write: usize| self.object.writes[write].span.id;
-        match self.resolve_source(read) {
+        match self.identify_write_read(read) {
             ReadSource::NeverWritten => {}
             ReadSource::OneOf(writes) => self.check_ambiguous_read(writes, *last, id(*last), read),
             ReadSource::Known(node) => {
@@ -232,7 +233,7 @@ impl<'a> SessionChecker<'a, '_> {
         for access in accesses {
             let SessionOperation::Read(read) = *access else { continue };
             let read = &self.object.reads[read];
-            let source = self.resolve_source(read);
+            let source = self.identify_write_read(read);
             self.tested += u64::from(before.is_some());
             match (source, before) {
                 (ReadSource::Known(node), Some((older, first))) if older != node => {
@@ -257,7 +258,7 @@ impl<'a> SessionChecker<'a, '_> {
     /// Orders each write of the session after the session's earlier writes (monotonic writes) if
     /// `writes` is true. Otherwise orders it after the values that the session read earlier (writes
     /// follow reads).
-    fn constrain_write_order(&mut self, accesses: &[SessionOperation], writes: bool) {
+    fn constrain_session_writes(&mut self, accesses: &[SessionOperation], writes: bool) {
         let mut before: Option<(NodeIndex, OpId)> = None;
         for access in accesses {
             let earlier = match *access {
@@ -276,7 +277,7 @@ impl<'a> SessionChecker<'a, '_> {
                 }
                 SessionOperation::Read(read) if !writes => {
                     let read = &self.object.reads[read];
-                    match self.resolve_source(read) {
+                    match self.identify_write_read(read) {
                         ReadSource::Known(node) => Some((node, read.span.id)),
                         ReadSource::OneOf(_) | ReadSource::NeverWritten => None,
                     }
@@ -302,7 +303,7 @@ impl<'a> SessionChecker<'a, '_> {
         if last.iter().any(|read| read.value() != first.value()) {
             return;
         }
-        let ReadSource::Known(final_value) = self.resolve_source(first) else { return };
+        let ReadSource::Known(final_value) = self.identify_write_read(first) else { return };
         if final_value == self.versions.initial_node() {
             return;
         }
@@ -315,7 +316,7 @@ impl<'a> SessionChecker<'a, '_> {
         }
     }
 
-    fn resolve_source(&mut self, read: &Read<'_>) -> ReadSource<'a> {
+    fn identify_write_read(&mut self, read: &Read<'_>) -> ReadSource<'a> {
         let source = find_read_source(self.object, &self.versions, read);
         if let (ReadSource::OneOf(_), true) = (&source, read.value() != ValueId::NIL) {
             self.ambiguous.get_or_insert(read.span.id);
@@ -337,7 +338,8 @@ impl<'a> SessionChecker<'a, '_> {
         let newer = &object.writes[than];
         let is_certainly_older =
             |write: &usize| object.writes[*write].is_certainly_older(newer, objects, self.clocks);
-        // The newest candidate is the least likely to be older.
+        // Test the newest candidate write first: it is the most likely to explain the read, which
+        // ends the check early.
         if self.stale_read.is_some() || !candidates.iter().rev().all(is_certainly_older) {
             return;
         }

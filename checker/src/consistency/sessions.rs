@@ -40,20 +40,15 @@ pub(super) fn check(
                     let missed = check_visibility(
                         objects,
                         object,
-                        MustStayVisible::Written,
+                        RequiredValues::Written,
                         &mut tally,
                         budget,
                     );
                     tally.violation_or_unknown(missed)
                 }
                 SessionGuarantee::MonotonicReads => {
-                    let missed = check_visibility(
-                        objects,
-                        object,
-                        MustStayVisible::Read,
-                        &mut tally,
-                        budget,
-                    );
+                    let missed =
+                        check_visibility(objects, object, RequiredValues::Read, &mut tally, budget);
                     tally.violation_or_unknown(missed)
                 }
                 // Keys with siblings and collections keep all values, so reads do not show which
@@ -84,7 +79,7 @@ struct SessionState {
 /// Selects which values must stay visible to a session: the values that it wrote, or the values
 /// that it read.
 #[derive(Clone, Copy, Debug)]
-enum MustStayVisible {
+enum RequiredValues {
     Written,
     Read,
 }
@@ -94,7 +89,7 @@ enum MustStayVisible {
 fn check_visibility(
     objects: &ObjectsByKey<'_>,
     object: &Object<'_>,
-    by: MustStayVisible,
+    by: RequiredValues,
     tally: &mut FindingAccumulator,
     budget: &Budget,
 ) -> Result<Option<Violation>, Resource> {
@@ -115,7 +110,7 @@ fn check_visibility(
         let read = &object.reads[at];
         let session = sessions.entry(read.span.process).or_default();
         let missed = match by {
-            MustStayVisible::Written => {
+            RequiredValues::Written => {
                 tally.tested += u64::from(!session.wrote.is_empty());
                 // A session's last write supersedes its earlier writes. So if the read reflects the
                 // last write, the earlier ones need no check.
@@ -126,7 +121,7 @@ fn check_visibility(
                 let missed = visibility.first_missed_write(object, read, wrote.iter().copied());
                 missed.map(|write| (object.writes[write].span.id, write))
             }
-            MustStayVisible::Read => {
+            RequiredValues::Read => {
                 tally.tested += u64::from(session.last_read.is_some());
                 session.last_read.and_then(|last| {
                     let last = &object.reads[last];
@@ -178,8 +173,9 @@ impl VisibilityRule {
                 let seen: FxHashSet<ValueId> = read.seen.iter().copied().collect();
                 writes.find(|write| !seen.contains(&object.writes[*write].value))
             }
-            VisibilityRule::Values(causality) => writes
-                .find(|write| !causality.accounts_for(object, &read.seen, read.span.ret, *write)),
+            VisibilityRule::Values(causality) => writes.find(|write| {
+                !causality.read_reflects_write(object, &read.seen, read.span.ret, *write)
+            }),
         }
     }
 }

@@ -34,9 +34,10 @@ pub(super) struct PossibleReplacements {
     clocks: Vec<Vec<u32>>,
     /// Session of each write, and its 1-based position among that session's writes.
     positions: Vec<(usize, u32)>,
-    /// The deletes and compare-and-sets, in invocation order. These can remove a value without
-    /// leaving a successor that has seen it. Each entry holds the position of the invocation in the
-    /// history, and a vector clock of all writes that may have been removed up to that entry.
+    /// The deletes and compare-and-sets, in invocation order. Unlike a plain write, these can
+    /// remove a value without storing one that supersedes it. Each entry holds the position of the
+    /// invocation in the history, and a vector clock of all writes that may have been removed up to
+    /// that entry.
     removals: Vec<(u32, Vec<u32>)>,
 }
 
@@ -106,7 +107,7 @@ impl PossibleReplacements {
     /// Returns whether a read that returned the values `seen` accounts for `write`. It does if
     /// `write` is among them, or may have been replaced by one of them, or may have been removed by
     /// a delete or compare-and-set invoked before history position `before`.
-    pub(super) fn accounts_for(
+    pub(super) fn read_reflects_write(
         &self,
         object: &Object<'_>,
         seen: &[ValueId],

@@ -90,7 +90,7 @@ fn measure_key(history: &History, object: &Object<'_>, all: &mut Staleness) {
         while let Some((_, position)) = by_end.next_if(|(end, _)| *end < read.span.call) {
             completed.add(position);
         }
-        let Some(since) = source_completion(object, read) else { continue };
+        let Some(since) = completion_of_write_read(object, read) else { continue };
         all.reads += 1;
         let newer = acknowledged.calls.partition_point(|call| *call < since);
         let versions = completed.count_from(newer);
@@ -108,7 +108,7 @@ fn measure_key(history: &History, object: &Object<'_>, all: &mut Staleness) {
 
 /// Returns the position in the history at which the write that `read` returned completed. Returns 0
 /// for the initial value, and `None` if the write cannot be identified.
-fn source_completion(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
+fn completion_of_write_read(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
     let writers = object.writers(read.value()).iter().map(|write| object.writes[*write].span);
     let ends = writers.filter(|span| span.call < read.span.ret).map(|span| span.ret);
     match (read.value(), object.writers(read.value())) {

@@ -88,7 +88,8 @@ fn check_counter(
     }
     let (reader, prefix) = (objects.describe(read.span.id), objects.key_prefix(object));
     let sentence = format!(
-        "{prefix}{reader}, but the additions invoked by then sum to between {least} and {most}"
+        "{prefix}{reader}, but the additions invoked before this read completed can only sum to \
+         between {least} and {most}"
     );
     Some(Violation::new(sentence, vec![read.span.id]))
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::batch::{EventBatch, EventRow, InternTables};
-use super::completion_only::{self, CompletionOnlyFilter};
+use super::completion_only::{self, CompletionOnlyDetector};
 use super::error::{LocatedProblem, Position, Problem, SkippedLines, Warning};
 use super::event::{Event, EventType};
-use super::independent_keys::KeyAndErrorFilter;
+use super::independent_keys::KeyAndErrorExtractor;
 use super::intern::ValueId;
-use super::key_shard::{KeyAssigner, Share};
+use super::key_shard::{KeyShardAssigner, Share};
 use super::operation::History;
 use super::pairing::{HistoryBuilder, HistoryError};
 use super::unused_fields::UnusedFields;
@@ -59,7 +59,10 @@ impl PairingSink {
     /// Creates a sink that keeps only the operations on the keys in the shard `share`, or all
     /// operations if `share` is `None`.
     pub(super) fn for_shard(share: Option<Share>) -> Self {
-        PairingSink { pairing: HistoryBuilder::for_shard(share.map(KeyAssigner::of)), error: None }
+        PairingSink {
+            pairing: HistoryBuilder::for_shard(share.map(KeyShardAssigner::of)),
+            error: None,
+        }
     }
 }
 
@@ -141,8 +144,8 @@ where
 pub(super) struct BatchAssembler<S> {
     tables: InternTables,
     sink: S,
-    keys: KeyAndErrorFilter,
-    completions: CompletionOnlyFilter,
+    keys: KeyAndErrorExtractor,
+    completions: CompletionOnlyDetector,
     origin: i128,
     lacks_index: bool,
     cut_off: Option<u32>,
@@ -188,8 +191,8 @@ pub(super) struct AssembledFile<W> {
 }
 
 impl<W> AssembledFile<W> {
-    /// Returns the warnings. A damaged end of file is reported as a truncated line after the last
-    /// event.
+    /// Returns all warnings about the file. If the end of the file is damaged, the warning says
+    /// that the line after the last event is truncated.
     pub(super) fn all_warnings(&self) -> Vec<Warning> {
         let is_reported = self.warnings.iter().any(|it| matches!(it, Warning::CutOff { .. }));
         let line = self.last_line.saturating_add(1);
@@ -199,7 +202,11 @@ impl<W> AssembledFile<W> {
 }
 
 impl<S: EventSink> BatchAssembler<S> {
-    pub(super) fn new(keys: KeyAndErrorFilter, completions: CompletionOnlyFilter, sink: S) -> Self {
+    pub(super) fn new(
+        keys: KeyAndErrorExtractor,
+        completions: CompletionOnlyDetector,
+        sink: S,
+    ) -> Self {
         BatchAssembler {
             tables: InternTables::new(),
             sink,

@@ -16,17 +16,17 @@ pub(super) const NO_INVOCATIONS_WARNING: &str = "the file has no invocations, so
 /// Detects a file that records only transaction completions. Events are buffered until some client
 /// event rules that out.
 #[derive(Debug)]
-pub(super) struct CompletionOnlyFilter {
+pub(super) struct CompletionOnlyDetector {
     /// Buffered events, or `None` once the file is known to be an ordinary history with
     /// invocations.
     buffered: Option<Vec<EventRow>>,
     has_clients: bool,
 }
 
-impl CompletionOnlyFilter {
+impl CompletionOnlyDetector {
     /// Creates the filter. If `is_enabled` is false, all rows pass through unchanged.
     pub(super) fn new(is_enabled: bool) -> Self {
-        CompletionOnlyFilter { buffered: is_enabled.then(Vec::new), has_clients: false }
+        CompletionOnlyDetector { buffered: is_enabled.then(Vec::new), has_clients: false }
     }
 
     /// Processes the next events. Any that must be buffered are removed from `rows`, and any that

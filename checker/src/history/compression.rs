@@ -1,6 +1,6 @@
 //! Decompression of gzip and zstd files, which are detected by their magic numbers.
 //!
-//! The decoders require the `compressed` feature, so that users who check in-memory histories need not
+//! The decoders require the `packed` feature, so that users who check in-memory histories need not
 //! compile them.
 
 use std::io::{self, Read};

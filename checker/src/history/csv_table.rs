@@ -87,7 +87,7 @@ impl CsvLayout {
             } else if row.len() == names.len() {
                 if let Some(key) = key.map(|column| row[column].trim()) {
                     let value = parse_cell(key, &mut scratch);
-                    keys.check_spelling(&value, key, line)
+                    keys.check_key_spelling(&value, key, line)
                         .map_err(|message| ParseError::invalid_event(at, message))?;
                 }
                 let cells = row.iter().map(|text| parse_cell(text.trim(), &mut scratch));
@@ -116,7 +116,7 @@ struct NumericKeys(FxHashMap<Value, (String, u32)>);
 impl NumericKeys {
     /// Records a key, and fails if the same number was written differently before. CSV cells have
     /// no type, so `1.1` and `1.10` could be the same number or two different names.
-    fn check_spelling(&mut self, key: &Value, spelling: &str, line: u32) -> Result<(), String> {
+    fn check_key_spelling(&mut self, key: &Value, spelling: &str, line: u32) -> Result<(), String> {
         if !matches!(key, Value::Int(_) | Value::Number(_)) {
             return Ok(());
         }
@@ -129,7 +129,8 @@ impl NumericKeys {
         }
         Err(format!(
             "the keys {spelling} and {first} (line {first_line}) are equal as numbers and differ \
-             as text; spell them alike if they are one key, or else put a letter before each key"
+             as text; if they are the same key, write them identically; otherwise, prefix each \
+             key with a letter"
         ))
     }
 }

@@ -264,7 +264,7 @@ impl<'a, 's> EdnParser<'a, 's> {
         let base = self.scratch.items.len();
         self.parse_items(b'}', depth)?;
         if (self.scratch.items.len() - base) % 2 == 1 {
-            return Err(Cursor::syntax_error(start, "a map with a key that has no value"));
+            return Err(Cursor::syntax_error(start, "the last key of this map has no value"));
         }
         Ok(self.scratch.pop_map(base))
     }
@@ -336,8 +336,8 @@ fn qualify_keys(space: &str, form: Value) -> Value {
     Value::map(pairs.iter().map(qualified))
 }
 
-/// Returns whether the number `spelling`, which is not an `i64`, is read back unchanged after being
-/// written as EDN.
+/// Returns whether the number written as `spelling` survives being written as EDN and parsed again.
+/// It is called only for numbers that are not an `i64`.
 pub(super) fn number_round_trips(spelling: &str) -> bool {
     let is_symbolic = matches!(spelling, "##Inf" | "##-Inf" | "##NaN");
     is_symbolic

@@ -109,7 +109,10 @@ pub enum Problem {
     },
     /// The caller declared all values to be Jepsen's `[key value]` pairs, but some operation has
     /// another form.
-    #[error("independent keys were requested: {0}; read the file without them")]
+    #[error(
+        "the values were declared to be [key value] pairs, but {0}; read the file without the \
+         option for independent keys"
+    )]
     Keys(String),
 }
 
@@ -245,7 +248,7 @@ impl fmt::Display for Warning {
             ),
             Warning::Unterminated { line } => write!(
                 f,
-                "line {line} is the last and has no newline; it was taken as complete, but may be \
+                "the last line, line {line}, has no newline; it was taken as complete, but may be \
                  cut off, so delete it if the recorder was killed"
             ),
             Warning::Anonymous => f.write_str(
@@ -253,8 +256,8 @@ impl fmt::Display for Warning {
             ),
             Warning::NoClients { line, process } => write!(
                 f,
-                "no process is a number, so the history has no client events; the process on line \
-                 {line} is named {:?}",
+                "the history has no client events, because clients need numeric process IDs and \
+                 no event has one; the process on line {line} is named {:?}",
                 process.to_string()
             ),
             Warning::Skipped { lines: 1, first } => {

@@ -18,7 +18,7 @@ const BUILT_IN_FUNCTIONS: &str = "read write cas get put set append delete add r
 
 /// Returns the lower-case form of `name` if it is a built-in operation name written with capitals,
 /// such as `Read`.
-pub(super) fn normalised_function_name(name: &str) -> Option<&'static str> {
+pub(super) fn lowercase_built_in_name(name: &str) -> Option<&'static str> {
     let has_capital = name.bytes().any(|byte| byte.is_ascii_uppercase());
     has_capital
         .then(|| BUILT_IN_FUNCTIONS.split(' ').find(|known| known.eq_ignore_ascii_case(name)))?
@@ -96,7 +96,7 @@ impl EventBuilder {
                 self.set_field(field.name(), value)?;
             }
         }
-        let missing = |name: &str| format!("the record has no field {name}");
+        let missing = |name: &str| format!("the record has no `{name}` field");
         // Elle's histories omit `f` for transactions.
         let transaction =
             || self.value.as_ref().is_some_and(is_transaction).then(|| Arc::from("txn"));
@@ -174,8 +174,8 @@ fn parse_event_type(value: &Value) -> Result<EventType, String> {
 
 fn parse_function_name(value: Value) -> Result<Arc<str>, String> {
     match value {
-        Value::Text(name) => Ok(normalised_function_name(&name).map_or(name, Arc::from)),
-        _ => Err(format!("the field f is {value}, which is not a name")),
+        Value::Text(name) => Ok(lowercase_built_in_name(&name).map_or(name, Arc::from)),
+        _ => Err(format!("the `f` field is {value}, which is not an operation name")),
     }
 }
 

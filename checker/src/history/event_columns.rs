@@ -70,8 +70,8 @@ pub(super) struct EventTimestamps {
 
 /// Offset that marks an event without a time.
 const NO_TIMESTAMP: u32 = u32::MAX;
-/// Nanoseconds by which a new base time precedes the timestamp that starts it, so that slightly
-/// earlier timestamps can share it. A 32-bit offset covers 4.3 seconds in total.
+/// A new base time is chosen this many nanoseconds before the first timestamp that uses it, so that
+/// slightly earlier timestamps can use it too. A 32-bit offset covers 4.3 seconds in total.
 const BASE_TIME_MARGIN_NS: u64 = 1 << 30;
 
 impl EventTimestamps {

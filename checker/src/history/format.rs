@@ -119,7 +119,7 @@ impl Format {
         {
             return Some(if is_porcupine { Format::PorcupineEtcd } else { Format::JepsenLog });
         }
-        let opening: String = jepsen::significant_chars(&head).take(3).collect();
+        let opening: String = jepsen::chars_without_space_or_comments(&head).take(3).collect();
         let has_events = |notation| {
             let sample = records::sample_records(&head, notation, mapping);
             sample.all.iter().any(|record| records::is_event(&record.value, mapping))

@@ -24,7 +24,7 @@ pub(super) type LineError = (u32, String);
 
 /// Moves errors and keys that Jepsen stores in an event's `value` field to their own fields.
 #[derive(Debug)]
-pub(super) struct KeyAndErrorFilter {
+pub(super) struct KeyAndErrorExtractor {
     /// Arguments of the pending operations, by client. `None` for formats that never put errors in
     /// the `value` field.
     arguments: Option<PendingByClient>,
@@ -43,11 +43,11 @@ enum KeyMode {
     Failed(LineError),
 }
 
-impl KeyAndErrorFilter {
+impl KeyAndErrorExtractor {
     /// Creates the filter. `are_keyed` states whether values are `[key value]` pairs. If it is
     /// `None`, that is detected from the events.
     pub(super) fn new(format: Format, are_keyed: Option<bool>) -> Self {
-        KeyAndErrorFilter {
+        KeyAndErrorExtractor {
             arguments: format.is_jepsen_style().then(PendingByClient::default),
             mode: match are_keyed {
                 Some(true) => KeyMode::Always(KeyExtractor::default()),
@@ -76,7 +76,8 @@ impl KeyAndErrorFilter {
                 }
             }
             KeyMode::Undecided { detector, buffered } => {
-                let may_be_keyed = rows.iter().all(|row| detector.fits_keyed_history(row, tables));
+                let may_be_keyed =
+                    rows.iter().all(|row| detector.fits_key_value_pair_form(row, tables));
                 buffered.append(rows);
                 if !may_be_keyed {
                     std::mem::swap(rows, buffered);
@@ -104,9 +105,9 @@ impl KeyAndErrorFilter {
 /// Moves an error message from the `value` field of a failed or indeterminate completion to its
 /// `error` field.
 ///
-/// In that `value` field, Knossos repeats the argument, while old Jepsen versions put the reason
-/// (`:info :write :timed-out`). Neither is a result, so any text that differs from the argument is
-/// treated as the error.
+/// The `value` of such a completion is not a result. In Knossos's histories it repeats the
+/// argument, and in old Jepsen histories it is the error (`:info :write :timed-out`). So any text
+/// that differs from the argument is treated as the error.
 fn extract_error(row: &mut EventRow, arguments: &mut PendingByClient, tables: &InternTables) {
     let Some(client) = row.client() else { return };
     match row.kind {
@@ -197,16 +198,20 @@ struct KeyDetector {
 }
 
 impl KeyDetector {
-    fn fits_keyed_history(&mut self, row: &EventRow, tables: &InternTables) -> bool {
+    fn fits_key_value_pair_form(&mut self, row: &EventRow, tables: &InternTables) -> bool {
         let is_ok = row.kind == EventType::Ok && row.client().is_some();
         self.extractor.key_to_extract(row, tables).is_ok()
             && (!is_ok || row.value == ValueId::NIL || as_pair(row.value, tables).is_some())
             && (row.kind != EventType::Invoke
                 || row.client().is_none()
-                || self.invocation_fits_keyed_history(row, tables))
+                || self.invocation_fits_key_value_pair_form(row, tables))
     }
 
-    fn invocation_fits_keyed_history(&mut self, row: &EventRow, tables: &InternTables) -> bool {
+    fn invocation_fits_key_value_pair_form(
+        &mut self,
+        row: &EventRow,
+        tables: &InternTables,
+    ) -> bool {
         let Some((key, value)) = as_pair(row.value, tables) else { return false };
         let f = &**tables.names.get(row.f);
         self.has_keyed_read |=

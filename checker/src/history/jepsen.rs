@@ -10,7 +10,7 @@ use super::error::count_newlines;
 use super::syntax::{Cursor, ParseError, ParserBuffers};
 
 /// Returns the characters of `text` without white space and comments, for format detection.
-pub(super) fn significant_chars(text: &str) -> impl Iterator<Item = char> + '_ {
+pub(super) fn chars_without_space_or_comments(text: &str) -> impl Iterator<Item = char> + '_ {
     let lines = text.lines().map(|line| line.trim_start().split(';').next().unwrap_or_default());
     lines.flat_map(str::chars).filter(|character| !character.is_whitespace() && *character != ',')
 }
@@ -82,9 +82,9 @@ fn read_block(
                 edn.skip_ignored(0).map_err(shifted)?;
                 return match edn.cursor.peek() {
                     None => Ok(batch),
-                    Some(_) => {
-                        Err(shifted(edn.cursor.expected_error("nothing after the last bracket")))
-                    }
+                    Some(_) => Err(shifted(
+                        edn.cursor.expected_error("the end of the file after the list of events"),
+                    )),
                 };
             }
             Some(_) => {}
@@ -96,7 +96,7 @@ fn read_block(
             // An invalid token at the very end of the file may be the start of a valid token that
             // was truncated.
             Err(_) if edn.cursor.at == text.len() && block.is_last && close.is_none() => {
-                return on_unclosed_event(batch, line, &text[at..], block.range.start + at);
+                return handle_unclosed_event(batch, line, &text[at..], block.range.start + at);
             }
             Err(error) => return Err(shifted(error)),
         }
@@ -105,14 +105,14 @@ fn read_block(
 
 /// Handles an event that is still open at the end of the file. If a later line starts another
 /// event, a bracket is missing; otherwise the file is truncated.
-fn on_unclosed_event(
+fn handle_unclosed_event(
     mut batch: EventBatch,
     line: u32,
     rest: &str,
     at: usize,
 ) -> Result<EventBatch, ParseError> {
     if rest.contains("\n{") || rest.contains("\n#") {
-        return Err(Cursor::syntax_error(at, "a map that is never closed begins here"));
+        return Err(Cursor::syntax_error(at, "this map has no closing brace"));
     }
     batch.cut_off = Some(line);
     Ok(batch)

@@ -40,8 +40,8 @@ impl<'a> LogLine<'a> {
         if line.is_empty() {
             return LogLine::Blank;
         }
-        // Every logger name contains a `j`. Substring searches are slow to start, so skip them for
-        // lines without one, which are typical of `history.txt`.
+        // A substring search has a high setup cost. Every logger name contains a `j`, so skip the
+        // search for lines without one, such as most lines of `history.txt`.
         let loggers =
             if memchr::memchr(b'j', line.as_bytes()).is_some() { &EVENT_LOGGERS[..] } else { &[] };
         let logged = loggers.iter().find_map(|logger| Some(line.find(logger)? + logger.len()));
@@ -74,7 +74,8 @@ pub(super) fn is_operation(line: &str) -> bool {
     let is_named = process.starts_with(':') && process != ":type";
     match kind.strip_prefix(':') {
         Some(kind) => EventType::from_any_case(kind).is_some() && (is_client || is_named),
-        // `12 INFO started` is a log message.
+        // A line such as `12 INFO started` is a log message, although it looks like an `info` event
+        // of process 12.
         None => {
             EventType::from_any_case(kind).is_some()
                 && is_client

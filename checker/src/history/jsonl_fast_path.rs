@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 
 use super::batch::{EventBatch, EventRow, InternTables, InternedProcess};
 use super::event::EventType;
-use super::event_builder::normalised_function_name;
+use super::event_builder::lowercase_built_in_name;
 use super::intern::{NameId, ValueId};
 use super::mapping::RecordField;
 use super::syntax::MAX_ITEMS;
@@ -39,7 +39,7 @@ enum LineField {
 /// The fixed text before a field's value in a JSON line, such as `, "time":`, or the text that ends
 /// the line.
 #[derive(Debug)]
-struct FieldPrefix {
+struct FieldNamePrefix {
     /// The first 16 bytes of `text`. `mask` selects the bytes that are in use.
     head: u128,
     mask: u128,
@@ -55,17 +55,17 @@ struct FieldPrefix {
 /// Bit flag for a field prefix that starts a line, and so includes the opening brace.
 const LINE_START: u16 = 1 << 15;
 
-impl FieldPrefix {
+impl FieldNamePrefix {
     /// Parses the field prefix, such as `, "time":`, at the start of `rest`.
-    fn parse(rest: &[u8]) -> Option<FieldPrefix> {
+    fn parse(rest: &[u8]) -> Option<FieldNamePrefix> {
         let after = &mut { rest };
         let is_end =
             consume_literal(after, b"}\n").or_else(|| consume_literal(after, b"}\r\n")).is_some();
         let (slot, bits) =
-            if is_end { (LineField::End, 0) } else { FieldPrefix::parse_field_name(after)? };
+            if is_end { (LineField::End, 0) } else { FieldNamePrefix::parse_field_name(after)? };
         let text = &rest[..rest.len() - after.len()];
         let mask = u128::MAX >> (8 * 16_usize.saturating_sub(text.len()));
-        Some(FieldPrefix {
+        Some(FieldNamePrefix {
             head: first_16_bytes(text),
             mask,
             text: text.into(),
@@ -173,7 +173,7 @@ impl<T: Copy> StringCache<T> {
 /// Fast parser for simple JSON lines, with caches of the field prefixes and strings seen so far.
 #[derive(Debug)]
 pub(super) struct FastLineParser {
-    prefixes: Vec<FieldPrefix>,
+    prefixes: Vec<FieldNamePrefix>,
     /// Index of the field prefix that started the previous line.
     first: usize,
     kinds: StringCache<EventType>,
@@ -225,7 +225,7 @@ impl FastLineParser {
             return None;
         }
         loop {
-            let FieldPrefix { slot, next, .. } = self.prefixes[at];
+            let FieldNamePrefix { slot, next, .. } = self.prefixes[at];
             if slot == LineField::End {
                 break;
             }
@@ -303,7 +303,7 @@ impl FastLineParser {
         if known.is_some() || self.prefixes.len() == MAX_PREFIXES {
             return known;
         }
-        self.prefixes.push(FieldPrefix::parse(rest)?);
+        self.prefixes.push(FieldNamePrefix::parse(rest)?);
         Some(self.prefixes.len() - 1)
     }
 
@@ -360,7 +360,7 @@ impl FastLineParser {
 fn intern_function_name(word: &[u8], tables: &mut InternTables) -> NameId {
     let name = to_shared_str(word);
     let known =
-        word.iter().any(u8::is_ascii_uppercase).then(|| normalised_function_name(&name)).flatten();
+        word.iter().any(u8::is_ascii_uppercase).then(|| lowercase_built_in_name(&name)).flatten();
     tables.names.intern(&known.map_or_else(|| Arc::clone(&name), Arc::from))
 }
 

@@ -21,15 +21,15 @@ pub struct Share {
 
 /// Assigns the keys of a history to shards, round-robin.
 #[derive(Debug)]
-pub(super) struct KeyAssigner {
+pub(super) struct KeyShardAssigner {
     share: Share,
     /// Index of each key in order of first occurrence.
     indices: FxHashMap<ValueId, u32>,
 }
 
-impl KeyAssigner {
+impl KeyShardAssigner {
     pub(super) fn of(share: Share) -> Self {
-        KeyAssigner { share, indices: FxHashMap::default() }
+        KeyShardAssigner { share, indices: FxHashMap::default() }
     }
 
     /// Returns whether `key` belongs to this shard. Operations without a key count as one key.

@@ -29,7 +29,7 @@ pub(super) fn convert_with_mapping(
     mapping: &Mapping,
     is_user_mapping: bool,
 ) -> Result<(EventBatch, Vec<Warning>), ParseError> {
-    if records.has_no_events(mapping)
+    if records.is_probably_not_a_history(mapping)
         && let Some(other) = records.first_skipped_record
     {
         // No record is an event, so make the error refer to the first record.
@@ -131,7 +131,7 @@ impl RecordReader<'_> {
             && [RecordField::Process, RecordField::Type, RecordField::Call].map(get)
                 == [None, None, None]
         {
-            return Err("the record has no field process".to_owned());
+            return Err("the record has no `process` field".to_owned());
         }
         // Validate `type` first. Some recorders put the operation name there, which would otherwise
         // be reported as a missing `f`.
@@ -159,13 +159,13 @@ impl RecordReader<'_> {
                 get(RecordField::Time).map(|time| to_nanoseconds(&time, self.unit)).transpose()?;
             if let Some(time) = get(RecordField::Time).filter(|_| time > Some(u64::MAX.into())) {
                 return Err(format!(
-                    "the time is {time}, which is more than 584 years; times with a fraction count \
-                     as seconds unless you name the unit, as in --map time-unit=ms"
+                    "the time {time} is too large (more than 584 years); times with a fraction \
+                     count as seconds unless you name the unit, as in --map time-unit=ms"
                 ));
             }
             draft.set_field("time", time.map_or(Value::Nil, integer_value))?;
             let kind = get(RecordField::Type)
-                .ok_or("the record has neither a field type nor a field call")?;
+                .ok_or("the record has neither a `type` field nor a `call` field")?;
             draft.set_field("type", self.resolve_alias(RecordField::Type, kind)?)?;
             let (mut event, has_index) = draft.finish(record.line)?;
             match client {
@@ -207,17 +207,19 @@ impl RecordReader<'_> {
     /// outcome.
     fn parse_outcome(&self, kind: &Value) -> Result<EventType, String> {
         let remedy = match self.mapping.event_type(kind.clone()) {
-            Some(EventType::Invoke) => "if each record is one event: --map call=none".to_owned(),
+            Some(EventType::Invoke) => {
+                "if each record is a single event, add --map call=none".to_owned()
+            }
             Some(outcome) => return Ok(outcome),
             None => format!(
-                "if it is the function: --map f={}; if it is the outcome, map it, as in --map \
-                 ok={}; to ignore it: --map type=none",
+                "if this field holds the operation name, add --map f={}; if it holds the outcome, \
+                 translate the value, as in --map ok={}; to ignore the field, add --map type=none",
                 self.mapping.field_name(RecordField::Type),
                 kind.name().escape_debug()
             ),
         };
         Err(format!(
-            "the record has a call time, so it is a whole operation, whose type must be ok, fail \
+            "a record with a call time describes a whole operation, so its type must be ok, fail \
              or info, not {kind}; {remedy}"
         ))
     }
@@ -234,25 +236,28 @@ impl RecordReader<'_> {
                 name @ Value::Text(_) if self.mapping.is_empty() => Ok(name),
                 Value::Text(name) => Ok(Value::text(name.to_lowercase())),
                 Value::Nil => {
-                    Err("the record has no field f; name it, as in --map f=Input.op".to_owned())
+                    Err("the record has no `f` field; specify which field holds the operation \
+                         name, as in --map f=Input.op"
+                        .to_owned())
                 }
                 other => Err(format!(
-                    "the field f is {other}, which is not a name; map it to a function, as in \
-                     --map read={other}"
+                    "the `f` field is {other}, which is not an operation name; specify which \
+                     operation it stands for, as in --map read={other}"
                 )),
             },
             _ => Ok(value),
         }
     }
 
-    /// Returns whether `client` denotes a non-client process, such as the nemesis. Other names
-    /// denote clients only if the user gave a field mapping.
+    /// Returns whether `client` denotes a non-client process. `nemesis` always does; any other text
+    /// name does unless the user gave a field mapping.
     fn is_non_client(&self, client: &Value) -> bool {
         client.as_text().is_some_and(|name| name == "nemesis" || self.mapping.is_empty())
     }
 
-    /// Returns the process number for a record. If the file has no `process` field at all, a whole
-    /// operation gets a new number, and a single event gets a placeholder that is resolved later.
+    /// Returns the process number for a record. If no record has a `process` field, a record that
+    /// holds a whole operation gets a new number. A record that holds a single event then gets a
+    /// placeholder, which is resolved later.
     fn process_of_record(
         &mut self,
         client: Option<&Value>,
@@ -263,10 +268,9 @@ impl RecordReader<'_> {
             Some(client) => Ok(self.clients.process_for_client(client)),
             None if self.is_anonymous && !is_whole_operation => Ok(integer_value(0)),
             None if self.is_anonymous => Ok(integer_value(self.clients.allocate_process().into())),
-            None => {
-                Err("the record has no field process; name it, as in --map process=client"
-                    .to_owned())
-            }
+            None => Err("the record has no `process` field; specify which field identifies the \
+                     client, as in --map process=client"
+                .to_owned()),
         }
     }
 }

@@ -164,7 +164,7 @@ impl Mapping {
 
     /// Returns whether the mapping takes the operation name from the field called `field`, as
     /// `--map f=type` does for `type`.
-    fn is_used_for_function(&self, field: RecordField) -> bool {
+    fn holds_operation_name(&self, field: RecordField) -> bool {
         let mut paths = self.field_sources(RecordField::F).into_iter().flatten().flatten();
         paths.any(|path| matches!(&path[..], [name] if name.eq_ignore_ascii_case(field.name())))
     }
@@ -198,8 +198,8 @@ impl Mapping {
                 let missing: Vec<_> = missing.map(|path| path.join(".")).collect();
                 let (field, missing) = (field.name(), missing.join("` or `"));
                 return Err(format!(
-                    "no record has `{missing}`, where --map looks for the {field}; correct the \
-                     path, or leave it out"
+                    "--map takes the {field} from `{missing}`, but no record has `{missing}`; \
+                     correct the path, or leave it out"
                 ));
             }
         }
@@ -245,7 +245,7 @@ impl Mapping {
     pub(super) fn get(&self, record: &Value, field: RecordField) -> Option<Value> {
         match self.field_sources(field) {
             Some(sources) => sources.iter().find_map(|source| value_at(record, source)),
-            None if self.is_used_for_function(field) => None,
+            None if self.holds_operation_name(field) => None,
             None => find_member(record, field.name()).cloned(),
         }
         .filter(|value| !value.is_nil())

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use super::batch::{EventRow, InternTables};
 use super::event::EventType;
 use super::intern::{NameId, ValueId};
-use super::key_shard::KeyAssigner;
+use super::key_shard::KeyShardAssigner;
 use super::operation::{History, NEVER, NO_NODE, OpId, Outcome, Place};
 use super::value::Value;
 
@@ -151,14 +151,14 @@ pub(super) struct HistoryBuilder {
     /// Positions of the events of non-client processes, such as the nemesis.
     named: Vec<u32>,
     timestamps: TimestampTracker,
-    assigner: Option<KeyAssigner>,
+    assigner: Option<KeyShardAssigner>,
 }
 
 impl HistoryBuilder {
     /// Creates a builder that keeps only the operations on the keys that `assigner` selects. All
     /// events are still counted, so that line numbers and positions match those of the whole
     /// history.
-    pub(super) fn for_shard(assigner: Option<KeyAssigner>) -> Self {
+    pub(super) fn for_shard(assigner: Option<KeyShardAssigner>) -> Self {
         HistoryBuilder { assigner, ..HistoryBuilder::default() }
     }
 
@@ -191,7 +191,7 @@ impl HistoryBuilder {
         }
         match (row.kind, self.states[id as usize]) {
             (EventType::Invoke, ProcessState::Idle(since)) => {
-                self.timestamps.record_back_to_back(id, since, row.time);
+                self.timestamps.record_invocation_at_completion_time(id, since, row.time);
                 self.on_invocation(row, id, event, tables)
             }
             (EventType::Invoke, ProcessState::Pending(PendingInvocation { event: since, .. })) => {
@@ -378,10 +378,10 @@ impl HistoryBuilder {
     /// Sorts all invocations and all `ok` and `fail` completions by timestamp, to get the real-time
     /// order.
     ///
-    /// At equal times invocations come first, so that ties do not order operations. Consecutive
-    /// operations of one process must still be ordered. A total order can express that for only one
-    /// process per timestamp: doing it for two would also order their operations relative to each
-    /// other.
+    /// At equal times invocations come first, so that the operations count as concurrent. The
+    /// exception is a process that completes one operation and invokes the next at the same time:
+    /// these two must stay in order. Only one process per timestamp gets this exception, because
+    /// granting it to two would also order one's operation before the other's.
     fn sort_events_by_time(&mut self) {
         let history = &mut self.history;
         let time = |rank: u32| history.times.get(history.ranks.event_at(rank));
@@ -446,7 +446,12 @@ impl Default for TimestampTracker {
 impl TimestampTracker {
     /// Records that `process` invoked an operation at the same timestamp as it completed the
     /// previous one, if it did.
-    fn record_back_to_back(&mut self, process: u32, returned: Option<u64>, now: Option<u64>) {
+    fn record_invocation_at_completion_time(
+        &mut self,
+        process: u32,
+        returned: Option<u64>,
+        now: Option<u64>,
+    ) {
         if let Some(now) = now.filter(|_| now == returned) {
             self.back_to_back.entry(now).or_insert(process);
         }

@@ -105,7 +105,8 @@ impl ProcessAllocator {
             }
             (Some((_, one)), Some((_, other))) => Err(format!(
                 "the completion has no process, and two `{}` operations are pending (lines {} and \
-                 {}); record the client as `process`, or name the field: --map process=client",
+                 {}); record the client as `process`, or specify the field that identifies \
+                 it, as in --map process=client",
                 event.f, one.line, other.line
             )),
             (None, _) => {
@@ -185,7 +186,7 @@ mod tests {
         let text = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n{\"type\":\"ok\",\"f\":\"read\"}\n";
         for map in [None, Some("process=process")] {
             let error = load_text(text, map).unwrap_err();
-            assert!(error.contains("history:2") && error.contains("no field process"), "{error}");
+            assert!(error.contains("history:2") && error.contains("no `process` field"), "{error}");
         }
     }
 }

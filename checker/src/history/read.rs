@@ -9,13 +9,13 @@ use super::batch_assembler::{
     AssembledFile, BatchAssembler, CallbackSink, EventSink, MissingIndexDetector, PairingSink,
 };
 use super::blocks::FileBlock;
-use super::completion_only::CompletionOnlyFilter;
+use super::completion_only::CompletionOnlyDetector;
 use super::csv_table::CsvLayout;
 use super::decode::{TruncationFlags, decode_stream, read_into_memory};
 use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
 use super::event::Event;
 use super::format::{Format, HEAD_BYTES};
-use super::independent_keys::KeyAndErrorFilter;
+use super::independent_keys::KeyAndErrorExtractor;
 use super::key_shard::Share;
 use super::mapping::{Mapping, RecordField};
 use super::operation::History;
@@ -83,9 +83,9 @@ pub struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Returns whether these options match those that are used to read a history while it is still
-    /// being written.
-    fn is_incremental(self) -> bool {
+    /// Returns whether these are the options for reading a history that is still being written:
+    /// JSON Lines, with no `[key value]` pairs.
+    fn is_for_growing_file(self) -> bool {
         (self.format, self.keyed) == (Some(Format::Jsonl), Some(false))
     }
 }
@@ -284,9 +284,9 @@ fn read_recording(
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
     let (assembled, format) = read_into_sink(stream, name, options, None, Vec::new())?;
-    // A file that is still being written is read in chunks, and one chunk may legitimately have no
-    // values.
-    if !options.is_incremental() {
+    // Skip the check for misnamed fields if the file is still being written. Such a file is read in
+    // chunks, and one chunk may legitimately have no values.
+    if !options.is_for_growing_file() {
         assembled
             .unused
             .reject_misnamed_fields()
@@ -309,7 +309,7 @@ fn read_into_sink<S: EventSink>(
 ) -> Result<(AssembledFile<S::Output>, Format), ReadError> {
     let with_file_name = |problem| with_file_name(name, problem);
     let damage = TruncationFlags::default();
-    let decoded = decode_stream(stream, &damage).and_then(split_head);
+    let decoded = decode_stream(stream, &damage).and_then(read_first_bytes);
     let (head, rest) = decoded.map_err(|error| with_file_name((None, Problem::Io(error))))?;
     let default_mapping = Mapping::default();
     let mapping = map.unwrap_or(&default_mapping);
@@ -321,9 +321,9 @@ fn read_into_sink<S: EventSink>(
         && map.is_none()
         && can_stream_by_line(&String::from_utf8_lossy(&head));
     let stream = head.as_slice().chain(rest);
-    let completions = CompletionOnlyFilter::new(S::PAIRS_EVENTS && options.keyed != Some(true));
+    let completions = CompletionOnlyDetector::new(S::PAIRS_EVENTS && options.keyed != Some(true));
     let mut assembly =
-        BatchAssembler::new(KeyAndErrorFilter::new(format, options.keyed), completions, sink);
+        BatchAssembler::new(KeyAndErrorExtractor::new(format, options.keyed), completions, sink);
     let parsed = if is_streamed {
         jsonl::read_stream(stream, |batch| assembly.add_batch(batch)).map(|()| Vec::new())
     } else {
@@ -364,14 +364,14 @@ fn can_stream_by_line(head: &str) -> bool {
     let has_process =
         |record: &ParsedRecord| mapping.get(&record.value, RecordField::Process).is_some();
     !sample.spans_lines
-        && !sample.has_no_events(&mapping)
+        && !sample.is_probably_not_a_history(&mapping)
         && sample.all.iter().all(is_plain)
         && sample.all.iter().any(has_process)
 }
 
 /// Reads the first bytes of `stream` for format detection, and returns them with the rest of the
 /// stream.
-fn split_head<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
+fn read_first_bytes<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
     let mut head = Vec::with_capacity(HEAD_BYTES);
     stream.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
     Ok((head, stream))

@@ -44,7 +44,7 @@ pub(super) struct ParsedRecords {
 impl ParsedRecords {
     /// Returns whether the file is probably not a history: some record was skipped, and none is
     /// clearly an event.
-    pub(super) fn has_no_events(&self, mapping: &Mapping) -> bool {
+    pub(super) fn is_probably_not_a_history(&self, mapping: &Mapping) -> bool {
         self.first_skipped_record.is_some()
             && !self.all.iter().any(|it| is_event(&it.value, mapping))
     }
@@ -62,9 +62,13 @@ pub(super) fn split_records(
     let records = splitter.records;
     match result {
         Err(error) if error.kind != ParseErrorKind::Event => Err(error),
-        // If no record at all is an event, drop this error, because the caller reports a better one
-        // for the first record.
-        Err(error) if !mapping.is_some_and(|mapping| records.has_no_events(mapping)) => Err(error),
+        // If no record is an event, ignore this parse error. The caller then reports why the first
+        // record is not an event, which is more helpful.
+        Err(error)
+            if !mapping.is_some_and(|mapping| records.is_probably_not_a_history(mapping)) =>
+        {
+            Err(error)
+        }
         _ => Ok(records),
     }
 }
@@ -233,7 +237,7 @@ impl<'a> RecordSplitter<'a> {
         match self.mapping {
             Some(mapping) if !may_be_event(&record.value, mapping) => {
                 if looks_like_event(text, mapping) {
-                    let message = "the record has an event inside another field; extract the \
+                    let message = "the event is nested inside a field of the record; extract the \
                                    events, or name their fields, as in --map \
                                    type=event.type,f=event.f";
                     return Err(ParseError::invalid_event(at, message.to_owned()));

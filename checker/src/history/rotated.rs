@@ -32,7 +32,7 @@ impl Rotated {
         let first = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         if Self::rotation_number(&first).is_some() {
             return Err(io::Error::other(format!(
-                "the file is a part of {0}; pass only {0}",
+                "this file continues the rotated history {0}; pass only {0}",
                 Self::FIRST
             )));
         }

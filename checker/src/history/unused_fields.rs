@@ -120,8 +120,9 @@ impl UnusedFields {
             let names: Vec<_> = suspects.iter().map(|(name, _)| format!("{name:?}")).collect();
             let (field, names, first) = (field.name(), names.join(", "), first.escape_debug());
             let message = format!(
-                "no event has a {field}, and {names} would be ignored; name the field, as in \
-                 --map {field}={first}, or confirm that there is none: --map {field}=none"
+                "no event has a {field}, and {names} would be ignored; specify which field holds \
+                 the {field}, as in --map {field}={first}, or confirm that there is none: \
+                 --map {field}=none"
             );
             return Err((Some(Position { line: *line, column: None }), Problem::Event(message)));
         }
@@ -130,7 +131,8 @@ impl UnusedFields {
         let result = self.names.iter().find(|(name, _)| is_result(name));
         if let (Some((name, line)), Some(false)) = (result, self.has_read_value) {
             let message = format!(
-                "no read has a value, and {name:?} would be ignored; name the field: --map 'value={name}|value'"
+                "no read has a value, and {name:?} would be ignored; if that field holds the \
+                 result, add --map 'value={name}|value'"
             );
             return Err((Some(Position { line: *line, column: None }), Problem::Event(message)));
         }

@@ -171,7 +171,10 @@ fn decode_cas(
         }
         Some(Value::Nil | Value::Bool(true)) => Ok(Cas(expected, new)),
         Some(Value::Bool(false)) => Ok(CasMismatch(expected)),
-        _ => Err(malformed_result_error(operation, "the same pair, true or false")),
+        _ => Err(malformed_result_error(
+            operation,
+            "the result true, false, or its [expected new] argument",
+        )),
     }
 }
 
@@ -222,9 +225,9 @@ impl Specification for CasRegister {
         }
     }
 
-    /// Finds indeterminate writes and `cas` operations that can be dropped because no operation
-    /// needs the value that they write. Only another write could follow such an operation, and a
-    /// write is legal without it.
+    /// Finds the indeterminate writes and `cas` operations whose value no operation needs. They can
+    /// be dropped: only another write could directly follow one of them, and a write is legal in
+    /// any state.
     ///
     /// A value is needed if a successful operation read or expected it, or if a needed
     /// indeterminate `cas` expected it. A `cas` whose comparison failed can depend on any value

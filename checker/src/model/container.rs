@@ -36,9 +36,9 @@ pub trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
     /// Inserts `item` so that the front of `items` is always the next to be removed.
     fn put(&self, items: &mut VecDeque<Self::Item>, item: Self::Item);
 
-    /// Whether the search may assume that an indeterminate removal takes the first item that no
-    /// other operation removes, as soon as there is such an item. This must not rule out any
-    /// linearizable history.
+    /// Whether the search may assume which item an indeterminate removal takes: the first item that
+    /// no other operation removes, as soon as one exists. Set this only if the assumption never
+    /// makes a linearizable history fail the check.
     const TAKES_IN_ORDER: bool;
 
     /// Finds a linearization for a history in which every item is inserted at most once, and passes

@@ -64,11 +64,11 @@ impl ValueTypes {
 /// The types of arguments and results that occur for each operation name in a history.
 #[derive(Debug)]
 pub(crate) struct FunctionUsage<'h> {
-    functions: Vec<FunctionValueTypes<'h>>,
+    functions: Vec<ArgumentAndResultTypes<'h>>,
 }
 
 #[derive(Debug)]
-struct FunctionValueTypes<'h> {
+struct ArgumentAndResultTypes<'h> {
     f: &'h str,
     /// Types of the arguments of all operations with this name.
     arguments: ValueTypes,
@@ -78,12 +78,13 @@ struct FunctionValueTypes<'h> {
 
 impl<'h> FunctionUsage<'h> {
     pub(crate) fn of(history: &'h History) -> Self {
-        let none = |f| FunctionValueTypes {
+        let none = |f| ArgumentAndResultTypes {
             f,
             arguments: ValueTypes::default(),
             results: ValueTypes::default(),
         };
-        let mut functions: Vec<FunctionValueTypes<'_>> = history.functions().map(none).collect();
+        let mut functions: Vec<ArgumentAndResultTypes<'_>> =
+            history.functions().map(none).collect();
         for operation in history.operations() {
             let function = &mut functions[operation.function_id()];
             function.arguments =
@@ -99,7 +100,7 @@ impl<'h> FunctionUsage<'h> {
     fn functions_named<'a>(
         &'a self,
         names: &'a [&str],
-    ) -> impl Iterator<Item = &'a FunctionValueTypes<'h>> {
+    ) -> impl Iterator<Item = &'a ArgumentAndResultTypes<'h>> {
         self.functions.iter().filter(move |function| names.contains(&function.f))
     }
 
@@ -367,9 +368,9 @@ mod tests {
         assert!(tests("multi-register", &[["txn", "[[:r :x nil]]", "[[:r :x 1]]"]]));
     }
 
-    /// Checks which operations have their result ignored, by giving each one a result that no state
-    /// could explain. Only plain acknowledgements may be accepted, and the first fencing token,
-    /// which can have any value.
+    /// Gives each operation a result that no state could explain, to find the operations whose
+    /// result a model ignores. A model may ignore only plain acknowledgements and the first fencing
+    /// token, which can have any value.
     #[test]
     fn only_acknowledgements_have_their_result_ignored() {
         let mut ignored = Vec::new();

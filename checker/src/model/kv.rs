@@ -161,7 +161,7 @@ fn longest_get_results(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
 impl Kv {
     /// Returns whether `start` followed by `suffix` is a prefix of some get's result. Always
     /// returns `true` until [`Specification::focus`] has collected those results.
-    fn may_be_read_by_a_get(&self, start: &Content, suffix: &Content) -> bool {
+    fn is_prefix_of_some_get_result(&self, start: &Content, suffix: &Content) -> bool {
         let Some(seen) = &self.seen else { return true };
         let first = seen.partition_point(|content| content < start);
         let mut extensions = seen[first..].iter().take_while(|content| content.starts_with(start));
@@ -244,9 +244,13 @@ impl Specification for Kv {
         let empty = self.init();
         match operation {
             Get(content) => (state == content).then(|| state.clone()),
-            Put(content) if !self.may_be_read_by_a_get(&empty, content) => Some(Content::Unseen),
+            Put(content) if !self.is_prefix_of_some_get_result(&empty, content) => {
+                Some(Content::Unseen)
+            }
             Put(content) => Some(content.clone()),
-            Append(content) if !self.may_be_read_by_a_get(state, content) => Some(Content::Unseen),
+            Append(content) if !self.is_prefix_of_some_get_result(state, content) => {
+                Some(Content::Unseen)
+            }
             Append(content) => Some(state.concatenate(content)),
         }
     }
@@ -280,8 +284,8 @@ impl Specification for Kv {
         }
     }
 
-    /// An indeterminate put or append can be dropped if no get can have observed its value, because
-    /// then no get lies between that operation and the next put.
+    /// An indeterminate put or append can be dropped if no get result shows its value. In that case
+    /// no get can lie between that operation and the next put, so no result depends on it.
     fn unneeded(&self, calls: &[Call<KvOperation>]) -> Vec<bool> {
         let gets: Vec<KvOperation> = match self.content_type {
             ContentType::Whole => calls.iter().map(|call| call.operation.clone()).collect(),
@@ -335,7 +339,7 @@ impl Specification for Kv {
             Content::List(items) => {
                 Value::list(items.iter().map(|&item| history.values().get(item))).to_string()
             }
-            Content::Unseen => "something that no get returned".to_owned(),
+            Content::Unseen => "a value that no get returned".to_owned(),
         }
     }
 }

@@ -128,8 +128,9 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
-    /// Returns a heuristic penalty for `state`: how much of it no operation can observe until it is
-    /// overwritten. The search tries states with higher penalties last.
+    /// Returns a heuristic penalty for `state`. The penalty measures the data in `state` that no
+    /// operation can observe, and that must therefore be overwritten. The search tries states with
+    /// higher penalties last.
     fn lost(&self, _state: &Self::State) -> usize {
         0
     }

@@ -42,7 +42,7 @@ impl Discipline for Priority {
     type Item = i64;
     const MODEL: &'static str = "priority-queue";
     const NAMES: [&'static str; 2] = ["insert", "poll"];
-    const EXPECTED: &'static str = "an integer, which is its own priority";
+    const EXPECTED: &'static str = "an integer, which is used as the priority";
     const TAKES_IN_ORDER: bool = false;
 
     fn item(history: &History, value: ValueId) -> Option<i64> {

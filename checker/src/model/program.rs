@@ -26,8 +26,8 @@ use crate::program::{Program, ProgramError};
 /// Prefetch window: when the model program is asked about one operation, it is also asked about
 /// this many earlier and later operations, in invocation order.
 const PREFETCH_WINDOW: (usize, usize) = (3, 6);
-/// Maximum numbers of states and of successful operations that are tried when checking that the
-/// model can reject any result at all.
+/// Limits for the sanity check that the model rejects at least one recorded result: the maximum
+/// number of states, and of successful operations, to try.
 const REJECTION_PROBE_LIMITS: (usize, usize) = (32, 500);
 /// Estimated memory use of one cached state transition, in bytes.
 const CACHED_TRANSITION_BYTES: usize = 64;
@@ -60,10 +60,10 @@ impl ModelProgram {
     /// # Errors
     /// If the program does not return a valid initial state.
     pub fn validate(&self) -> Result<(), ProgramError> {
-        self.start_and_init().map(drop)
+        self.start_and_request_initial_state().map(drop)
     }
 
-    fn start_and_init(&self) -> Result<(Program, InitResponse), ProgramError> {
+    fn start_and_request_initial_state(&self) -> Result<(Program, InitResponse), ProgramError> {
         let mut program = Program::start("model", &self.command, &self.directory, None)?;
         program.send(r#"{"type":"init"}"#);
         let line = program.receive()?;
@@ -149,7 +149,8 @@ impl TransitionCache {
         }
         if self.memory_left == 0 {
             return Err(self.program.error(
-                "returned more states than fit the memory limit; keep states small, or use more keys",
+                "returned so many states that the memory limit was reached; keep states small, or \
+                 use more keys",
             ));
         }
         self.program.expect_no_output()
@@ -206,7 +207,7 @@ struct OperationWithPrefetch(InternedOperation, Vec<u32>);
 
 /// Handle to an interned state of the external model.
 #[derive(Clone)]
-struct StateHandle<'a> {
+struct ModelStateHandle<'a> {
     number: u32,
     transitions: &'a Mutex<TransitionCache>,
 }
@@ -215,10 +216,10 @@ fn lock_cache(transitions: &Mutex<TransitionCache>) -> MutexGuard<'_, Transition
     transitions.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl SequentialModel for StateHandle<'_> {
+impl SequentialModel for ModelStateHandle<'_> {
     type Op = OperationWithPrefetch;
-    /// Unused, because each operation already includes its result. This keeps explanations from
-    /// pairing a result with a different operation.
+    /// No result type is needed, because each operation already includes its result. As a
+    /// consequence, explanations never try one operation's result on another operation.
     type Ret = ();
 
     fn step(
@@ -228,7 +229,7 @@ impl SequentialModel for StateHandle<'_> {
     ) -> Vec<Self> {
         let mut transitions = lock_cache(self.transitions);
         let after = transitions.successor_states(self.number, step.number, batch).iter();
-        after.map(|&number| StateHandle { number, ..*self }).collect()
+        after.map(|&number| ModelStateHandle { number, ..*self }).collect()
     }
 
     fn is_read(OperationWithPrefetch(step, _): &OperationWithPrefetch) -> bool {
@@ -236,24 +237,25 @@ impl SequentialModel for StateHandle<'_> {
     }
 }
 
-impl PartialEq for StateHandle<'_> {
+impl PartialEq for ModelStateHandle<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.number == other.number
     }
 }
 
-impl Eq for StateHandle<'_> {}
+impl Eq for ModelStateHandle<'_> {}
 
-impl Hash for StateHandle<'_> {
+impl Hash for ModelStateHandle<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.number.hash(hasher);
     }
 }
 
-impl fmt::Debug for StateHandle<'_> {
+impl fmt::Debug for ModelStateHandle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let transitions = lock_cache(self.transitions);
-        // A control character could move the terminal's cursor.
+        // The state is text from an external program, so it must not reach the terminal with
+        // control characters.
         let mut text = transitions.states[self.number as usize].chars();
         text.try_for_each(|it| f.write_char(if it.is_control() { '?' } else { it }))
     }
@@ -276,7 +278,7 @@ impl<'a> ProgramCheck<'a> {
         history: &'a History,
         memory: usize,
     ) -> Result<Self, ProgramError> {
-        let (program, init) = model.start_and_init()?;
+        let (program, init) = model.start_and_request_initial_state()?;
         let mut distinct = IndexSet::default();
         let step = |operation: Operation<'_>| {
             let is_read = init.reads.iter().any(|f| f == operation.f());
@@ -352,7 +354,7 @@ impl<'a> ProgramCheck<'a> {
             (OperationWithPrefetch(*step, near.map(|it| steps[it].number).collect()), None)
         };
         let operations = steps.iter().enumerate().map(batched).collect();
-        let start = StateHandle { number: 0, transitions: &self.transitions };
+        let start = ModelStateHandle { number: 0, transitions: &self.transitions };
         (Machine::new(&start, operations, one_state, several).with_recorded_operations(), calls)
     }
 

@@ -36,7 +36,7 @@ pub(crate) struct Machine<'a> {
     /// For each operation, whether it is a read. `None` if the model may be nondeterministic, in
     /// which case the search must not linearize a read as soon as it is legal.
     reads: Option<Vec<bool>>,
-    states: Mutex<Box<dyn ErasedStateTable + 'a>>,
+    states: Mutex<Box<dyn TypeErasedStateTable + 'a>>,
     /// Whether explanations show operations as recorded in the history instead of by their `Debug`
     /// text.
     shows_recorded_operations: bool,
@@ -65,7 +65,7 @@ impl<'a> Machine<'a> {
             one_state,
             several: Arc::clone(several),
         };
-        let states = Mutex::new(Box::new(table) as Box<dyn ErasedStateTable>);
+        let states = Mutex::new(Box::new(table) as Box<dyn TypeErasedStateTable>);
         Machine { reads: one_state.then_some(reads), states, shows_recorded_operations: false }
     }
 
@@ -75,7 +75,7 @@ impl<'a> Machine<'a> {
         Machine { shows_recorded_operations: true, ..self }
     }
 
-    fn lock_states(&self) -> MutexGuard<'_, Box<dyn ErasedStateTable + 'a>> {
+    fn lock_states(&self) -> MutexGuard<'_, Box<dyn TypeErasedStateTable + 'a>> {
         // Ignore poisoning: the model's own panic already reports the problem.
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -163,7 +163,7 @@ struct OperationEffect {
 }
 
 /// Type-erased interface to a model's states.
-trait ErasedStateTable: Debug + Send {
+trait TypeErasedStateTable: Debug + Send {
     fn step(&mut self, set: u32, operation: u32) -> Option<u32>;
     fn operation_effect(&mut self, operation: u32) -> OperationEffect;
     fn is_past(&self, set: u32, operation: u32) -> bool;
@@ -305,7 +305,7 @@ impl<M: SequentialModel> StateTable<M> {
     }
 }
 
-impl<M: SequentialModel> ErasedStateTable for StateTable<M> {
+impl<M: SequentialModel> TypeErasedStateTable for StateTable<M> {
     fn step(&mut self, set: u32, operation: u32) -> Option<u32> {
         let mut next = self.apply_to_state_set(set, operation);
         if next != EMPTY_SET && next & MULTI_STATE_BIT != 0 {

@@ -8,7 +8,7 @@
 //! the transactions are then sorted again ("repaired").
 
 use super::dependency_graph::DependencyGraph;
-use super::graph_algorithms::{topological_sort, topological_sort_near};
+use super::graph_algorithms::{topological_sort, topological_sort_preferring};
 use super::indexed_history::{IndexedHistory, NONE};
 use super::jagged_array::JaggedArray;
 use super::order_search::StopReason;
@@ -19,7 +19,7 @@ use super::weak_isolation::{InferenceLimits, add_visibility_edge};
 const INITIAL_MAX_EDGES_PER_READ: usize = 8;
 
 /// The outcome of searching for a causally consistent order by repairing the recorded order.
-pub(super) enum RepairOutcome {
+pub(super) enum CausalOrderOutcome {
     /// A causally consistent order of the graph's nodes.
     Order(Vec<u32>),
     /// The dependency graph has a cycle.
@@ -38,7 +38,7 @@ pub(super) fn repair_order(
     visibility: &DependencyGraph,
     steps: usize,
     limits: InferenceLimits<'_>,
-) -> Result<RepairOutcome, StopReason> {
+) -> Result<CausalOrderOutcome, StopReason> {
     let nodes = visibility.nodes as usize;
     let mut search = MissedWriteSearch {
         indexed,
@@ -58,22 +58,22 @@ pub(super) fn repair_order(
         let edges = dependencies.edges.iter().chain(&visibility.edges).copied();
         if topological_sort(&JaggedArray::new(nodes, edges.clone()), visibility.nodes).len() < nodes
         {
-            return Ok(RepairOutcome::Cycle);
+            return Ok(CausalOrderOutcome::Cycle);
         }
-        order = topological_sort_near(edges, visibility.nodes, &order);
+        order = topological_sort_preferring(edges, visibility.nodes, &order);
         for (position, node) in (0..).zip(&order) {
             search.position_of[*node as usize] = position;
         }
         let edge_count = dependencies.edges.len();
         for key in 0..indexed.key_count() {
-            search.check_reads(key, max_edges, dependencies, limits)?;
+            search.add_edges_for_missed_writes(key, max_edges, dependencies, limits)?;
         }
         search.steps = search.steps.saturating_sub(nodes);
         if search.steps == 0 {
-            return Ok(RepairOutcome::StepLimitReached);
+            return Ok(CausalOrderOutcome::StepLimitReached);
         }
         if dependencies.edges.len() == edge_count {
-            return Ok(RepairOutcome::Order(order));
+            return Ok(CausalOrderOutcome::Order(order));
         }
         max_edges = max_edges.saturating_mul(2);
     }
@@ -95,7 +95,7 @@ struct MissedWriteSearch<'a> {
 impl MissedWriteSearch<'_> {
     /// Checks whether each read of `key` missed a visible write in the candidate order, and adds up
     /// to `max_edges` dependency edges for each read that did.
-    fn check_reads(
+    fn add_edges_for_missed_writes(
         &mut self,
         key: u32,
         max_edges: usize,

@@ -41,8 +41,8 @@ impl Decided {
 }
 
 /// Like [`check`], but stops searching at the deadline of `budget`. Checks that take linear time
-/// still run after the deadline. Levels that cannot affect the `required` ones get only a quarter
-/// of the time limit.
+/// still run after the deadline. A level gets only a quarter of the time limit if its violation
+/// would not violate any of the `required` levels.
 pub(crate) fn check_within(
     history: &History,
     options: &Options,
@@ -54,7 +54,7 @@ pub(crate) fn check_within(
     let dirty = OnceCell::new();
     let mut check =
         LevelChecker { history, options, indexed, dirty, anomalies, results: Vec::new() };
-    check.decide_all_levels(required, budget);
+    check.check_all_levels(required, budget);
     check.into_report(&budget.extended())
 }
 
@@ -97,7 +97,7 @@ struct LevelChecker<'a> {
 }
 
 impl LevelChecker<'_> {
-    fn decide_all_levels(&mut self, required: &[Level], budget: &Budget) {
+    fn check_all_levels(&mut self, required: &[Level], budget: &Budget) {
         let mut pending = required.to_vec();
         let mut optional = None;
         // The strongest ordering guarantee (none, session or real time) with which a stronger
@@ -121,7 +121,9 @@ impl LevelChecker<'_> {
                 };
                 let result = match is_implied {
                     true => LevelResult::Holds(None),
-                    false => self.decide_with_read_atomic_shortcut(level, &mut read_atomic, budget),
+                    false => {
+                        self.check_level_trying_read_atomic_first(level, &mut read_atomic, budget)
+                    }
                 };
                 match result {
                     LevelResult::Holds(_) => {
@@ -144,7 +146,7 @@ impl LevelChecker<'_> {
     /// Decides `level`, with a shortcut for histories that already violate some level: read atomic
     /// is checked first, in linear time, because its violation implies that of all stronger levels.
     /// `read_atomic_results` caches the read atomic result for each ordering guarantee.
-    fn decide_with_read_atomic_shortcut(
+    fn check_level_trying_read_atomic_first(
         &self,
         level: Level,
         read_atomic_results: &mut [Option<LevelResult>],
@@ -162,15 +164,15 @@ impl LevelChecker<'_> {
         if level.isolation > Isolation::ReadAtomic
             && self.results.iter().any(|(_, result)| result.is_violated())
             && read_atomic_results
-                .get_or_insert_with(|| self.decide_level(read_atomic, budget))
+                .get_or_insert_with(|| self.check_level(read_atomic, budget))
                 .is_violated()
         {
             return LevelResult::Implied;
         }
-        self.decide_level(level, budget)
+        self.check_level(level, budget)
     }
 
-    fn index_for(&self, level: Level) -> &IndexedHistory<'_> {
+    fn indexed_history_for(&self, level: Level) -> &IndexedHistory<'_> {
         match level.isolation {
             Isolation::ReadUncommitted => {
                 self.dirty.get_or_init(|| IndexedHistory::new(self.history, true))
@@ -179,7 +181,7 @@ impl LevelChecker<'_> {
         }
     }
 
-    fn decide_level(&self, level: Level, budget: &Budget) -> LevelResult {
+    fn check_level(&self, level: Level, budget: &Budget) -> LevelResult {
         if level.order == Order::RealTime && !self.history.has_real_time {
             return LevelResult::Unknown(StopReason::Limit(Limit::NoTimes));
         }
@@ -192,7 +194,7 @@ impl LevelChecker<'_> {
         {
             return LevelResult::Cycle(derived.clone());
         }
-        let indexed = self.index_for(level);
+        let indexed = self.indexed_history_for(level);
         // At read uncommitted, only interleaving among committed writes counts as a dirty write.
         let is_dirty = level.isolation == Isolation::ReadUncommitted;
         let applies = |anomaly: &&NonCycleAnomaly| !is_dirty || anomaly.kind != Anomaly::DirtyWrite;
@@ -251,13 +253,14 @@ impl LevelChecker<'_> {
                 Some(Violation::from_non_cycle_anomaly(self.history, anomaly, level.order))
             }
             LevelResult::Cycle(derived) => {
-                let indexed = self.index_for(level);
+                let indexed = self.indexed_history_for(level);
                 let mut dependencies = DependencyGraph::new(indexed, level, true);
                 for (from, to, why) in derived {
                     dependencies.push(*from, *to, *why);
                 }
-                // Infer the edges again, this time with their reasons. The first run finished
-                // within the limits, so this run has none: hitting one would lose the violation.
+                // Infer the edges again, this time recording their reasons. The first inference
+                // finished within the limits, so run this one without limits: stopping early would
+                // lose the violation.
                 let options = Options { memory: usize::MAX, ..*self.options };
                 weak_isolation::infer_edges(
                     indexed,

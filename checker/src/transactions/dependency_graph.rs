@@ -36,7 +36,7 @@ impl EventLayout {
     }
 
     /// Returns whether a transaction's snapshot must include the writes that it overwrites.
-    pub(super) fn snapshot_includes_overwritten(self) -> bool {
+    pub(super) fn snapshot_sees_overwritten_writes(self) -> bool {
         self.level.isolation != Isolation::PrefixConsistency
     }
 
@@ -75,7 +75,7 @@ impl EventLayout {
     /// Returns the source and target node of the edge for a write-write dependency from transaction
     /// `earlier` to transaction `later`.
     pub(super) fn write_write_edge(self, earlier: u32, later: u32) -> (u32, u32) {
-        let seen = self.snapshot_includes_overwritten();
+        let seen = self.snapshot_sees_overwritten_writes();
         (
             self.commit_event(earlier),
             if seen { self.snapshot_event(later) } else { self.commit_event(later) },
@@ -327,7 +327,7 @@ impl DependencyGraph {
                 has_predecessor[version as usize] = true;
             }
         }
-        if !self.layout.snapshot_includes_overwritten() {
+        if !self.layout.snapshot_sees_overwritten_writes() {
             return (next, has_predecessor);
         }
         // If a transaction reads a version and then writes the same key, its write directly follows

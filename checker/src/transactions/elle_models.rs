@@ -170,7 +170,7 @@ impl ElleLevel {
                 };
                 format!("as {basis} without {anomalies}")
             }
-            CheckingRule::ImpliedBy(..) => format!("through the stronger level {basis}"),
+            CheckingRule::ImpliedBy(..) => format!("by testing the stronger level {basis}"),
         };
         format!("{self} is checked {how}")
     }
@@ -202,8 +202,8 @@ impl ElleLevel {
         }
         if decided.report.violation(basis).is_some() {
             return ElleAnswer::Unknown(format!(
-                "Elle defines no anomalies for this single-object model, so it can only be proven \
-                 through {basis}, which does not hold"
+                "Elle defines no anomalies for this single-object model, so it can be proven only \
+                 by showing that the stronger level {basis} holds, and that level is violated"
             ));
         }
         decided.why_unknown(basis).map_or(ElleAnswer::Valid, ElleAnswer::Unknown)

@@ -290,7 +290,7 @@ impl<'a> LineParser<'a> {
             builder.push_op(key, OpKind::ReadUnknown, 0);
             return Some(());
         }
-        if builder.push_list_read_text(key, &self.text[start..end]).is_some() {
+        if builder.push_list_read_from_text(key, &self.text[start..end]).is_some() {
             return Some(());
         }
         let mut items = LineParser { text: &self.text[start..=end], at: 0 };

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use super::check::GRACE_WORK_FACTOR;
 use super::dependency_graph::{DependencyGraph, EdgeReason, LostUpdate};
 use super::graph_algorithms::{
-    strongly_connected_components, topological_sort, topological_sort_near,
+    strongly_connected_components, topological_sort, topological_sort_preferring,
 };
 use super::indexed_history::{IndexedHistory, NONE};
 use super::jagged_array::JaggedArray;
@@ -73,8 +73,9 @@ pub(super) fn find_forbidden_anomaly(
         return Ok(None);
     }
     let reasons = all.reasons.as_deref().unwrap_or_default();
-    // Selects the anti-dependency edges of which a forbidden cycle has at most one. An edge out of
-    // an auxiliary node is not selected, because it only continues the edge into that node.
+    // A forbidden cycle has at most one anti-dependency edge (for G-update: at most one from a
+    // read-only transaction). Select those edges. An edge out of an auxiliary node is not selected,
+    // because it only continues the edge into that node.
     let is_single = |edge: u32| {
         let reader = all.layout.txn_of(all.edges[edge as usize].0);
         let counts =
@@ -86,7 +87,8 @@ pub(super) fn find_forbidden_anomaly(
         (0..all.edges.len() as u32).partition(|edge| is_single(*edge));
     let mut cyclic = subgraph(&all, &free);
     if !is_cyclic(&cyclic) {
-        let Some(cycle) = find_cycle_with_one_edge_of(&indexed, &all, &single, &free, budget)?
+        let Some(cycle) =
+            find_cycle_with_one_selected_edge(&indexed, &all, &single, &free, budget)?
         else {
             return Ok(None);
         };
@@ -116,8 +118,8 @@ fn subgraph(dependencies: &DependencyGraph, positions: &[u32]) -> DependencyGrap
 }
 
 fn find_lost_update(indexed: &IndexedHistory<'_>) -> Option<LostUpdate> {
-    // For each key, its last writer; and for each version, a transaction that read the version and
-    // wrote its key.
+    // `writer` holds the last writer of each key. The next vector holds, for each version, a
+    // transaction that read the version and wrote its key.
     let mut writer = vec![NONE; indexed.known.len()];
     let mut updater = vec![NONE; indexed.key.len()];
     for txn in 0..indexed.txn_count() as u32 {
@@ -139,7 +141,7 @@ fn find_lost_update(indexed: &IndexedHistory<'_>) -> Option<LostUpdate> {
 
 /// Finds a cycle made of one edge from `single` and any number of edges from `free`. The `free`
 /// edges must be acyclic. Both lists hold edge indexes into `dependencies`.
-fn find_cycle_with_one_edge_of(
+fn find_cycle_with_one_selected_edge(
     indexed: &IndexedHistory<'_>,
     dependencies: &DependencyGraph,
     single: &[u32],
@@ -155,7 +157,7 @@ fn find_cycle_with_one_edge_of(
     // A path back to a reader passes only through nodes that precede the reader in topological
     // order. This order stays close to invocation order, so each search visits few nodes.
     let mut rank = vec![0; nodes];
-    for (position, node) in topological_sort_near(
+    for (position, node) in topological_sort_preferring(
         free.iter().map(ends),
         dependencies.nodes,
         &dependencies.events_in_invocation_order(indexed),

@@ -30,7 +30,7 @@ pub(super) fn topological_sort(out: &JaggedArray<u32>, nodes: u32) -> Vec<u32> {
 /// Returns a topological order of an acyclic graph that stays close to the order `preferred`. The
 /// nodes of `preferred` are emitted in turn, each directly after those of its predecessors that
 /// have not been emitted yet.
-pub(super) fn topological_sort_near(
+pub(super) fn topological_sort_preferring(
     edges: impl Iterator<Item = (u32, u32)> + Clone,
     nodes: u32,
     preferred: &[u32],

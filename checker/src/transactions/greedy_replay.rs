@@ -63,11 +63,11 @@ pub(super) fn replay_greedily(
         pending_write: vec![NONE; keys],
         waiting: vec![Vec::new(); keys],
     };
-    replay.run_all_events(sorted, budget)
+    replay.replay_all_events(sorted, budget)
 }
 
 impl GreedyReplay<'_> {
-    fn run_all_events(&mut self, sorted: &[u32], budget: &Budget) -> Option<Vec<u32>> {
+    fn replay_all_events(&mut self, sorted: &[u32], budget: &Budget) -> Option<Vec<u32>> {
         let nodes = sorted.len();
         let mut position_of = vec![0u32; nodes];
         let mut in_degree = vec![0u32; nodes];
@@ -119,7 +119,7 @@ impl GreedyReplay<'_> {
         let mut writes = self.indexed.writes.row(txn).iter().copied();
         if self.layout.is_commit_event(node) {
             writes.find(is_unread)
-        } else if self.layout.snapshot_includes_overwritten() {
+        } else if self.layout.snapshot_sees_overwritten_writes() {
             writes.find(has_pending_write)
         } else {
             None

@@ -85,8 +85,8 @@ pub(super) enum OpKind {
     Read,
     /// A read that returned the key's initial state.
     ReadInitial,
-    /// A list read that returned the first `datum` elements of the longest list read from the key,
-    /// followed by its own transaction's earlier appends.
+    /// A list read whose result is a prefix of the key's longest list read, followed by the reading
+    /// transaction's own earlier appends. `datum` is the length of that prefix.
     ReadList,
     /// A list read that does not fit [`OpKind::ReadList`]. `datum` is an index into
     /// [`History::divergent_lists`].
@@ -171,7 +171,7 @@ impl Interner {
 
     /// Encodes `value` with a new ID, even if it is already interned, so that repeated writes of
     /// one value (such as deletes) can be told apart.
-    pub(super) fn fresh_datum(&mut self, value: &Value) -> Datum {
+    pub(super) fn intern_with_new_id(&mut self, value: &Value) -> Datum {
         self.values.push(value.clone());
         i64::MIN + self.values.len() as i64 - 1
     }

@@ -109,7 +109,7 @@ impl HistoryBuilder {
     /// with the longest earlier read of `key`. Returns `None` if neither is a prefix of the other,
     /// or the text is unsupported.
     #[inline]
-    pub(super) fn push_list_read_text(&mut self, key: u32, mut text: &[u8]) -> Option<()> {
+    pub(super) fn push_list_read_from_text(&mut self, key: u32, mut text: &[u8]) -> Option<()> {
         for position in (0..self.ops.len()).rev() {
             let op = self.ops[position];
             if op.key == key && op.kind == OpKind::Append {
@@ -148,7 +148,7 @@ impl HistoryBuilder {
     }
 
     /// Returns the next event number, and records the event's time.
-    fn next_event(&mut self, time: Option<u64>) -> u32 {
+    fn allocate_event_number(&mut self, time: Option<u64>) -> u32 {
         let event = self.events;
         self.events += 1;
         match time {
@@ -171,9 +171,9 @@ impl HistoryBuilder {
         line: u32,
     ) -> Option<()> {
         let id = self.session_id(process);
-        let call = self.next_event(time);
+        let call = self.allocate_event_number(time);
         if self.sessions[id as usize].is_pending {
-            self.abandon_pending(id);
+            self.mark_pending_indeterminate(id);
         }
         let session = &mut self.sessions[id as usize];
         if session.has_ended {
@@ -187,7 +187,7 @@ impl HistoryBuilder {
 
     /// Records the pending transaction of session `id` as indeterminate, because it has no
     /// completion.
-    fn abandon_pending(&mut self, id: u32) {
+    fn mark_pending_indeterminate(&mut self, id: u32) {
         let session = &mut self.sessions[id as usize];
         session.is_pending = false;
         let (call, line) = (session.call, session.line);
@@ -208,7 +208,7 @@ impl HistoryBuilder {
         line: u32,
     ) -> Option<Result<(), InvalidHistory>> {
         let id = self.session_id(process);
-        let event = self.next_event(time);
+        let event = self.allocate_event_number(time);
         let session = &mut self.sessions[id as usize];
         if !session.is_pending {
             return None;
@@ -240,9 +240,9 @@ impl HistoryBuilder {
     }
 
     /// Records a complete transaction from a history without timestamps.
-    pub(super) fn record_untimed(&mut self, process: u64, outcome: Outcome, line: u32) {
+    pub(super) fn record_untimed_transaction(&mut self, process: u64, outcome: Outcome, line: u32) {
         let process = self.session_id(process);
-        let call = self.next_event(None);
+        let call = self.allocate_event_number(None);
         self.finish_txn(Txn { first: 0, process, call, ret: call, line, outcome });
     }
 
@@ -250,7 +250,7 @@ impl HistoryBuilder {
     pub(super) fn finish(mut self, has_real_time: bool) -> Result<History, InvalidHistory> {
         for id in 0..self.sessions.len() as u32 {
             if self.sessions[id as usize].is_pending {
-                self.abandon_pending(id);
+                self.mark_pending_indeterminate(id);
             }
         }
         if self.is_out_of_order && !self.lacks_time {

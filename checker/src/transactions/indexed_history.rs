@@ -95,8 +95,8 @@ impl<'a> IndexedHistory<'a> {
         indexed
     }
 
-    /// Records the first future read, if any: a transaction reads a key and later writes it, but
-    /// the version that it read is that write or a newer one.
+    /// Records the first *future read*, if any: a transaction reads a key and later writes it, yet
+    /// the read returned that later write or an even newer version.
     fn find_future_reads(&mut self) {
         let mut own = vec![(NONE, NONE); self.known.len()];
         for txn in 0..self.txn_count() as u32 {
@@ -114,15 +114,15 @@ impl<'a> IndexedHistory<'a> {
         }
     }
 
-    /// Builds the future-read anomaly for transaction `node`, which read `version` although its own
-    /// later write to that key is the same version or an older one.
+    /// Builds the anomaly for a read from the future: transaction `node` read `version` and later
+    /// wrote the same key, yet its write is not newer than `version`.
     fn future_read_anomaly(&self, node: u32, version: u32) -> NonCycleAnomaly {
         let history = self.history;
         let (txn, key) = (self.txns[node as usize], self.key[version as usize]);
         let writes = history.ops_of(txn).iter().filter(|op| op.key == key && op.kind.is_write());
         let own: Vec<Datum> = writes.map(|op| op.datum).collect();
-        // For a list, report the reader's own element, which the read contained. For a register,
-        // report the other transaction, whose newer write the read returned.
+        // For a list, name the element that the reader saw before appending it. For a register,
+        // name the other transaction, whose write the read returned.
         let (other, datum) =
             match history.lists[key as usize].elements.iter().find(|it| own.contains(it)) {
                 Some(element) => (NONE, *element),
@@ -261,12 +261,12 @@ struct IndexBuilder<'a> {
 impl<'a> IndexBuilder<'a> {
     /// Returns whether no anomaly of this kind has been recorded yet. Only one of each kind is
     /// kept.
-    fn is_first_of_kind(&self, kind: Anomaly) -> bool {
+    fn is_new_anomaly_kind(&self, kind: Anomaly) -> bool {
         self.anomalies.iter().all(|anomaly| anomaly.kind != kind)
     }
 
     fn record_anomaly(&mut self, kind: Anomaly, txn: u32, other: u32, key: u32, datum: Datum) {
-        if self.is_first_of_kind(kind) {
+        if self.is_new_anomaly_kind(kind) {
             self.anomalies.push(NonCycleAnomaly {
                 kind,
                 txn,
@@ -288,8 +288,8 @@ impl<'a> IndexBuilder<'a> {
         length: usize,
         datum: Datum,
     ) {
-        if self.is_first_of_kind(kind) {
-            let reader = self.first_reader_past(key, length);
+        if self.is_new_anomaly_kind(kind) {
+            let reader = self.first_reader_of_longer_list(key, length);
             self.record_anomaly(kind, reader, other, key, datum);
         }
     }
@@ -299,7 +299,7 @@ impl<'a> IndexBuilder<'a> {
     }
 
     /// Returns the first transaction that read more than `length` elements of the list `key`.
-    fn first_reader_past(&self, key: u32, length: usize) -> u32 {
+    fn first_reader_of_longer_list(&self, key: u32, length: usize) -> u32 {
         let saw =
             |op: &Op| op.key == key && op.kind == OpKind::ReadList && op.datum as usize > length;
         let txns = 0..self.history.txns.len() as u32;
@@ -385,8 +385,8 @@ impl<'a> IndexBuilder<'a> {
         if !elements.ends_with(&own) {
             return self.record_anomaly(Anomaly::Internal, txn, NONE, op.key, own[0]);
         }
-        if self.is_first_of_kind(Anomaly::IncompatibleOrder)
-            && self.is_first_of_kind(Anomaly::LostAppend)
+        if self.is_new_anomaly_kind(Anomaly::IncompatibleOrder)
+            && self.is_new_anomaly_kind(Anomaly::LostAppend)
         {
             self.record_divergence(txn, op.key, elements);
         }
@@ -399,7 +399,7 @@ impl<'a> IndexBuilder<'a> {
         let history = self.history;
         let longest = &history.lists[key as usize].elements;
         let place = longest.iter().zip(elements).take_while(|(one, other)| one == other).count();
-        let longer = self.first_reader_past(key, place);
+        let longer = self.first_reader_of_longer_list(key, place);
         let lacks = |reader: u32, list: &[Datum], other: &[Datum]| {
             let missing = other.get(place).filter(|missing| !list.contains(missing))?;
             let write = history.written.find(key, *missing)?;
@@ -413,7 +413,7 @@ impl<'a> IndexBuilder<'a> {
         };
         let is_lost = |lack: &(u32, u32, Datum)| {
             let is_certain = history.txns[lack.1 as usize].outcome == Outcome::Ok;
-            is_certain && is_missing(lack) && !self.is_element_read_after(lack.0, key, lack.2)
+            is_certain && is_missing(lack) && !self.is_element_in_later_read(lack.0, key, lack.2)
         };
         let mut lacking = lacking.into_iter().flatten();
         let lost = lacking.clone().find(is_lost);
@@ -423,14 +423,14 @@ impl<'a> IndexBuilder<'a> {
         // at a later position.
         let element = elements.get(place).copied().unwrap_or_default();
         let later = longest.iter().position(|other| *other == element).unwrap_or(place);
-        let ordered_writes = (txn, self.first_reader_past(key, later), element);
+        let ordered_writes = (txn, self.first_reader_of_longer_list(key, later), element);
         let is_missing = missing.is_some();
         let (txn, other, datum) = missing.unwrap_or(ordered_writes);
         self.anomalies.push(NonCycleAnomaly { kind, txn, other, key, datum, is_missing });
     }
 
     /// Returns whether `element` appears in a read of `key` that was invoked after `txn` completed.
-    fn is_element_read_after(&self, txn: u32, key: u32, element: Datum) -> bool {
+    fn is_element_in_later_read(&self, txn: u32, key: u32, element: Datum) -> bool {
         let history = self.history;
         let end = history.txns[txn as usize].ret;
         let longest = &history.lists[key as usize].elements;
@@ -568,8 +568,8 @@ impl<'a> IndexBuilder<'a> {
             (node[seen[0].txn as usize], seen.iter().map(|seen| pair(seen).1).collect())
         };
         let repeated = self.repeated.iter().map(sequence).collect();
-        // Skip reads of writes that belong to no version. Such writes exist only if the writes of
-        // several transactions are interleaved (a dirty write).
+        // Skip a read if the write that it returned was not assigned a version. That happens only
+        // if the writes of several transactions are interleaved (a dirty write).
         let seen = self.seen.iter().map(pair).filter(|(_, version)| *version != NONE);
         let written = (0..).zip(&writer).filter(|(_, node)| **node != NONE);
         IndexedHistory {

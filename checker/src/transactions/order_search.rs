@@ -10,12 +10,12 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::dependency_graph::{DependencyGraph, EdgeReason, VersionOrderEvidence};
-use super::graph_algorithms::{topological_sort, topological_sort_near};
+use super::graph_algorithms::{topological_sort, topological_sort_preferring};
 use super::greedy_replay::replay_greedily;
 use super::indexed_history::{IndexedHistory, NONE};
 use super::jagged_array::JaggedArray;
 use super::reachability::{TransactionChains, VectorClocks};
-use super::saturation::{Checkpoint, CycleFound, Saturation};
+use super::saturation::{Checkpoint, CycleFound, DependencyInference};
 use super::time_estimates::{self, SortedGraph};
 use super::version_groups::VersionGroups;
 use super::{Limit, Options, Order};
@@ -83,7 +83,7 @@ pub(super) fn search_for_order(
     // first try a cheap replay in invocation order: the level does not require that order, but it
     // is often close to a valid one.
     if dependencies.layout.level.order == Order::Free {
-        let recorded = topological_sort_near(
+        let recorded = topological_sort_preferring(
             dependencies.edges.iter().copied(),
             dependencies.nodes,
             &dependencies.events_in_invocation_order(indexed),
@@ -102,20 +102,21 @@ pub(super) fn search_for_order(
     {
         return SearchOutcome::Holds(order);
     }
-    infer_and_backtrack(indexed, dependencies, chains, options, budget)
+    search_by_inference_and_backtracking(indexed, dependencies, chains, options, budget)
 }
 
 /// How much earlier than recorded a transaction may start, in average transaction durations. The
 /// search with estimated times tries each value in turn.
 const START_TIME_SLACKS: [u32; 2] = [0, 8];
-/// Step limit for one search with estimated times. It is multiplied by the size of the history and
-/// the number of vector clock entries. If a search needs more steps, the estimates are probably
-/// wrong.
+/// Factor for the step limit of one search with estimated transaction times. The limit is this
+/// factor times the size of the history times the number of vector clock entries. If a search needs
+/// more steps, the estimates are probably wrong.
 const STEPS_PER_ESTIMATE: u64 = 32;
 
 /// Searches for a valid order that also respects [estimated transaction times](time_estimates),
-/// which make the search cheaper. Gives up if they need more than twice as many vector clock
-/// entries as `exact`, the partition made without estimates.
+/// which make the search cheaper. `exact` partitions the transactions into chains without using
+/// estimates. Gives up if the estimates need more than twice as many chains, and so vector clock
+/// entries.
 fn search_with_estimated_times(
     indexed: &IndexedHistory<'_>,
     dependencies: &DependencyGraph,
@@ -140,7 +141,7 @@ fn search_with_estimated_times(
         timed.add_real_time_edges(&intervals);
         let steps = STEPS_PER_ESTIMATE * indexed.total_size() as u64 * chains.count as u64;
         let options = Options { steps: steps.min(options.steps), ..*options };
-        match infer_and_backtrack(indexed, &timed, chains, &options, budget) {
+        match search_by_inference_and_backtracking(indexed, &timed, chains, &options, budget) {
             SearchOutcome::Holds(order) => return Some(order),
             SearchOutcome::Violated(_) => {}
             SearchOutcome::Unknown(_) => break,
@@ -151,7 +152,7 @@ fn search_with_estimated_times(
 
 /// Decides whether a valid order exists, by inferring dependency edges and backtracking over the
 /// unknown write orders.
-fn infer_and_backtrack(
+fn search_by_inference_and_backtracking(
     indexed: &IndexedHistory<'_>,
     dependencies: &DependencyGraph,
     chains: TransactionChains,
@@ -164,8 +165,9 @@ fn infer_and_backtrack(
         return SearchOutcome::Unknown(stop);
     }
     let groups = VersionGroups::new(indexed, &dependencies.unordered_keys, &chains);
-    let mut saturation = Saturation::new(indexed, dependencies, chains, &groups, options, budget);
-    let initial = saturation.infer_from_history();
+    let mut saturation =
+        DependencyInference::new(indexed, dependencies, chains, &groups, options, budget);
+    let initial = saturation.infer_edges_from_history();
     backtrack_over_write_orders(saturation, initial, options)
 }
 
@@ -177,7 +179,7 @@ struct ChoicePoint {
 }
 
 fn backtrack_over_write_orders(
-    mut saturation: Saturation<'_>,
+    mut saturation: DependencyInference<'_>,
     initial: Result<(), CycleFound>,
     options: &Options,
 ) -> SearchOutcome {
@@ -204,10 +206,10 @@ fn backtrack_over_write_orders(
             return SearchOutcome::Unknown(stop);
         }
         let checkpoint = saturation.checkpoint();
-        let run = ReplayAttempt::new(&saturation).run_all_events(&mut saturation);
+        let run = ReplayAttempt::new(&saturation).replay_all_events(&mut saturation);
         let rejected = match (run, saturation.interrupted) {
-            // A limit interrupted inference, so the write orders that the replay assumed last were
-            // never checked for cycles.
+            // A time, step or memory limit interrupted inference, so the latest assumptions about
+            // write order were not checked for cycles. The result is therefore unknown.
             (_, Some(stop)) => return SearchOutcome::Unknown(stop),
             (Ok(order), None) => return SearchOutcome::Holds(order),
             (Err(rejected), None) => rejected,
@@ -236,8 +238,8 @@ struct ReplayAttempt {
     /// which each node ran.
     in_degree: Vec<u32>,
     ran: Vec<u32>,
-    /// For each key and each of its version groups, the number of versions that the replay has
-    /// written.
+    /// For each key and each transaction chain that writes to it, the number of that chain's
+    /// versions that the replay has written.
     written: Vec<Vec<u32>>,
     /// For each key with an unknown version order, the last version written.
     current: Vec<u32>,
@@ -248,7 +250,7 @@ struct ReplayAttempt {
 }
 
 impl ReplayAttempt {
-    fn new(saturation: &Saturation<'_>) -> Self {
+    fn new(saturation: &DependencyInference<'_>) -> Self {
         let nodes = saturation.topological_index.len();
         let mut in_degree = vec![0u32; nodes];
         for node in 0..nodes as u32 {
@@ -277,9 +279,9 @@ impl ReplayAttempt {
 
     /// Executes all events and returns their order. If the replay gets stuck, returns the pairs of
     /// versions whose assumed order led to a contradiction.
-    fn run_all_events(
+    fn replay_all_events(
         mut self,
-        saturation: &mut Saturation<'_>,
+        saturation: &mut DependencyInference<'_>,
     ) -> Result<Vec<u32>, Vec<(u32, u32)>> {
         let mut order = Vec::with_capacity(saturation.layout.event_count() as usize);
         let mut rejected = Vec::new();
@@ -293,7 +295,7 @@ impl ReplayAttempt {
                 break;
             }
             if let Some(txn) = saturation.layout.txn_of(node) {
-                let writes_here = match saturation.layout.snapshot_includes_overwritten() {
+                let writes_here = match saturation.layout.snapshot_sees_overwritten_writes() {
                     true => node == saturation.layout.snapshot_event(txn),
                     false => saturation.layout.is_commit_event(node),
                 };
@@ -332,11 +334,11 @@ impl ReplayAttempt {
     /// predecessors.
     fn execute_writes(
         &mut self,
-        saturation: &mut Saturation<'_>,
+        saturation: &mut DependencyInference<'_>,
         txn: u32,
     ) -> Result<(), Vec<(u32, u32)>> {
         let indexed = saturation.indexed;
-        let node = match saturation.layout.snapshot_includes_overwritten() {
+        let node = match saturation.layout.snapshot_sees_overwritten_writes() {
             true => saturation.layout.snapshot_event(txn),
             false => saturation.layout.commit_event(txn),
         };
@@ -353,7 +355,7 @@ impl ReplayAttempt {
             return Err(Vec::new());
         }
         let latest = saturation.topological_index[node as usize]
-            .saturating_add(saturation.write_lookahead());
+            .saturating_add(saturation.conflict_search_distance());
         let mut after = Vec::new();
         for version in indexed.writes.row(txn) {
             let groups = saturation.groups.of_key(key(*version) as u32).iter();
@@ -391,7 +393,7 @@ impl ReplayAttempt {
     /// contradicts the known order, undoes the assumptions and returns the pairs as the error.
     fn assume_version_order(
         &mut self,
-        saturation: &mut Saturation<'_>,
+        saturation: &mut DependencyInference<'_>,
         pairs: Vec<(u32, u32)>,
     ) -> Result<(), Vec<(u32, u32)>> {
         if pairs.is_empty() {
@@ -403,7 +405,7 @@ impl ReplayAttempt {
         };
         let added = pairs.iter().try_for_each(add);
         if added.and_then(|()| saturation.propagate_clocks()).is_err()
-            || !self.adopt_inferred_edges(saturation, checkpoint)
+            || !self.add_inferred_edges_to_replay(saturation, checkpoint)
         {
             saturation.undo_to(checkpoint);
             return Err(pairs);
@@ -413,9 +415,9 @@ impl ReplayAttempt {
 
     /// Makes the replay respect the edges inferred since `checkpoint`. Returns `false` if
     /// one of them contradicts the order of the events already executed.
-    fn adopt_inferred_edges(
+    fn add_inferred_edges_to_replay(
         &mut self,
-        saturation: &Saturation<'_>,
+        saturation: &DependencyInference<'_>,
         checkpoint: Checkpoint,
     ) -> bool {
         let new = &saturation.derived[checkpoint.derived..];

@@ -55,7 +55,7 @@ pub(super) fn rewrite_as_key_operations(history: &mut History) -> Result<(), Inv
     }
     for op in &mut history.ops {
         if op.kind == OpKind::Write && op.datum == nil {
-            op.datum = history.data.fresh_datum(&Value::Nil);
+            op.datum = history.data.intern_with_new_id(&Value::Nil);
         }
     }
     let versions = WritesByKey::new(history);
@@ -101,8 +101,8 @@ pub(super) fn rewrite_as_key_operations(history: &mut History) -> Result<(), Inv
     Ok(())
 }
 
-/// The writes to each key, as (value, transaction, is installed). A write is installed if its
-/// transaction did not fail and did not write the key again.
+/// The writes to each key, as (value, transaction, flag). The flag is set if the write could become
+/// visible: its transaction did not fail and did not write the key again.
 struct WritesByKey {
     written: Vec<Vec<(Datum, u32, bool)>>,
 }
@@ -125,7 +125,7 @@ impl WritesByKey {
 
     /// Appends a plain read of `key` to `ops`. If `read` is `None`, the key did not match the
     /// predicate, so the version that was read is inferred from the key's non-matching versions.
-    #[expect(clippy::too_many_arguments, reason = "the arguments describe a single read")]
+    #[expect(clippy::too_many_arguments, reason = "all arguments describe the read to append")]
     fn push_key_read(
         &self,
         history: &mut History,
@@ -173,7 +173,7 @@ impl WritesByKey {
             ([], true) => ops.push(Op { key, kind: OpKind::ReadInitial, datum: 0 }),
             ([(datum, _)], false) => ops.push(Op { key, kind: OpKind::Read, datum: *datum }),
             ([], false) => {
-                let datum = history.data.fresh_datum(&Value::Nil);
+                let datum = history.data.intern_with_new_id(&Value::Nil);
                 ops.push(Op { key, kind: OpKind::Read, datum });
             }
             _ => history.is_ambiguous = true,

@@ -56,7 +56,7 @@ impl TransactionChains {
         intervals: &[TimeInterval],
         is_chained: impl Fn(&u32) -> bool,
     ) -> Self {
-        let mut chains = ChainBuilder::new(intervals.len());
+        let mut chains = TransactionChainBuilder::new(intervals.len());
         let mut by_call: Vec<u32> = (0..intervals.len() as u32).filter(is_chained).collect();
         by_call.sort_unstable_by_key(|txn| intervals[*txn as usize].call);
         // As in greedy interval scheduling, append each transaction to the chain that became idle
@@ -72,7 +72,7 @@ impl TransactionChains {
     }
 
     fn from_sessions(indexed: &IndexedHistory<'_>) -> Self {
-        let mut chains = ChainBuilder::new(indexed.txn_count());
+        let mut chains = TransactionChainBuilder::new(indexed.txn_count());
         let mut numbers = vec![NONE; indexed.history.txns.len()];
         for txn in 0..indexed.txn_count() as u32 {
             // An indeterminate transaction may take effect after the later ones of its session, so
@@ -91,7 +91,7 @@ impl TransactionChains {
         indexed: &IndexedHistory<'_>,
         SortedGraph { layout, out, sorted }: SortedGraph<'_>,
     ) -> Self {
-        let mut chains = ChainBuilder::new(indexed.txn_count());
+        let mut chains = TransactionChainBuilder::new(indexed.txn_count());
         let mut claimed = vec![NONE; indexed.txn_count()];
         for node in sorted {
             let Some(txn) = layout.txn_of(*node).filter(|_| layout.is_commit_event(*node)) else {
@@ -111,15 +111,15 @@ impl TransactionChains {
     }
 }
 
-struct ChainBuilder {
+struct TransactionChainBuilder {
     chains: TransactionChains,
     lengths: Vec<u32>,
 }
 
-impl ChainBuilder {
+impl TransactionChainBuilder {
     fn new(txns: usize) -> Self {
         let chains = TransactionChains { chain: vec![NONE; txns], place: vec![0; txns], count: 0 };
-        ChainBuilder { chains, lengths: Vec::new() }
+        TransactionChainBuilder { chains, lengths: Vec::new() }
     }
 
     /// Appends `txn` to the transaction chain with index `chain`, or starts a new chain if that is

@@ -327,7 +327,7 @@ fn read_compact_text(bytes: &[u8]) -> Result<History, InvalidHistory> {
     for txn in txns {
         builder.ops.extend(txn.ops);
         let outcome = if txn.is_committed { Outcome::Ok } else { Outcome::Fail };
-        builder.record_untimed(txn.session, outcome, txn.line);
+        builder.record_untimed_transaction(txn.session, outcome, txn.line);
     }
     builder.finish(false)
 }

@@ -145,7 +145,8 @@ impl fmt::Display for Report {
         for violation in &self.violations {
             write!(f, "\n{violation}")?;
         }
-        // The table printed above already shows these two reasons, so do not repeat them.
+        // The table of results already shows which levels were not requested or lack real-time
+        // order, so do not print those two reasons again.
         let mut reported = vec![Limit::NotAsked, Limit::NoTimes];
         for (level, answer) in &self.answers {
             if let Answer::Unknown(limit) = answer

@@ -30,19 +30,19 @@ pub(super) struct Checkpoint {
     undo_log: usize,
 }
 
-/// Threshold for switching from recomputing all vector clocks to updating them incrementally: a
-/// pass must find at most one new edge per this many nodes.
+/// Once a pass of inference finds at most one new edge per this many nodes, vector clocks are
+/// updated incrementally instead of being recomputed.
 const NODES_PER_NEW_EDGE: usize = 8;
 
-/// When the search executes a write, it orders that write before pending writes at most this many
-/// transactions ahead, per vector clock entry. Conflicting writes are usually concurrent, so they
-/// are close together.
+/// Limits how far ahead the search looks for conflicting writes when it executes a write. The
+/// distance, in topological order, is this number times the number of transaction chains.
+/// Conflicting writes are usually concurrent, so they are close together.
 const WRITE_LOOKAHEAD_TXNS: u32 = 16;
 
 /// The known partial order of snapshot and commit events, with vector clocks for reachability
 /// queries and an undo log for backtracking.
 #[derive(Debug)]
-pub(super) struct Saturation<'a> {
+pub(super) struct DependencyInference<'a> {
     pub(super) indexed: &'a IndexedHistory<'a>,
     dependencies: &'a DependencyGraph,
     pub(super) layout: EventLayout,
@@ -86,7 +86,7 @@ pub(super) struct Saturation<'a> {
     pub(super) interrupted: Option<StopReason>,
 }
 
-impl<'a> Saturation<'a> {
+impl<'a> DependencyInference<'a> {
     pub(super) fn new(
         indexed: &'a IndexedHistory<'a>,
         dependencies: &'a DependencyGraph,
@@ -96,7 +96,7 @@ impl<'a> Saturation<'a> {
         budget: &'a Budget,
     ) -> Self {
         let nodes = dependencies.nodes as usize;
-        Saturation {
+        DependencyInference {
             indexed,
             dependencies,
             layout: dependencies.layout,
@@ -144,7 +144,7 @@ impl<'a> Saturation<'a> {
 
     /// Returns the logical timestamp of `event`, a snapshot or commit of `txn`. The event precedes
     /// every node whose vector clock entry for the chain of `txn` is at least this value.
-    fn logical_time(&self, event: u32, txn: u32) -> u32 {
+    fn event_timestamp_in_chain(&self, event: u32, txn: u32) -> u32 {
         2 * self.chains.place[txn as usize] + 1 + u32::from(self.layout.is_commit_event(event))
     }
 
@@ -169,7 +169,8 @@ impl<'a> Saturation<'a> {
     fn precedes_by_clock(&self, event: u32, other: u32) -> Option<bool> {
         let Some(txn) = self.layout.txn_of(event) else { return Some(false) };
         let chain = self.chains.chain[txn as usize];
-        (chain != NONE).then(|| self.clock_entry(other, chain) >= self.logical_time(event, txn))
+        (chain != NONE)
+            .then(|| self.clock_entry(other, chain) >= self.event_timestamp_in_chain(event, txn))
     }
 
     /// Returns whether version `old` is known to precede version `new` of the same key.
@@ -178,7 +179,7 @@ impl<'a> Saturation<'a> {
             (self.indexed.writer[old as usize], self.indexed.writer[new as usize]);
         // Except under prefix consistency, two writers of the same key cannot overlap. So if one
         // starts before the other commits, its version comes first.
-        let event = match self.layout.snapshot_includes_overwritten() {
+        let event = match self.layout.snapshot_sees_overwritten_writes() {
             true => self.layout.snapshot_event(earlier),
             false => self.layout.commit_event(earlier),
         };
@@ -187,7 +188,7 @@ impl<'a> Saturation<'a> {
 
     /// Returns how many positions ahead in topological order the search looks for conflicting
     /// writes.
-    pub(super) fn write_lookahead(&self) -> u32 {
+    pub(super) fn conflict_search_distance(&self) -> u32 {
         WRITE_LOOKAHEAD_TXNS * self.chains.count as u32
     }
 
@@ -213,7 +214,7 @@ impl<'a> Saturation<'a> {
     ///
     /// Early passes change almost every vector clock, so all clocks are recomputed as long as a
     /// pass finds many edges. The last few edges are propagated incrementally.
-    pub(super) fn infer_from_history(&mut self) -> Result<(), CycleFound> {
+    pub(super) fn infer_edges_from_history(&mut self) -> Result<(), CycleFound> {
         loop {
             let nodes = self.dependencies.nodes;
             let derived = self.derived.iter().map(|(from, to, _)| (*from, *to));
@@ -234,7 +235,7 @@ impl<'a> Saturation<'a> {
                     return Ok(());
                 }
                 self.topological_index[*node as usize] = position;
-                self.load_clock(*node);
+                self.copy_clock_to_scratch(*node);
                 for position in 0..self.out.row(*node).len() {
                     let at = self.out.row(*node)[position] as usize * self.chains.count;
                     let clocks = &mut self.clocks[at..at + self.chains.count];
@@ -306,20 +307,20 @@ impl<'a> Saturation<'a> {
         self.previous_edge.push(self.last_edge[from as usize]);
         self.last_edge[from as usize] = self.derived.len() as u32;
         self.derived.push((from, to, why));
-        self.load_clock(from);
-        self.merge_clock_into(to)
+        self.copy_clock_to_scratch(from);
+        self.merge_scratch_into_clock(to)
     }
 
     /// Copies the vector clock of `node` into the scratch buffer `row`, and advances it to include
     /// the node itself.
-    fn load_clock(&mut self, node: u32) {
+    fn copy_clock_to_scratch(&mut self, node: u32) {
         let width = self.chains.count;
         let at = node as usize * width;
         self.row.copy_from_slice(&self.clocks[at..at + width]);
         if let Some(txn) = self.layout.txn_of(node)
             && self.chains.chain[txn as usize] != NONE
         {
-            let place = self.logical_time(node, txn);
+            let place = self.event_timestamp_in_chain(node, txn);
             let own = &mut self.row[self.chains.chain[txn as usize] as usize];
             *own = place.max(*own);
         }
@@ -327,7 +328,7 @@ impl<'a> Saturation<'a> {
 
     /// Merges the scratch clock `row` into the vector clock of `node`, and queues the node if its
     /// clock changed.
-    fn merge_clock_into(&mut self, node: u32) -> Result<(), CycleFound> {
+    fn merge_scratch_into_clock(&mut self, node: u32) -> Result<(), CycleFound> {
         if self.has_run[node as usize] {
             return Ok(());
         }
@@ -362,13 +363,13 @@ impl<'a> Saturation<'a> {
             && let Some(Reverse((_, node))) = self.queue.pop()
         {
             let changed_entries = std::mem::take(&mut self.changed_entries[node as usize]);
-            self.load_clock(node);
+            self.copy_clock_to_scratch(node);
             for position in 0..self.out.row(node).len() {
-                self.merge_clock_into(self.out.row(node)[position])?;
+                self.merge_scratch_into_clock(self.out.row(node)[position])?;
             }
             let derived: Vec<u32> = self.inferred_successors(node).collect();
             for next in derived {
-                self.merge_clock_into(next)?;
+                self.merge_scratch_into_clock(next)?;
             }
             self.infer_edges(node, changed_entries)?;
         }
@@ -383,17 +384,17 @@ impl<'a> Saturation<'a> {
         let groups = if changed_entries == u64::MAX { self.chains.count } else { 1 };
         self.steps += (keys * groups) as u64;
         if node == self.layout.snapshot_event(txn) {
-            self.infer_from_reads(txn, node, changed_entries)?;
+            self.infer_edges_from_reads(txn, node, changed_entries)?;
         }
         if self.layout.is_commit_event(node) {
-            self.infer_from_writes(txn, node, changed_entries)?;
+            self.infer_edges_from_writes(txn, node, changed_entries)?;
         }
         Ok(())
     }
 
     /// For each version that `reader` read, orders the other visible writes to the same key before
     /// that version.
-    fn infer_from_reads(
+    fn infer_edges_from_reads(
         &mut self,
         reader: u32,
         event: u32,
@@ -406,7 +407,9 @@ impl<'a> Saturation<'a> {
                 continue;
             }
             let (_, overwrites) = self.layout.write_write_edge(writer, writer);
-            for group in groups.written_by_chains(indexed.key[*read as usize], changed_entries) {
+            for group in
+                groups.groups_written_by_chains(indexed.key[*read as usize], changed_entries)
+            {
                 let ended = self.clock_entry(event, group.chain) / 2;
                 if let Some((place, seen)) = groups.last_version_before(group, ended)
                     && seen != *read
@@ -421,18 +424,20 @@ impl<'a> Saturation<'a> {
 
     /// For each version that `writer` overwrites, orders that version and its readers before the
     /// commit of `writer`.
-    fn infer_from_writes(
+    fn infer_edges_from_writes(
         &mut self,
         writer: u32,
         event: u32,
         changed_entries: u64,
     ) -> Result<(), CycleFound> {
         let (indexed, groups) = (self.indexed, self.groups);
-        let counts_started = self.layout.snapshot_includes_overwritten();
+        let counts_started = self.layout.snapshot_sees_overwritten_writes();
         let (_, overwrites) = self.layout.write_write_edge(writer, writer);
         let own = (self.chains.chain[writer as usize], self.chains.place[writer as usize]);
         for new in indexed.writes.row(writer) {
-            for group in groups.written_by_chains(indexed.key[*new as usize], changed_entries) {
+            for group in
+                groups.groups_written_by_chains(indexed.key[*new as usize], changed_entries)
+            {
                 let clock = self.clock_entry(event, group.chain);
                 let before = if counts_started { clock.div_ceil(2) } else { clock / 2 };
                 let is_own = group.chain == own.0;

@@ -74,8 +74,8 @@ pub(super) fn rewrite_as_registers(history: &mut History) {
     }
 }
 
-/// Returns the key of the register that represents `element` of `set`. Its name has the form `3 in
-/// x`.
+/// Returns the key of the register that represents `element` of `set`. For element 3 of set `x`,
+/// the key is the text `3 in x`.
 fn register_for_element(history: &mut History, set: u32, element: Datum) -> u32 {
     let (set, element) = (history.keys.get(set).name(), history.data.value(element));
     let key = history.keys.intern(&Value::text(format!("{} in {set}", element.name())));

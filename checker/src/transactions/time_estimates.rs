@@ -28,11 +28,12 @@ pub(super) struct SortedGraph<'a> {
     pub(super) sorted: &'a [u32],
 }
 
-/// Estimating times is abandoned if more than one in this many transactions read stale data and
-/// must be moved earlier.
+/// Time estimation gives up if too many transactions read stale data and so need an earlier time
+/// than recorded: more than one in every `MIN_TXNS_PER_MOVED_TXN`.
 const MIN_TXNS_PER_MOVED_TXN: usize = 4;
-/// If a stale reader must be moved earlier and has no predecessors, its new interval starts this
-/// many average transaction durations before its deadline.
+/// A transaction that read stale data must have taken its snapshot by some deadline. If it has no
+/// predecessors, its estimated interval starts this many average transaction durations (plus the
+/// caller's slack) before that deadline.
 const MOVED_INTERVAL_DURATIONS: u32 = 4;
 
 /// Returns the recorded invocation and completion of each transaction.
@@ -87,7 +88,7 @@ pub(super) fn estimate_intervals(
         interval.call = interval.call.saturating_sub(slack.saturating_mul(duration));
     }
     let mut deadlines = event_deadlines(graph, &intervals);
-    lower_reader_deadlines(indexed, layout, &intervals, &mut deadlines);
+    bound_snapshots_by_overwrites(indexed, layout, &intervals, &mut deadlines);
     propagate_deadlines(graph, &mut deadlines);
     // For each node, the latest invocation among its predecessors.
     let mut earliest: Vec<Option<u32>> = vec![None; deadlines.len()];
@@ -119,10 +120,10 @@ fn average_duration(intervals: &[TimeInterval]) -> u32 {
     (total / ended.count().max(1) as u64).max(1) as u32
 }
 
-/// Lowers the deadline of each reader's snapshot, because the snapshot must precede every write
-/// that overwrote the version read. A write certainly did so if it was invoked after that version
-/// committed.
-fn lower_reader_deadlines(
+/// Moves the latest possible time of each reader's snapshot earlier, because the snapshot must
+/// precede every write that overwrote the version read. A write certainly overwrote a version if it
+/// was invoked after that version committed.
+fn bound_snapshots_by_overwrites(
     indexed: &IndexedHistory<'_>,
     layout: EventLayout,
     intervals: &[TimeInterval],

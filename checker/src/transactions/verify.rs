@@ -137,8 +137,8 @@ impl<'a> WitnessVerifier<'a> {
             if self.level.order == Order::RealTime && is_late {
                 return Err(self.contradiction(
                     index,
-                    "the order violates real time: this transaction follows one that was invoked \
-                     only after its completion",
+                    "the order violates real time: the transaction completed before another was \
+                     invoked, but is ordered after it",
                 ));
             }
             let last = last_of_session.entry(txn.session()).or_default();
@@ -235,8 +235,8 @@ impl<'a> WitnessVerifier<'a> {
                 if self.end[*txn] < last {
                     return Err(self.contradiction(
                         *txn,
-                        "in a list, the transaction's append follows that of a transaction ordered \
-                         later",
+                        "the transaction is ordered before another one, but a list shows their \
+                         appends in the opposite order",
                     ));
                 }
                 last = self.end[*txn];
@@ -249,7 +249,7 @@ impl<'a> WitnessVerifier<'a> {
         for txn in (0..self.ops.len()).filter(|txn| self.begin[*txn].is_some()) {
             let mut visible: HashSet<usize> = HashSet::new();
             if self.level.isolation != Isolation::ReadCommitted {
-                self.collect_visible(txn, &mut visible, &sources);
+                self.collect_visible_transactions(txn, &mut visible, &sources);
             }
             let mut own = HashSet::new();
             for op in &self.ops[txn] {
@@ -291,15 +291,15 @@ impl<'a> WitnessVerifier<'a> {
 
     /// Adds to `visible` the transactions that `txn` reads from or must follow. For causal
     /// consistency, adds their transitive predecessors too.
-    fn collect_visible(
+    fn collect_visible_transactions(
         &self,
         txn: usize,
         visible: &mut HashSet<usize>,
         sources: &impl Fn(&Value, &Value) -> Vec<usize>,
     ) {
-        // Whatever precedes a transaction also precedes the later transactions of its session. So
-        // visit the latest transaction first: then all transactions are scanned for predecessors
-        // about once per session, instead of once per transaction.
+        // Scanning all transactions for the predecessors of each visible one would be slow. A
+        // predecessor of a transaction also precedes the later transactions of the same session, so
+        // visit the latest one first: about one scan per session is then enough.
         let mut scanned: HashMap<u32, u32> = HashMap::new();
         let mut pending = BinaryHeap::from([(self.end[txn], txn)]);
         while let Some((_, next)) = pending.pop() {

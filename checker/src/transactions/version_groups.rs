@@ -89,7 +89,7 @@ impl VersionGroups {
     /// Returns the version groups of `key` that were written by the transaction chains in the bit
     /// mask `chains`, sorted by chain index.
     #[inline]
-    pub(super) fn written_by_chains(
+    pub(super) fn groups_written_by_chains(
         &self,
         key: u32,
         chains: u64,

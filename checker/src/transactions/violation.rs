@@ -24,8 +24,8 @@ use crate::linearizability::Budget;
 pub struct Violation {
     /// The kind of anomaly.
     pub anomaly: Anomaly,
-    /// The weakest isolation level that is violated under this ordering guarantee (none, session or
-    /// real time).
+    /// The weakest violated isolation level, combined with the ordering guarantee that the
+    /// violation relies on (none, session order or real-time order).
     pub level: Level,
     /// The transactions involved, in invocation order.
     pub transactions: Vec<Participant>,
@@ -33,8 +33,8 @@ pub struct Violation {
     pub steps: Vec<Step>,
     /// A description of the invalid read, if the violation is not a cycle.
     pub sentence: Option<String>,
-    /// For each order of two writes that the cycle relies on but no read shows directly, the
-    /// reasoning that proves it.
+    /// The proofs of the write orders that the cycle relies on, for those pairs of writes whose
+    /// order no read shows directly.
     pub orders: Vec<Inference>,
 }
 
@@ -108,17 +108,17 @@ impl Dependency {
 }
 
 /// The transactions and keys involved in a violation.
-struct InvolvedTransactions<'a> {
+struct ViolationParticipants<'a> {
     history: &'a History,
     txns: Vec<u32>,
     keys: Vec<u32>,
 }
 
-impl<'a> InvolvedTransactions<'a> {
+impl<'a> ViolationParticipants<'a> {
     fn new(history: &'a History, mut txns: Vec<u32>, keys: Vec<u32>) -> Self {
         txns.sort_unstable_by_key(|txn| history.txns[*txn as usize].call);
         txns.dedup();
-        InvolvedTransactions { history, txns, keys }
+        ViolationParticipants { history, txns, keys }
     }
 
     fn position(&self, txn: u32) -> usize {
@@ -154,7 +154,7 @@ impl Violation {
     ) -> Self {
         let mut txns = vec![anomaly.txn];
         txns.extend(Some(anomaly.other).filter(|other| *other != NONE));
-        let involved = InvolvedTransactions::new(history, txns, vec![anomaly.key]);
+        let involved = ViolationParticipants::new(history, txns, vec![anomaly.key]);
         let name = |txn: u32| format!("T{}", involved.position(txn) + 1);
         let (key, value) = (key_name(history, anomaly.key), history.data.value(anomaly.datum));
         let reader = name(anomaly.txn);
@@ -168,8 +168,8 @@ impl Violation {
             }
             Anomaly::FutureRead if reader != writer => {
                 format!(
-                    "{reader} read {writer}'s write to {key}, which is newer than its own later \
-                     write of {value}"
+                    "{reader} read {writer}'s write to {key} and then wrote {value}, but the \
+                     version order puts {reader}'s write before {writer}'s"
                 )
             }
             Anomaly::FutureRead => {
@@ -178,14 +178,14 @@ impl Violation {
             Anomaly::DuplicateElement => format!("{reader} read {value} in {key} twice"),
             Anomaly::DirtyWrite if reader == writer => {
                 format!(
-                    "the writes of {writer} to {key} are out of order or incomplete, at its write \
-                     of {value}"
+                    "the writes of {writer} to {key} took effect out of order or only in part; the \
+                     first mismatch is at the value {value}"
                 )
             }
             Anomaly::DirtyWrite => {
                 format!(
-                    "the writes of {writer} and {reader} to {key} are interleaved, at {reader}'s \
-                     write of {value}"
+                    "{reader}'s write of {value} to {key} is interleaved with {writer}'s writes to \
+                     that key"
                 )
             }
             Anomaly::AbortedRead | Anomaly::DirtyUpdate => {
@@ -200,13 +200,16 @@ impl Violation {
                 )
             }
             Anomaly::NonRepeatableRead => {
-                format!("{reader} read {key} before and after {writer} wrote to it")
+                format!("{reader} read {key} twice and got two versions, one written by {writer}")
             }
             _ if anomaly.is_missing => {
                 format!("{reader} read {key} without {value}, which {writer} appended")
             }
             _ => {
-                format!("{reader} and {writer} read {key} in different orders, starting at {value}")
+                format!(
+                    "{reader} and {writer} saw the elements of {key} in different orders, \
+                     starting at {value}"
+                )
             }
         };
         let level = Level::new(anomaly.kind.weakest_violated_level(), order);
@@ -228,8 +231,8 @@ impl Violation {
         dependencies: &DependencyGraph,
         budget: &Budget,
     ) -> Self {
-        // At these levels, a violation is a read that missed a visible write. Write-write edges do
-        // not imply visibility, so prefer a cycle without them.
+        // At these isolation levels, every violation is a read that missed a visible write.
+        // Write-write edges do not make a write visible, so prefer a cycle without them.
         if matches!(dependencies.layout.level.isolation, Isolation::ReadAtomic | Isolation::Causal)
         {
             let visible = weak_isolation::visibility_graph(indexed, dependencies);
@@ -273,7 +276,7 @@ impl Violation {
         let start = first.map_or(0, |(position, _)| position);
         cycle.rotate_left(start);
         merge_transitive_steps(&mut cycle);
-        let orders = inferred_orders(indexed, dependencies, &cycle);
+        let orders = inferred_orders_behind_cycle(indexed, dependencies, &cycle);
         let (mut txns, mut keys) = (Vec::new(), Vec::new());
         for hop in cycle.iter().chain(orders.iter().flat_map(|order| &order.hops)) {
             txns.extend([hop.from, hop.to]);
@@ -293,7 +296,7 @@ impl Violation {
                 None
             });
         }
-        let involved = InvolvedTransactions::new(
+        let involved = ViolationParticipants::new(
             history,
             txns.iter().map(|txn| indexed.txns[*txn as usize]).collect(),
             keys,
@@ -331,8 +334,9 @@ impl Violation {
 const BASE_STEPS: usize = 1_000_000;
 const STEPS_PER_EDGE: usize = 50;
 const MAX_STEPS: usize = 50_000_000;
-/// A lower step limit for the shortest-cycle search. It applies while the best cycle found is too
-/// long to read, and a cycle through session order that prints short is available instead.
+/// A lower step limit for the shortest-cycle search. It applies when the search has found only
+/// cycles that are too long to read, and a readable cycle that mostly follows session order is
+/// already known.
 const STEPS_FOR_LONG_CYCLES: usize = 200_000;
 /// Maximum number of transactions in a cycle that is still easy to read.
 const MAX_READABLE_CYCLE: usize = 8;
@@ -435,7 +439,7 @@ struct InferredWriteOrder {
 const MAX_INFERENCES: usize = 32;
 
 /// Returns the inferred version orders that `cycle` depends on, directly or transitively.
-fn inferred_orders(
+fn inferred_orders_behind_cycle(
     indexed: &IndexedHistory<'_>,
     dependencies: &DependencyGraph,
     cycle: &[TxnDependency],
@@ -467,7 +471,7 @@ fn inferred_orders(
             VersionOrderEvidence::Reader(reader) => {
                 (layout.commit_event(earlier), layout.snapshot_event(reader))
             }
-            VersionOrderEvidence::Observed if layout.snapshot_includes_overwritten() => {
+            VersionOrderEvidence::Observed if layout.snapshot_sees_overwritten_writes() => {
                 (layout.snapshot_event(earlier), layout.commit_event(later))
             }
             VersionOrderEvidence::Observed => {
@@ -499,7 +503,7 @@ impl InferredWriteOrder {
     fn describe_inference(
         &self,
         indexed: &IndexedHistory<'_>,
-        involved: &InvolvedTransactions<'_>,
+        involved: &ViolationParticipants<'_>,
     ) -> String {
         let name = |node: u32| format!("T{}", involved.position(indexed.txns[node as usize]) + 1);
         let key = key_name(indexed.history, indexed.key[self.old as usize]);
@@ -538,7 +542,7 @@ fn describe_dependency(
 ) -> (Dependency, String) {
     let (from, to) = (format!("T{}", from + 1), format!("T{}", to + 1));
     let key = |version: u32| key_name(indexed.history, indexed.key[version as usize]);
-    let read = |version: u32| abbreviate_value(&read_value(indexed, version));
+    let read = |version: u32| abbreviate_value(&value_of_version(indexed, version));
     let written = |version: u32| last_written_value(indexed, version).to_string();
     match why {
         EdgeReason::Read(version) => {
@@ -567,7 +571,7 @@ fn describe_dependency(
 }
 
 /// Returns the value that a read of `version` returns.
-fn read_value(indexed: &IndexedHistory<'_>, version: u32) -> Value {
+fn value_of_version(indexed: &IndexedHistory<'_>, version: u32) -> Value {
     let history = indexed.history;
     let key = indexed.key[version as usize];
     if indexed.writer[version as usize] == NONE {

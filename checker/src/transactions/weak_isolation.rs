@@ -13,7 +13,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::causal_repair::{RepairOutcome, repair_order};
+use super::causal_repair::{CausalOrderOutcome, repair_order};
 use super::dependency_graph::{DependencyGraph, EdgeReason, VersionOrderEvidence};
 use super::graph_algorithms::{strongly_connected_components, topological_sort};
 use super::history::NEVER;
@@ -45,12 +45,12 @@ pub(super) fn infer_edges(
         uncounted_edges: UNCOUNTED_EDGES_PER_OP * indexed.total_size(),
     };
     match dependencies.layout.level.isolation {
-        Isolation::ReadCommitted => infer_read_committed(indexed, dependencies, limits)?,
-        Isolation::ReadAtomic => infer_read_atomic(indexed, dependencies, limits)?,
+        Isolation::ReadCommitted => infer_read_committed_edges(indexed, dependencies, limits)?,
+        Isolation::ReadAtomic => infer_read_atomic_edges(indexed, dependencies, limits)?,
         Isolation::Causal if indexed.has_known_version_order() => {
-            infer_causal_on_cycles(indexed, dependencies, limits)?
+            infer_causal_edges_within_cycles(indexed, dependencies, limits)?
         }
-        Isolation::Causal => return infer_causal(indexed, dependencies, limits),
+        Isolation::Causal => return infer_causal_edges(indexed, dependencies, limits),
         _ => {}
     }
     Ok(None)
@@ -59,12 +59,14 @@ pub(super) fn infer_edges(
 /// If vector clocks would need more entries than this, causal consistency is first checked with
 /// [`repair_order`], which is then cheaper.
 const MAX_VECTOR_CLOCK_WIDTH: usize = 256;
-/// The step limit of [`repair_order`] is this many steps per transaction, read and write, plus one
-/// step per [`CLOCK_BYTES_PER_REPAIR_STEP`] that vector clocks would need instead.
+/// Factor for the step limit of [`repair_order`]. The limit is this many steps for each
+/// transaction, read and write. One more step is allowed for every [`CLOCK_BYTES_PER_REPAIR_STEP`]
+/// bytes that the alternative, a check with vector clocks, would need.
 const REPAIR_STEPS_PER_OP: usize = 64;
 const CLOCK_BYTES_PER_REPAIR_STEP: usize = 16;
 
-/// This many inferred edges for each transaction, read and write are exempt from the memory limit.
+/// Number of inferred edges that do not count against the memory limit, for each transaction, each
+/// read and each write in the history.
 const UNCOUNTED_EDGES_PER_OP: usize = 4;
 
 #[derive(Clone, Copy)]
@@ -128,7 +130,7 @@ pub(super) fn add_visibility_edge(
     }
 }
 
-fn infer_read_committed(
+fn infer_read_committed_edges(
     indexed: &IndexedHistory<'_>,
     dependencies: &mut DependencyGraph,
     limits: InferenceLimits<'_>,
@@ -180,7 +182,7 @@ fn infer_read_committed(
     Ok(())
 }
 
-fn infer_read_atomic(
+fn infer_read_atomic_edges(
     indexed: &IndexedHistory<'_>,
     dependencies: &mut DependencyGraph,
     limits: InferenceLimits<'_>,
@@ -209,15 +211,18 @@ fn infer_read_atomic(
     }
     match dependencies.layout.level.order {
         Order::Free => {}
-        Order::Session => infer_from_session_order(indexed, dependencies),
-        Order::RealTime => infer_from_real_time(indexed, dependencies, limits)?,
+        Order::Session => infer_edges_from_session_order(indexed, dependencies),
+        Order::RealTime => infer_edges_from_real_time(indexed, dependencies, limits)?,
     }
     Ok(())
 }
 
 /// Adds the edges implied by session order: each transaction must see the earlier writes of its
 /// session.
-fn infer_from_session_order(indexed: &IndexedHistory<'_>, dependencies: &mut DependencyGraph) {
+fn infer_edges_from_session_order(
+    indexed: &IndexedHistory<'_>,
+    dependencies: &mut DependencyGraph,
+) {
     let mut last: FxHashMap<(u32, u32), u32> = FxHashMap::default();
     for txn in 0..indexed.txn_count() as u32 {
         let session = indexed.session(txn);
@@ -236,7 +241,7 @@ fn infer_from_session_order(indexed: &IndexedHistory<'_>, dependencies: &mut Dep
 
 /// Adds the edges implied by real-time order: each transaction must see all writes that completed
 /// before it was invoked.
-fn infer_from_real_time(
+fn infer_edges_from_real_time(
     indexed: &IndexedHistory<'_>,
     dependencies: &mut DependencyGraph,
     limits: InferenceLimits<'_>,
@@ -277,7 +282,7 @@ fn infer_from_real_time(
 /// Returns edges from each transaction that appended to a list to all transactions that read the
 /// appended element. The edges pass through one auxiliary node per version, and each is paired with
 /// that version.
-fn list_read_edges(indexed: &IndexedHistory<'_>, nodes: &mut u32) -> Vec<((u32, u32), u32)> {
+fn append_to_reader_edges(indexed: &IndexedHistory<'_>, nodes: &mut u32) -> Vec<((u32, u32), u32)> {
     let mut edges = Vec::new();
     for key in (0..indexed.key_count()).filter(|key| indexed.known[*key as usize] > 2) {
         let first = indexed.first[key as usize];
@@ -318,7 +323,7 @@ pub(super) fn visibility_graph(
             visible.push(*from, *to, *why);
         }
     }
-    for ((from, to), version) in list_read_edges(indexed, &mut visible.nodes) {
+    for ((from, to), version) in append_to_reader_edges(indexed, &mut visible.nodes) {
         visible.push(from, to, EdgeReason::Read(version));
     }
     visible.certain = visible.edges.len();
@@ -331,7 +336,7 @@ pub(super) fn visibility_graph(
 /// Checks causal consistency when the version order is known. A read that misses a visible write
 /// then lies on a dependency cycle, so only the transactions on cycles are checked; usually there
 /// are few.
-fn infer_causal_on_cycles(
+fn infer_causal_edges_within_cycles(
     indexed: &IndexedHistory<'_>,
     dependencies: &mut DependencyGraph,
     limits: InferenceLimits<'_>,
@@ -347,7 +352,7 @@ fn infer_causal_on_cycles(
     let nodes: Vec<u32> = (0..indexed.txn_count() as u32).filter(is_on_cycle).collect();
     let subset = indexed.restricted_to(&nodes);
     let mut found = DependencyGraph::new(&subset, dependencies.layout.level, true);
-    infer_causal(&subset, &mut found, limits)?;
+    infer_causal_edges(&subset, &mut found, limits)?;
     for (from, to) in &found.edges[found.certain..] {
         let (reader, writer) = (nodes[*from as usize], nodes[*to as usize]);
         // Find the first version written by `writer` that `reader` missed.
@@ -365,7 +370,7 @@ fn infer_causal_on_cycles(
     Ok(())
 }
 
-fn infer_causal(
+fn infer_causal_edges(
     indexed: &IndexedHistory<'_>,
     dependencies: &mut DependencyGraph,
     limits: InferenceLimits<'_>,
@@ -377,7 +382,8 @@ fn infer_causal(
     let reasons = past.reasons.take().unwrap_or_default();
     let mut reasons = reasons.iter();
     past.edges.retain(|_| reasons.next().is_some_and(is_causal));
-    past.edges.extend(list_read_edges(indexed, &mut past.nodes).into_iter().map(|(edge, _)| edge));
+    past.edges
+        .extend(append_to_reader_edges(indexed, &mut past.nodes).into_iter().map(|(edge, _)| edge));
     let out = JaggedArray::new(past.nodes as usize, past.edges.iter().copied());
     let sorted = topological_sort(&out, past.nodes);
     if sorted.len() < past.nodes as usize {
@@ -392,9 +398,9 @@ fn infer_causal(
         let steps = REPAIR_STEPS_PER_OP * indexed.total_size()
             + bytes.min(limits.options.memory) / CLOCK_BYTES_PER_REPAIR_STEP;
         match repair_order(indexed, dependencies, &past, steps, limits)? {
-            RepairOutcome::Order(order) => return Ok(Some(order)),
-            RepairOutcome::Cycle => return Ok(None),
-            RepairOutcome::StepLimitReached => {}
+            CausalOrderOutcome::Order(order) => return Ok(Some(order)),
+            CausalOrderOutcome::Cycle => return Ok(None),
+            CausalOrderOutcome::StepLimitReached => {}
         }
     }
     StopReason::check_memory(bytes, limits.options)?;

@@ -4,7 +4,7 @@ use rustc_hash::FxHashSet;
 
 use super::super::succeeded;
 use super::grouping::{ReadRecord, SentMessage, StartPosition};
-use super::{Counterexample, LogIndex, describe_pair};
+use super::{Counterexample, LogIndex, describe_operation_pair};
 use crate::history::{Operation, Value};
 
 /// The delivery status of a sent message.
@@ -54,7 +54,7 @@ impl<'a, 'h> LossDetector<'a, 'h> {
 
     pub(super) fn delivery_status(&self, sent: &SentMessage<'_>) -> DeliveryStatus {
         let first = self.indexed.first.get(&sent.message).copied();
-        if let Some(proof) = self.missing_from_full_read(sent, first) {
+        if let Some(proof) = self.find_full_read_lacking_message(sent, first) {
             return DeliveryStatus::Lost(proof);
         }
         if first.is_some() {
@@ -64,17 +64,17 @@ impl<'a, 'h> LossDetector<'a, 'h> {
             return DeliveryStatus::Inconclusive;
         }
         let later = match sent.offset {
-            Some(offset) => self.by_offset.first_above(offset),
-            // Without an offset, a message that was sent after the acknowledgement is known to be
-            // later.
-            None => self.by_send.first_above(i64::from(sent.by.ret())),
+            Some(offset) => self.by_offset.earliest_read_above(offset),
+            // The send returned no offset, so use real time instead: any message whose send was
+            // invoked after this send completed comes later in the log.
+            None => self.by_send.earliest_read_above(i64::from(sent.by.ret())),
         };
         match later {
             None => DeliveryStatus::Unread,
             Some(later) if self.indexed.may_have_been_polled(&sent.message, later.by.ret()) => {
                 DeliveryStatus::Inconclusive
             }
-            Some(later) => DeliveryStatus::Lost(describe_pair(
+            Some(later) => DeliveryStatus::Lost(describe_operation_pair(
                 (sent.by, sent.describe_send()),
                 ", but it was never read, although ",
                 (later.by, format!("read the later offset {}", later.offset)),
@@ -84,7 +84,7 @@ impl<'a, 'h> LossDetector<'a, 'h> {
 
     /// Finds a read of the whole log that lacks the message of `sent`, although the read was
     /// invoked after that message was acknowledged or first read.
-    fn missing_from_full_read(
+    fn find_full_read_lacking_message(
         &self,
         sent: &SentMessage<'_>,
         first: Option<&ReadRecord<'_>>,
@@ -102,7 +102,11 @@ impl<'a, 'h> LossDetector<'a, 'h> {
             Some(_) => ", but it was missing when ",
             None => ", but it was never read, although ",
         };
-        Some(describe_pair((known, action), separator, (*whole, "read the whole log".to_owned())))
+        Some(describe_operation_pair(
+            (known, action),
+            separator,
+            (*whole, "read the whole log".to_owned()),
+        ))
     }
 }
 
@@ -122,7 +126,7 @@ impl<'a, 'h> EarliestReadIndex<'a, 'h> {
     }
 
     /// Returns the earliest-completing read among those whose position is greater than `position`.
-    fn first_above(&self, position: i64) -> Option<&'a ReadRecord<'h>> {
+    fn earliest_read_above(&self, position: i64) -> Option<&'a ReadRecord<'h>> {
         self.0.get(self.0.partition_point(|(at, _)| *at <= position)).map(|(_, read)| *read)
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn check<'h>(
         for ((revision, key), value) in watch.events().filter(|(_, value)| !value.is_nil()) {
             tally.tested += 1;
             let source = sources.entry((key.clone(), value.clone())).or_default();
-            if source.match_event(*revision, reader) {
+            if source.match_event_to_put(*revision, reader) {
                 continue;
             }
             tally.record_violation(None, || {
@@ -92,7 +92,7 @@ impl<'h> PutsOfValue<'h> {
     /// Returns whether one of these puts can have caused the event at `revision` that the watch
     /// `reader` received. If no put has that revision yet, assigns the revision to an indeterminate
     /// put.
-    fn match_event(&mut self, revision: i64, reader: Operation<'h>) -> bool {
+    fn match_event_to_put(&mut self, revision: i64, reader: Operation<'h>) -> bool {
         if let Some(put) = self.by_revision.get(&revision) {
             return put.call() < reader.ret();
         }

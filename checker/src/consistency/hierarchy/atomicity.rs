@@ -209,7 +209,7 @@ impl<'a> KeyOperations<'a> {
         let mut ended: Vec<(u32, u32)> =
             sorted.iter().map(|it| (self.node(*it).ret, positions[*it as usize])).collect();
         ended.sort_unstable();
-        let first_later = FirstWriteAfter::new(self, &sorted, &positions)?;
+        let first_later = EarliestWriteIndex::new(self, &sorted, &positions)?;
         let mut reads = BinaryHeap::new();
         let (mut next, mut least, mut upper_bound) = (0, 0, 1);
         for &read in &self.reads {
@@ -240,12 +240,12 @@ impl<'a> KeyOperations<'a> {
 
 /// For any point in the history, finds which of the writes invoked after that point comes first in
 /// an assumed write order.
-struct FirstWriteAfter {
+struct EarliestWriteIndex {
     calls: Vec<u32>,
     positions: Vec<u32>,
 }
 
-impl FirstWriteAfter {
+impl EarliestWriteIndex {
     /// Builds the index. Returns `None` if the write order contradicts real time.
     fn new(versions: &KeyOperations<'_>, sorted: &[u32], positions: &[u32]) -> Option<Self> {
         let mut by_call: Vec<(u32, u32)> =
@@ -256,7 +256,7 @@ impl FirstWriteAfter {
         for position in (1..positions.len()).rev() {
             positions[position - 1] = positions[position - 1].min(positions[position]);
         }
-        let first = FirstWriteAfter { calls, positions };
+        let first = EarliestWriteIndex { calls, positions };
         let mut numbered = (1u32..).zip(sorted);
         let respects_real_time = numbered
             .all(|(position, it)| position < first.lowest_position_after(versions.node(*it).ret));

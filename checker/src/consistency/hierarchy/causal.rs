@@ -25,8 +25,8 @@ pub(super) struct CausalOrder {
     pub(super) sorted: Vec<u32>,
     /// The violation of causal consistency, if any.
     pub(super) counterexample: Option<Counterexample>,
-    /// Write orders that reads imply but causality does not: a read causally follows one write, but
-    /// returned a concurrent one, which must therefore be newer.
+    /// Ordering constraints between concurrent writes. If write A causally precedes a read that
+    /// returned the concurrent write B, then A must be older than B.
     pub(super) conflicts: Vec<InferredEdge>,
     /// The time or memory limit that was reached before all sessions were checked, if any. A
     /// violation found before the limit is still valid.
@@ -102,18 +102,20 @@ fn check_read(
     let Access::Read(source) = node.access else { return None };
     let mut missed = None;
     for (session, writes) in reads_from.writers_in(node.object, &clocks.sessions) {
-        let known = clocks.count_before(read, *session as usize);
+        let known = clocks.count_operations_before(read, *session as usize);
         let before = writes.partition_point(|write| reads_from.node(*write).position < known);
         let Some(newer) = before.checked_sub(1).map(|last| writes[last]) else { continue };
         let position = reads_from.node(newer).position;
         let older = match source {
             ReadSource::Initial => None,
             ReadSource::Write(seen) if seen == newer => continue,
-            ReadSource::Write(seen) if clocks.first_after(seen, *session as usize) <= position => {
+            ReadSource::Write(seen)
+                if clocks.first_position_after(seen, *session as usize) <= position =>
+            {
                 Some(seen)
             }
             ReadSource::Write(seen) => {
-                if clocks.count_before(seen, *session as usize) <= position {
+                if clocks.count_operations_before(seen, *session as usize) <= position {
                     conflicts.push(InferredEdge::by_read(newer, seen, read, 1));
                 }
                 continue;

@@ -27,13 +27,13 @@ pub(super) struct VectorClocks {
 impl VectorClocks {
     /// Returns the number of operations of `session` that happen before the operation `node`,
     /// including `node` itself.
-    pub(super) fn count_before(&self, node: u32, session: usize) -> u32 {
+    pub(super) fn count_operations_before(&self, node: u32, session: usize) -> u32 {
         self.seen[self.entry_index(node, session)]
     }
 
     /// Returns the position within `session` of its first operation that is `node` or happens after
     /// `node`, or `u32::MAX` if there is none.
-    pub(super) fn first_after(&self, node: u32, session: usize) -> u32 {
+    pub(super) fn first_position_after(&self, node: u32, session: usize) -> u32 {
         self.next[self.entry_index(node, session)]
     }
 

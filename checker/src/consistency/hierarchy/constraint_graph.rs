@@ -37,7 +37,8 @@ pub(super) struct InferredEdge {
     pub(super) to: u32,
     /// The read whose result implies this ordering constraint.
     pub(super) by: u32,
-    /// The first and last node of the path of earlier constraints from which this one was inferred.
+    /// The endpoints of the path that justifies this constraint. The path consists of constraints
+    /// that were known earlier.
     pub(super) because: [u32; 2],
     /// The round of inference that found this edge, counted from 1. The edge follows from edges of
     /// earlier rounds.

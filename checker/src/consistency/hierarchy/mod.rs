@@ -171,18 +171,18 @@ impl CheckResult {
 pub(super) struct HierarchyChecker<'a, 'h> {
     objects: &'a ObjectsByKey<'h>,
     initial: Option<ValueId>,
-    /// Checks the history without the reads whose value was written more than once. A violation
-    /// that it finds is real.
-    certain: ModelChecks,
-    /// Checks the history with each ambiguous read matched to its most likely write. A model that
-    /// holds here really holds.
-    guessed: OnceCell<ModelChecks>,
+    /// A checker that omits every read whose value was written more than once. Omitting reads
+    /// cannot create a violation, so any violation that it finds is real.
+    certain: CachedModelChecker,
+    /// A checker that matches each read of a repeatedly written value to the most likely write. If
+    /// a consistency model holds with these guesses, it holds for the history.
+    guessed: OnceCell<CachedModelChecker>,
 }
 
 /// Checks consistency models on one matching of reads to writes, and caches the results that
 /// several models need.
 #[derive(Debug)]
-struct ModelChecks {
+struct CachedModelChecker {
     reads_from: ReadsFromHistory,
     linearizable: OnceCell<bool>,
     causality: OnceCell<CausalOrder>,
@@ -198,8 +198,11 @@ const SHRINK_LIMITS: (usize, usize) = (256, 20_000);
 
 impl<'a, 'h> HierarchyChecker<'a, 'h> {
     pub(super) fn new(objects: &'a ObjectsByKey<'h>, initial: Option<ValueId>) -> Self {
-        let certain =
-            ModelChecks::new(ReadsFromHistory::new(objects, initial, AmbiguousReads::Omitted));
+        let certain = CachedModelChecker::new(ReadsFromHistory::new(
+            objects,
+            initial,
+            AmbiguousReads::Omitted,
+        ));
         HierarchyChecker { objects, initial, certain, guessed: OnceCell::new() }
     }
 
@@ -211,7 +214,7 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
                 Anomaly::ThinAirRead,
             );
             let anomaly = Some(Anomaly::ThinAirRead);
-            let proof = reads_from.with_observers([read]);
+            let proof = reads_from.add_reads_of_indeterminate_writes([read]);
             return Finding::Violated(Violation { anomaly, ..Violation::new(sentence, proof) });
         }
         match (
@@ -226,9 +229,9 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             (CheckResult::Unknown(why), None, _) => Finding::Unknown { why },
             (CheckResult::Holds, None, None) => Finding::Held { tested: reads_from.reads },
             (CheckResult::Holds, None, Some(why)) => {
-                match self.with_guessed_reads().check(model, budget) {
+                match self.checker_with_guessed_reads().check(model, budget) {
                     CheckResult::Holds => {
-                        Finding::Held { tested: self.with_guessed_reads().reads_from.reads }
+                        Finding::Held { tested: self.checker_with_guessed_reads().reads_from.reads }
                     }
                     _ => Finding::Unknown { why: why.clone() },
                 }
@@ -236,9 +239,9 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
         }
     }
 
-    fn with_guessed_reads(&self) -> &ModelChecks {
+    fn checker_with_guessed_reads(&self) -> &CachedModelChecker {
         self.guessed.get_or_init(|| {
-            ModelChecks::new(ReadsFromHistory::new(
+            CachedModelChecker::new(ReadsFromHistory::new(
                 self.objects,
                 self.initial,
                 AmbiguousReads::Guessed,
@@ -278,15 +281,16 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
             Some(anomaly) => append_anomaly_name(&sentence, anomaly),
             None => sentence,
         };
-        let proof = reads_from.with_observers(counterexample.proof.iter().map(|node| id(*node)));
+        let proof = reads_from
+            .add_reads_of_indeterminate_writes(counterexample.proof.iter().map(|node| id(*node)));
         let violation = Violation::new(sentence, proof);
         Violation { anomaly: counterexample.anomaly, cycle: edges, ..violation }
     }
 }
 
-impl ModelChecks {
+impl CachedModelChecker {
     fn new(reads_from: ReadsFromHistory) -> Self {
-        ModelChecks {
+        CachedModelChecker {
             reads_from,
             linearizable: OnceCell::new(),
             causality: OnceCell::new(),
@@ -307,9 +311,11 @@ impl ModelChecks {
             }
             ConsistencyModel::CausalConvergence => self.causal_convergence_result(budget).clone(),
             ConsistencyModel::CausalMemory => self.causal_memory_result(budget).clone(),
-            ConsistencyModel::Pram => {
-                session_views::check(&self.reads_from, session_views::BaseOrder::Session, budget)
-            }
+            ConsistencyModel::Pram => session_views::check(
+                &self.reads_from,
+                session_views::RequiredOrder::Session,
+                budget,
+            ),
             ConsistencyModel::Coherence => {
                 CheckResult::from_counterexample(coherence::check(&self.reads_from))
             }
@@ -359,7 +365,7 @@ impl ModelChecks {
             Some(counterexample) => CheckResult::from_counterexample(Some(counterexample.clone())),
             None => match session_views::check(
                 &self.reads_from,
-                session_views::BaseOrder::Causal,
+                session_views::RequiredOrder::Causal,
                 &budget.for_object(super::GRACE_WORK_FACTOR * self.reads_from.len()),
             ) {
                 CheckResult::Holds => CheckResult::from_limited_check(None, causal.limit),

@@ -153,7 +153,7 @@ impl ReadsFromHistory {
         initial: Option<ValueId>,
         ambiguous: AmbiguousReads,
     ) -> Self {
-        let mut builder = TraceBuilder {
+        let mut builder = ReadsFromBuilder {
             objects,
             initial,
             ambiguous,
@@ -166,10 +166,10 @@ impl ReadsFromHistory {
         for (number, object) in objects.all.iter().enumerate() {
             match &object.kind {
                 DataType::Register => builder.add_register(number, object),
-                _ => builder.skip_unsupported(object),
+                _ => builder.record_unsupported_key(object),
             }
         }
-        let TraceBuilder { steps, unsupported, ambiguous_read, thin_air, observed_by, .. } =
+        let ReadsFromBuilder { steps, unsupported, ambiguous_read, thin_air, observed_by, .. } =
             builder;
         let mut reads_from = ReadsFromHistory::from_unnumbered(objects, steps);
         (reads_from.ambiguous_read, reads_from.thin_air) =
@@ -271,7 +271,10 @@ impl ReadsFromHistory {
 
     /// Returns the operations `ids` plus, for each indeterminate write among them, an operation
     /// that observed its value and so proves that it took effect.
-    pub(super) fn with_observers(&self, ids: impl IntoIterator<Item = OpId>) -> Vec<OpId> {
+    pub(super) fn add_reads_of_indeterminate_writes(
+        &self,
+        ids: impl IntoIterator<Item = OpId>,
+    ) -> Vec<OpId> {
         let mut all: FxHashSet<OpId> = FxHashSet::default();
         let mut next: Vec<OpId> = ids.into_iter().collect();
         while let Some(id) = next.pop() {
@@ -395,7 +398,7 @@ impl ReadsFromHistory {
 }
 
 /// Collects the reads and writes of all keys to build a [`ReadsFromHistory`].
-struct TraceBuilder<'a, 'h> {
+struct ReadsFromBuilder<'a, 'h> {
     objects: &'a ObjectsByKey<'h>,
     initial: Option<ValueId>,
     ambiguous: AmbiguousReads,
@@ -408,12 +411,12 @@ struct TraceBuilder<'a, 'h> {
     observed_by: FxHashMap<OpId, OpId>,
 }
 
-impl TraceBuilder<'_, '_> {
+impl ReadsFromBuilder<'_, '_> {
     fn add_register(&mut self, number: usize, object: &Object<'_>) {
         for read in &object.reads {
             self.add_read(number, object, read.span, read.value(), None);
         }
-        for write in self.effective_writes(object) {
+        for write in self.writes_that_took_effect(object) {
             let span = object.writes[write].span;
             if let Some(found) = object.writes[write].found {
                 self.add_read(number, object, span, found, Some(write));
@@ -428,8 +431,8 @@ impl TraceBuilder<'_, '_> {
 
     /// Returns the writes that took effect: acknowledged writes, and indeterminate writes that were
     /// observed.
-    fn effective_writes(&mut self, object: &Object<'_>) -> Vec<usize> {
-        let mut effective_writes: FxHashSet<usize> = FxHashSet::default();
+    fn writes_that_took_effect(&mut self, object: &Object<'_>) -> Vec<usize> {
+        let mut writes_that_took_effect: FxHashSet<usize> = FxHashSet::default();
         let (initial, guesses) = (self.initial, self.ambiguous == AmbiguousReads::Guessed);
         let seen = |value, until, exclude| match candidate_writes(
             object, initial, value, until, exclude,
@@ -447,7 +450,7 @@ impl TraceBuilder<'_, '_> {
         });
         let mut next: Vec<(usize, Option<OpId>)> = certain.chain(by_reads).collect();
         while let Some((write, by)) = next.pop() {
-            if effective_writes.insert(write) {
+            if writes_that_took_effect.insert(write) {
                 let Write { span, found, .. } = object.writes[write];
                 if let Some(by) = by.filter(|_| !span.is_acknowledged) {
                     self.observed_by.insert(span.id, by);
@@ -456,9 +459,9 @@ impl TraceBuilder<'_, '_> {
                 next.extend(found.map(|found| (found, Some(span.id))));
             }
         }
-        let mut effective_writes: Vec<usize> = effective_writes.into_iter().collect();
-        effective_writes.sort_unstable();
-        effective_writes
+        let mut writes_that_took_effect: Vec<usize> = writes_that_took_effect.into_iter().collect();
+        writes_that_took_effect.sort_unstable();
+        writes_that_took_effect
     }
 
     fn add_read(
@@ -512,7 +515,7 @@ impl TraceBuilder<'_, '_> {
         }
     }
 
-    fn skip_unsupported(&mut self, object: &Object<'_>) {
+    fn record_unsupported_key(&mut self, object: &Object<'_>) {
         let objects = self.objects;
         self.unsupported.get_or_insert_with(|| object.not_a_register_message(objects));
     }

@@ -129,9 +129,9 @@ impl<'a, 'h> RegisterIndex<'a, 'h> {
         let completed = self.ended.partition_point(|(end, _)| *end < observation.span.call);
         let newest = completed.checked_sub(1).map(|last| self.ended[last].1);
         let Some(newest) = newest else {
-            return self.latest_source_completion(observation).err();
+            return self.last_completion_of_matching_writes(observation).err();
         };
-        match self.latest_source_completion(observation) {
+        match self.last_completion_of_matching_writes(observation) {
             Ok(end) if end < Some(self.object.writes[newest].span.call) => {
                 Some(ReadError::Overwritten { by: newest })
             }
@@ -142,7 +142,7 @@ impl<'a, 'h> RegisterIndex<'a, 'h> {
 
     /// Finds the writes that may have produced the observed value, and returns the history position
     /// at which the last of them completed. Returns `None` for a read of the initial value.
-    fn latest_source_completion(
+    fn last_completion_of_matching_writes(
         &self,
         observation: &Observation,
     ) -> Result<Option<u32>, ReadError> {

@@ -85,21 +85,27 @@ impl InferenceRound<'_> {
             let Access::Read(source) = node.access else { continue };
             for (session, writes) in self.reads_from.writers_in(node.object, &clocks.sessions) {
                 let session = *session as usize;
-                let known = clocks.count_before(read, session);
+                let known = clocks.count_operations_before(read, session);
                 let before =
                     writes.partition_point(|it| self.reads_from.node(*it).position < known);
                 if let Some(last) = before.checked_sub(1) {
-                    self.order_before_source(clocks, session, read, writes[last], source);
+                    self.order_write_before_read_source(
+                        clocks,
+                        session,
+                        read,
+                        writes[last],
+                        source,
+                    );
                 }
                 let from = match source {
                     ReadSource::Initial => 0,
-                    ReadSource::Write(write) => clocks.first_after(write, session),
+                    ReadSource::Write(write) => clocks.first_position_after(write, session),
                 };
                 let after = writes.partition_point(|it| self.reads_from.node(*it).position < from);
                 let mut after =
                     writes[after..].iter().filter(|it| ReadSource::Write(**it) != source);
                 if let Some(write) = after.next() {
-                    self.order_after_read(clocks, session, read, *write, source);
+                    self.order_write_after_read(clocks, session, read, *write, source);
                 }
             }
         }
@@ -107,7 +113,7 @@ impl InferenceRound<'_> {
 
     /// Orders `write`, which precedes `read`, before the write that `read` returned (`source`). In
     /// the opposite order, `write` would have overwritten that value before the read.
-    fn order_before_source(
+    fn order_write_before_read_source(
         &mut self,
         clocks: &VectorClocks,
         session: usize,
@@ -122,7 +128,7 @@ impl InferenceRound<'_> {
                 self.missed = Some(self.missed.map_or(found, |missed| missed.min(found)));
             }
             ReadSource::Write(seen)
-                if seen != write && clocks.count_before(seen, session) <= position =>
+                if seen != write && clocks.count_operations_before(seen, session) <= position =>
             {
                 let to = self.reads_from.cas_read(seen).unwrap_or(seen);
                 let (because, stage) = ([write, read], self.round);
@@ -134,7 +140,7 @@ impl InferenceRound<'_> {
 
     /// Orders `write` after `read`. `write` overwrites the value that `read` returned (`source`),
     /// so if it came first, `read` could not have returned that value.
-    fn order_after_read(
+    fn order_write_after_read(
         &mut self,
         clocks: &VectorClocks,
         session: usize,
@@ -145,7 +151,7 @@ impl InferenceRound<'_> {
         let own = self.reads_from.cas_write(read);
         let position = self.reads_from.node(write).position;
         let from = own.unwrap_or(read);
-        if own == Some(write) || clocks.first_after(from, session) <= position {
+        if own == Some(write) || clocks.first_position_after(from, session) <= position {
             return;
         }
         let to = self.reads_from.cas_read(write).unwrap_or(write);

@@ -22,7 +22,7 @@ use crate::linearizability::Budget;
 
 /// The partial order that every session must respect when it orders the writes of all sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum BaseOrder {
+pub(super) enum RequiredOrder {
     /// Session order (PRAM).
     Session,
     /// Session order and reads-from (causal memory).
@@ -35,10 +35,10 @@ const NONE: u32 = u32::MAX;
 /// the first violation.
 pub(super) fn check(
     reads_from: &ReadsFromHistory,
-    base: BaseOrder,
+    base: RequiredOrder,
     budget: &Budget,
 ) -> CheckResult {
-    let mut view = SessionView::new(reads_from, base);
+    let mut view = SessionWriteOrder::new(reads_from, base);
     for session in 0..reads_from.session_count() {
         if let Err(limit) = budget.work(reads_from.len()) {
             return CheckResult::Unknown(limit.undecided());
@@ -52,9 +52,9 @@ pub(super) fn check(
 
 /// The order in which one session must have seen the writes of all sessions. The buffers are reused
 /// for each session.
-struct SessionView<'a> {
+struct SessionWriteOrder<'a> {
     reads_from: &'a ReadsFromHistory,
-    base: BaseOrder,
+    base: RequiredOrder,
     session: usize,
     /// For each operation, the position of the first operation of the checked session that it
     /// precedes, or [`NONE`].
@@ -84,10 +84,10 @@ struct StaleInitialRead {
     newer: u32,
 }
 
-impl<'a> SessionView<'a> {
-    fn new(reads_from: &'a ReadsFromHistory, base: BaseOrder) -> Self {
+impl<'a> SessionWriteOrder<'a> {
+    fn new(reads_from: &'a ReadsFromHistory, base: RequiredOrder) -> Self {
         let (nodes, objects) = (reads_from.len(), reads_from.key_count());
-        SessionView {
+        SessionWriteOrder {
             reads_from,
             base,
             session: 0,
@@ -172,21 +172,22 @@ impl<'a> SessionView<'a> {
     /// Adds `node`, the next operation of the checked session, and marks everything that must
     /// precede it. Returns a read that missed a write, if this reveals one.
     fn add_node(&mut self, node: u32) -> Option<StaleInitialRead> {
-        self.mark_precedes(node, self.reads_from.node(node).position);
+        self.mark_as_preceding_position(node, self.reads_from.node(node).position);
         while let Some(node) = self.next.pop() {
             let position = self.first[node as usize];
-            let source = self.reads_from.write_read_by(node).filter(|_| self.constrains_view(node));
+            let source =
+                self.reads_from.write_read_by(node).filter(|_| self.must_follow_its_write(node));
             for cause in self.reads_from.previous_in_session(node).into_iter().chain(source) {
-                self.mark_precedes(cause, position);
+                self.mark_as_preceding_position(cause, position);
             }
             let mut link = self.predecessors[node as usize];
             while link != NONE {
                 let [write, next] = self.links[link as usize];
-                self.mark_precedes(write, position);
+                self.mark_as_preceding_position(write, position);
                 link = next;
             }
             if self.reads_from.is_write(node) {
-                let missed = self.order_before_overwriter(node);
+                let missed = self.order_write_before_next_value_read(node);
                 if missed.is_some() {
                     return missed;
                 }
@@ -197,12 +198,12 @@ impl<'a> SessionView<'a> {
 
     /// Returns whether the checked session must order `read` after the write that it returned. PRAM
     /// requires this only for the session's own reads; causal memory requires it for all reads.
-    fn constrains_view(&self, read: u32) -> bool {
-        self.base == BaseOrder::Causal
+    fn must_follow_its_write(&self, read: u32) -> bool {
+        self.base == RequiredOrder::Causal
             || self.reads_from.node(read).session as usize == self.session
     }
 
-    fn mark_precedes(&mut self, node: u32, position: u32) {
+    fn mark_as_preceding_position(&mut self, node: u32, position: u32) {
         let first = &mut self.first[node as usize];
         if *first == NONE {
             self.reached.push(node);
@@ -213,9 +214,10 @@ impl<'a> SessionView<'a> {
         }
     }
 
-    /// Orders `write` before the next other write to the same key that the checked session reads
-    /// after `write`. Returns a violation if the session later reads the initial value instead.
-    fn order_before_overwriter(&mut self, write: u32) -> Option<StaleInitialRead> {
+    /// Finds the next different write to the same key that the checked session reads after `write`,
+    /// and orders `write` before it. Returns a violation if the session reads the initial value
+    /// after `write`.
+    fn order_write_before_next_value_read(&mut self, write: u32) -> Option<StaleInitialRead> {
         let (position, object) =
             (self.first[write as usize], self.reads_from.node(write).object as usize);
         let start = self.reads_from.session(self.session).start;
@@ -235,7 +237,7 @@ impl<'a> SessionView<'a> {
                 .push([write, std::mem::replace(&mut self.predecessors[seen as usize], link)]);
         }
         let least = self.first[seen as usize];
-        self.mark_precedes(write, least.min(position));
+        self.mark_as_preceding_position(write, least.min(position));
         None
     }
 
@@ -289,7 +291,7 @@ impl<'a> SessionView<'a> {
     /// Returns whether the edge from a write to `read`, which returned it, is among the checked
     /// session's ordering constraints.
     fn has_reads_from_edge(&self, read: u32) -> bool {
-        self.first[read as usize] != NONE && self.constrains_view(read)
+        self.first[read as usize] != NONE && self.must_follow_its_write(read)
     }
 
     fn constraint_graph(&self) -> ConstraintGraph {
@@ -300,13 +302,13 @@ impl<'a> SessionView<'a> {
         ConstraintGraph::new(
             self.reads_from,
             is_in,
-            |read| self.constrains_view(read),
+            |read| self.must_follow_its_write(read),
             &self.inferred,
         )
     }
 
-    fn anomaly_if_causal(&self, anomaly: Anomaly) -> Option<Anomaly> {
-        (self.base == BaseOrder::Causal).then_some(anomaly)
+    fn anomaly_name_for_causal_memory(&self, anomaly: Anomaly) -> Option<Anomaly> {
+        (self.base == RequiredOrder::Causal).then_some(anomaly)
     }
 
     fn stale_read_counterexample(&self, missed: &StaleInitialRead) -> Counterexample {
@@ -318,13 +320,17 @@ impl<'a> SessionView<'a> {
             read,
             newer,
             path,
-            self.anomaly_if_causal(Anomaly::WriteHBInitRead),
+            self.anomaly_name_for_causal_memory(Anomaly::WriteHBInitRead),
         )
     }
 
     fn cycle_counterexample(&self) -> Option<Counterexample> {
         let order = self.constraint_graph();
         let cycle = order.shortest_cycle()?;
-        Some(Counterexample::from_cycle(&order, cycle, self.anomaly_if_causal(Anomaly::CyclicHB)))
+        Some(Counterexample::from_cycle(
+            &order,
+            cycle,
+            self.anomaly_name_for_causal_memory(Anomaly::CyclicHB),
+        ))
     }
 }

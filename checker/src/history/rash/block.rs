@@ -118,7 +118,7 @@ impl<'a> ValueDictionary<'a> {
 /// Decodes a payload that holds `events` events.
 pub(super) fn decode_block(payload: &[u8], events: u32) -> Result<EventBatch, DecodeError> {
     if events > MAX_DECODED_EVENTS {
-        return Err(DecodeError("it has more events than a block may have"));
+        return Err(DecodeError("the block has too many events"));
     }
     let mut cursor = Cursor { rest: payload };
     let mut batch = EventBatch::with_capacity(cursor.bounded_count(u64::from(events))?);
@@ -142,7 +142,7 @@ pub(super) fn decode_block(payload: &[u8], events: u32) -> Result<EventBatch, De
     })?;
     match cursor.rest {
         [END_MARKER] => Ok(batch),
-        _ => Err(DecodeError("its end marker does not follow the last column")),
+        _ => Err(DecodeError("the end marker after the last column is missing")),
     }
 }
 

@@ -111,17 +111,17 @@ impl<R: Read> BlockReader<R> {
         match read_up_to(&mut self.reader, &mut header)? {
             0 => return Ok(None),
             HEADER_LEN => {}
-            length => return Ok(self.mark_torn(length as u64)),
+            length => return Ok(self.record_torn_block(length as u64)),
         }
         if header_checksum(&header, self.number) != u32_at(&header, 12) {
             // A bad header that is followed only by zeros, or by the end of the file, is a torn
             // write and not corruption.
             return match count_trailing_zeros(&mut self.reader)? {
-                Some(zeros) => Ok(self.mark_torn(HEADER_LEN as u64 + zeros)),
+                Some(zeros) => Ok(self.record_torn_block(HEADER_LEN as u64 + zeros)),
                 None => Err(damaged_block_error(
                     self.number,
                     self.offset,
-                    "the checksum of its header is wrong",
+                    "the block header's checksum is wrong",
                 )),
             };
         }
@@ -130,13 +130,13 @@ impl<R: Read> BlockReader<R> {
         (&mut self.reader).take(u64::from(length)).read_to_end(&mut payload)?;
         let total_len = (HEADER_LEN + payload.len()) as u64;
         if payload.len() < length as usize {
-            return Ok(self.mark_torn(total_len));
+            return Ok(self.record_torn_block(total_len));
         }
         if crc32fast::hash(&payload) != u32_at(&header, 8) {
             if payload.last() == Some(&0)
                 && let Some(zeros) = count_trailing_zeros(&mut self.reader)?
             {
-                return Ok(self.mark_torn(total_len + zeros));
+                return Ok(self.record_torn_block(total_len + zeros));
             }
             return Err(damaged_block_error(self.number, self.offset, "its checksum is wrong"));
         }
@@ -146,7 +146,7 @@ impl<R: Read> BlockReader<R> {
         Ok(Some(VerifiedBlock { payload, events: u32_at(&header, 4), number, offset }))
     }
 
-    fn mark_torn(&mut self, bytes: u64) -> Option<VerifiedBlock> {
+    fn record_torn_block(&mut self, bytes: u64) -> Option<VerifiedBlock> {
         self.torn = Some(bytes);
         None
     }

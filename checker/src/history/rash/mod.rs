@@ -55,8 +55,8 @@ use frame::{BlockReader, VerifiedBlock};
 
 pub use writer::Writer;
 
-/// Magic number of the binary format. As in PNG, it is not valid text, and it reveals line-ending
-/// conversion.
+/// Magic number of the binary format. Like PNG's, it is not valid text, and it contains CR and LF
+/// so that a transfer that converts line endings is detected.
 pub(super) const MAGIC: [u8; 8] = *b"\x89RASH\r\n\x1a";
 /// Current format version.
 const VERSION: u32 = 1;

@@ -76,7 +76,7 @@ impl<'a> Cursor<'a> {
     /// Returns `count`, or fails if fewer than `count` bytes remain.
     pub(super) fn bounded_count(&self, count: u64) -> Result<usize, DecodeError> {
         let count = usize::try_from(count).ok().filter(|count| *count <= self.rest.len());
-        count.ok_or(DecodeError("a count exceeds the remaining bytes"))
+        count.ok_or(DecodeError("a stored length exceeds the rest of the block"))
     }
 
     /// Reads one byte.
@@ -91,7 +91,7 @@ impl<'a> Cursor<'a> {
     pub(super) fn read_text(&mut self, length: u64) -> Result<&'a str, DecodeError> {
         let (text, rest) = self.rest.split_at(self.bounded_count(length)?);
         self.rest = rest;
-        std::str::from_utf8(text).map_err(|_| DecodeError("a text is not UTF-8"))
+        std::str::from_utf8(text).map_err(|_| DecodeError("a string is not valid UTF-8"))
     }
 }
 
